@@ -39,7 +39,7 @@ impl AuditSettings {
                 for (key, flag) in DEPENDENT_SETTINGS {
                     if all.optional_text(key)?.is_some() {
                         return reject(&format!(
-                            "{key} ({flag}) requires auditLog.destination (--auditDestination) to \
+                            "{key} ({flag}): requires auditLog.destination (--auditDestination) to \
                              be set"
                         ));
                     }

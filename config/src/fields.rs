@@ -28,7 +28,7 @@ impl SettingFields<'_> {
     /// Reads a size in gigabytes and returns it in bytes.
     pub(crate) fn gigabytes(&self, key: &str) -> Result<Option<u64>, InvalidConfig> {
         let gigabytes = self.optional(key, self.0.get_float(key))?;
-        // The settings table limits sizes to 10,000 GB, which fits a `u64`.
+        // Sizes are validated to be at most 10,000 GB, which fits a `u64`.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         Ok(gigabytes.map(|count| (count * f64::from(1_u32 << 30)) as u64))
     }

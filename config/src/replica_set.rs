@@ -36,8 +36,7 @@ pub enum SingleNodeMode {
     /// Appear as a standalone, but still support replica set features. Clients keep using the
     /// address they connected to.
     Unadvertised,
-    /// The server presents itself to clients as a single-node replica set at `address`, named `set`
-    /// if given.
+    /// Appear as a single-node replica set with this address and optional name.
     Advertised { set: Option<String>, address: SeedAddress },
 }
 

@@ -37,7 +37,7 @@ pub enum FlagValue {
     Mapped(&'static [(&'static str, &'static str)]),
     /// The flag takes no argument and sets a fixed value.
     Constant(&'static str),
-    /// The flag's argument is optional. Holds the value to use when the argument is omitted.
+    /// The flag's argument is optional and defaults to this value.
     Optional(&'static str),
 }
 
@@ -81,8 +81,8 @@ pub enum Support {
     Effective,
     /// The setting is accepted but has no effect; the reason is logged.
     Ignored(&'static str),
-    /// Startup fails unless the value is listed in `harmless`. Used for unimplemented settings that
-    /// would be unsafe to ignore, such as security settings.
+    /// An unimplemented setting that is unsafe to ignore. Startup fails unless its value is in the
+    /// `harmless` list.
     Rejected { harmless: &'static [&'static str], reason: &'static str },
 }
 

@@ -509,7 +509,7 @@ fn oplog(all: &SettingFields<'_>) -> Result<Oplog, InvalidConfig> {
     let hours = all.optional(key, all.0.get_float(key))?;
     Ok(Oplog {
         size_mb: all.optional_number("replication.oplogSizeMB")?,
-        // The settings table limits the hours to one billion, so the seconds fit a `u64`.
+        // The setting is at most one billion hours, so the seconds fit a `u64`.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         min_retention_seconds: hours.map(|hours| (hours * 3600.0) as u64),
     })

@@ -10,7 +10,7 @@ use crate::sources::files;
 
 const CYCLE_MAX: usize = 3;
 
-/// For each top-level module, the names that it uses from each of the others.
+/// Maps each top-level module to the names it imports, grouped by source module.
 type Graph = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
 #[test]

@@ -142,9 +142,8 @@ fn crate_dependencies_follow_order() {
             let allowed = row_of(import).is_some_and(|target_row| target_row < row)
                 && listed(RESTRICTED_IMPORTERS, import).is_none_or(|only| only.contains(&&**name))
                 && listed(FORBIDDEN_IMPORTS, name).is_none_or(|never| !never.contains(&&**import));
-            // Tests may import crates from their own top-level directory, and from the top-level
-            // directories that it depends on. Tests under `server` may also import the helpers
-            // under `tests`.
+            // Tests may import from their own layer and lower ones. `server` tests may also import
+            // the helpers in `tests`.
             let allowed_in_tests = target.layer == *layer
                 || below.contains(&&*target.layer)
                 || layer == "server" && target.layer == "tests";

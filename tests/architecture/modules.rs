@@ -8,7 +8,6 @@ use std::iter::Peekable;
 use std::path::Path;
 use std::vec::IntoIter;
 
-/// A module's path from the crate root. The root's path is empty.
 pub(crate) type ModulePath = Vec<String>;
 
 /// The names that a module uses, grouped by the module that defines them.
@@ -71,8 +70,7 @@ impl Crate {
         let written = module.paths.iter().filter_map(|path| self.resolve_path(own, path));
         let mut dependencies = ModuleDependencies::new();
         for (from, name) in imported.chain(written) {
-            // Importing a module by itself does not count as a dependency. Using one of its items
-            // does.
+            // Only using a module's items counts as a dependency; importing the module does not.
             let Some(name) = name.filter(|_| from != *own) else { continue };
             dependencies.entry(from).or_default().insert(name);
         }
@@ -130,7 +128,6 @@ fn within(module: &ModulePath, child: &str) -> ModulePath {
     module.iter().cloned().chain([child.to_owned()]).collect()
 }
 
-/// Parses a module's source, and returns it with the names of its child modules.
 fn read_module(text: &str) -> (Module, Vec<String>) {
     let mut module = Module::default();
     let mut children = Vec::new();

@@ -12,7 +12,6 @@ const LINES_MAX: usize = 900;
 /// Directories with generated or third-party content.
 const SKIPPED: &[&str] = &["target", "node_modules", "data", "corpus", "artifacts"];
 
-/// Returns the relative path and contents of every repository file with this extension.
 pub(crate) fn files(extension: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     collect(&root(), extension, &mut found);

@@ -10,8 +10,7 @@ const COMMANDS: &str = "server/commands/src/";
 
 /// Calls that bypass the privilege checks, and the files that may contain them.
 const RESTRICTED: &[(&[&str], &[&str])] = &[
-    // The files allowed to start a scan, which they do on a namespace whose privileges were already
-    // checked.
+    // These files scan only namespaces whose privileges were already checked.
     (&["Scan::new("], &["crud/preparation.rs", "crud/explain/trials.rs"]),
     (&["ChangeStream::open("], &["crud/aggregate/change_stream.rs"]),
     (

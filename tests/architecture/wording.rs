@@ -17,7 +17,6 @@ const BANNED: &[&str] = &[
     "yardstick",
 ];
 
-/// Returns the first banned word outside of code spans.
 fn banned_word(text: &str) -> Option<&str> {
     let prose = text.split('`').step_by(2);
     let mut words = prose.flat_map(|part| part.split(|c: char| !c.is_alphanumeric() && c != '_'));

@@ -49,7 +49,6 @@ impl Store {
         Store { engine, documents, contents, values: KeyValueNames::new(), entries: 0, time: 0 }
     }
 
-    /// Applies one entry and returns a listing of the changed keys.
     fn run(&mut self, command: &str) -> String {
         let before = self.documents.view();
         if command == "open" {
@@ -158,7 +157,6 @@ impl Store {
         }
     }
 
-    /// Builds the logged update that turns the stored row into the given document.
     fn update(&mut self, target: &Collection, revision: Timestamp, json: &str) -> Effect {
         let doc = self.document(json);
         let row_key = target.row_key(doc.as_raw(), revision);
@@ -233,8 +231,8 @@ fn record(name: &str, rest: &str, revision: Timestamp) -> Effect {
     Effect::RecordStatements { session: session(name), txn_number, revision, statements }
 }
 
-/// Parses the script command `stage SESSION EFFECTS`, which marks the log entry as one part of a
-/// large transaction. `EFFECTS` is the number of changes in earlier parts.
+/// Parses `stage SESSION N`, which marks the entry as part of a large transaction whose earlier
+/// parts hold `N` changes.
 fn stage(name: &str, before: &str) -> Effect {
     let before = before.parse().unwrap();
     Effect::StagePart(TransactionPart {

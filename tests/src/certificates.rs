@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
-/// A test CA and a server certificate that it has signed.
 pub struct TestCertificates {
     authority: TestAuthority,
     directory: TempDir,
@@ -28,7 +27,6 @@ impl Default for TestCertificates {
 }
 
 impl TestCertificates {
-    /// Returns the server's command-line arguments for TLS with these certificates.
     pub fn server_args(&self, mode: &str) -> Vec<String> {
         let path = |name: &str| self.path().join(name).to_string_lossy().into_owned();
         [
@@ -58,7 +56,6 @@ impl TestCertificates {
         path
     }
 
-    /// Returns a client TLS configuration, with a client certificate if `name` is given.
     pub fn client(&self, name: Option<&str>) -> Arc<ClientConfig> {
         let organisation = TestSubject::default().organisation;
         self.client_of(organisation, name)

@@ -25,7 +25,6 @@ impl Connection {
         Connection::open_with(port, None)
     }
 
-    /// Connects, using TLS if a configuration is given.
     pub fn open_with(port: u16, tls: Option<&Arc<ClientConfig>>) -> io::Result<Connection> {
         Ok(Connection { stream: TestTransport::open(port, tls)?, last_id: 0 })
     }
@@ -56,7 +55,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends a command and returns its request id.
     pub fn send(
         &mut self,
         database: &str,
@@ -128,7 +126,6 @@ impl Connection {
         Ok(message)
     }
 
-    /// Reads until the server closes the connection.
     pub fn read_to_end(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Err(error) = self.stream.read_to_end(&mut bytes) {
@@ -160,7 +157,6 @@ impl Connection {
         reply
     }
 
-    /// Runs a command that must fail, and returns its code and message.
     pub fn fails(&mut self, database: &str, command: Document) -> (i32, String) {
         let shown = brief(&command);
         let reply = self.reply(database, command);
@@ -175,8 +171,7 @@ impl Connection {
         found.unwrap_or_else(|(code, message)| panic!("{shown}: {code} {message}"))
     }
 
-    /// Exhausts the cursor of the reply `first`. Returns its documents, or the error code and
-    /// message.
+    /// Reads a reply's cursor to the end.
     pub fn drain(
         &mut self,
         database: &str,
@@ -215,7 +210,6 @@ fn brief(command: &Document) -> String {
     text
 }
 
-/// Returns the code and message of a command error, first write error or write concern error.
 pub fn failure(reply: &Document) -> Option<(i32, String)> {
     let of = |error: &Document| {
         let code = error.get_i32("code").unwrap_or_default();

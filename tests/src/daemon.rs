@@ -34,7 +34,6 @@ pub struct DaemonLaunch {
     variables: Vec<(OsString, OsString)>,
 }
 
-/// Exit code and output of a finished process.
 #[derive(Debug)]
 pub struct FinishedProcess {
     pub code: Option<i32>,
@@ -141,8 +140,8 @@ impl Daemon {
         Connection::open(self.port)
     }
 
-    /// Waits for the first log line with the given log id, starting at line `from`. Panics if no
-    /// such line is logged.
+    /// Waits for a server log message with this `id` field, searching from the given line. Panics
+    /// if none appears.
     pub fn logged_since(&self, id: i64, from: usize) -> Value {
         let found = self.log.wait_for(id, from);
         found.unwrap_or_else(|| {

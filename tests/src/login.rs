@@ -16,7 +16,6 @@ pub struct TestLogin {
 }
 
 impl TestLogin {
-    /// Returns the internal user's credentials for a replica set key.
     pub fn of_member(key: &'static str) -> TestLogin {
         let (user, database) = MEMBER;
         TestLogin { database, user, password: key }

@@ -45,7 +45,6 @@ pub struct TestReplicaSet {
 }
 
 impl TestReplicaSet {
-    /// Starts `count` members without initiating the replica set.
     pub fn uninitiated(count: usize, args: &[&str]) -> TestReplicaSet {
         let directory = TempDir::with_prefix("quire-set-").expect("a temporary directory");
         let (tls, login) = (None, None);
@@ -56,7 +55,6 @@ impl TestReplicaSet {
         set
     }
 
-    /// Starts `count` members and initiates a replica set of all of them.
     pub fn started(count: usize) -> TestReplicaSet {
         TestReplicaSet::started_with(count, &[], |_| ())
     }
@@ -98,7 +96,6 @@ impl TestReplicaSet {
         self.add_launched(free_port(), &args)
     }
 
-    /// Starts another process with only the common arguments and the given ones.
     pub fn add_launched(&mut self, port: u16, args: &[&str]) -> usize {
         let slot = self.members.len();
         let data = self._directory.path().join(format!("node{slot}"));
@@ -180,12 +177,10 @@ impl TestReplicaSet {
         self.members[slot].extra_args = args.to_vec();
     }
 
-    /// Runs a command on the admin database of a member.
     pub fn admin(&self, slot: usize, command: Document) -> Document {
         self.connect(slot).ok("admin", command)
     }
 
-    /// Returns the members that are running and not paused.
     pub fn running(&self) -> Vec<usize> {
         let is_running = |slot: &MemberProcess| slot.daemon.is_some() && !slot.is_paused;
         (0..self.count()).filter(|slot| is_running(&self.members[*slot])).collect()
@@ -211,7 +206,6 @@ impl TestReplicaSet {
         slot.daemon = Some(slot.launch.clone().with(&slot.extra_args).start());
     }
 
-    /// Deletes all data of a stopped member.
     pub fn wipe(&mut self, slot: usize) {
         assert!(self.members[slot].daemon.is_none(), "the member is still running");
         std::fs::remove_dir_all(self.data(slot)).expect("the data directory is removed");
@@ -284,7 +278,6 @@ impl TestReplicaSet {
         self.wait_for("a primary", |set| set.running().into_iter().find(|slot| leads(set, *slot)))
     }
 
-    /// Returns the running members other than the primary.
     pub fn secondaries(&self) -> Vec<usize> {
         let primary = self.primary();
         self.running().into_iter().filter(|slot| *slot != primary).collect()
@@ -330,7 +323,6 @@ impl TestReplicaSet {
         reply.get_document("config").expect("a configuration").clone()
     }
 
-    /// Runs `replSetReconfig` with the next version and returns the reply.
     pub fn reconfigure(&self, slot: usize, change: impl FnOnce(&mut Document)) -> Document {
         let mut config = self.config(slot);
         let version = config.get_i32("version").expect("a version");
@@ -339,7 +331,6 @@ impl TestReplicaSet {
         self.connect(slot).reply("admin", doc! { "replSetReconfig": config })
     }
 
-    /// Inserts documents with these ids, using write concern `w`.
     pub fn insert(&self, slot: usize, ids: std::ops::Range<i32>, w: i32) {
         let documents: Vec<Document> = ids.map(|id| doc! { "_id": id }).collect();
         let concern = doc! { "w": w, "wtimeout": 60_000 };
@@ -347,7 +338,6 @@ impl TestReplicaSet {
         self.connect(slot).ok("test", command);
     }
 
-    /// Counts the test documents on one member.
     pub fn count_on(&self, slot: usize) -> i32 {
         let command = doc! {
             "count": "kept", "$readPreference": { "mode": "secondaryPreferred" },

@@ -116,7 +116,6 @@ fn half_closed_connection_does_not_hang() {
     while connection.receive().is_some() {}
 }
 
-/// Returns seed messages for mutation. None of the commands can shut down the server.
 fn seeds() -> Vec<Vec<u8>> {
     let commands = [
         doc! { "hello": 1, "client": { "driver": { "name": "x", "version": "1" } }, "$db": "admin" },

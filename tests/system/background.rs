@@ -16,7 +16,6 @@ struct ForkedServer {
     log: PathBuf,
 }
 
-/// Temporary directory for a server's data, log and pid files.
 struct ServerFiles {
     directory: TempDir,
 }
@@ -67,7 +66,6 @@ impl ForkedServer {
         Connection::open(self.port)
     }
 
-    /// Sends `SIGTERM` and waits for the process to exit.
     fn end(&self) {
         let Ok(handle) = pidfd_open(self.process, PidfdFlags::empty()) else { return };
         let _ = kill_process(self.process, Signal::TERM);

@@ -13,7 +13,6 @@ const IDLE_BYTES_MAX: u64 = 6 << 10;
 /// File descriptors reserved for other uses in this process.
 const OTHER_DESCRIPTORS: u64 = 200;
 
-/// Polls until the closure succeeds. Panics with its last error on timeout.
 pub(crate) fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + HANG_TIMEOUT;
     loop {
@@ -153,7 +152,6 @@ fn running(daemon: &Daemon, comment: &str) -> Vec<Document> {
     operations.filter(ours).cloned().collect()
 }
 
-/// Fills a collection and returns a `find` on it that takes minutes.
 fn slow_query(daemon: &Daemon, comment: &str) -> Document {
     let documents: Vec<Document> = (0..20_000).map(|id| doc! { "_id": id }).collect();
     daemon.connect().ok("test", doc! { "insert": "many", "documents": documents });

@@ -12,7 +12,6 @@ const DATABASE: &str = "damaged";
 const DOCUMENTS: i32 = 400;
 const TRIALS: usize = 12;
 
-/// Returns a document whose content is derived from its id.
 fn document(id: i32) -> Document {
     let bytes = Random::new(id.unsigned_abs().into()).bytes(1 << 10);
     doc! { "_id": id, "content": Binary { subtype: BinarySubtype::Generic, bytes } }
@@ -83,7 +82,7 @@ fn read_all(data: &Path, table: &str) -> ReadOutcome {
             ReadOutcome::Intact
         }
     };
-    // Point reads return correct data or the same corruption error.
+    // Point reads return correct data or a corruption error.
     for id in (0..DOCUMENTS).step_by(37) {
         let first = connection.reply(DATABASE, doc! { "find": "c", "filter": { "_id": id } });
         match connection.drain(DATABASE, first) {
@@ -148,7 +147,6 @@ fn truncated_manifest_never_yields_partial_data() {
 
 const UNCAUGHT: Option<i32> = Some(100);
 
-/// Returns the active log segment and the end offset of its data.
 fn active_segment(data: &Path) -> (PathBuf, usize) {
     let entries = fs::read_dir(data.join("log")).expect("readable");
     let mut segments: Vec<PathBuf> = entries.map(|entry| entry.expect("readable").path()).collect();

@@ -25,7 +25,6 @@ fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Returns the `opid` of each expensive operation that is running.
 fn running(connection: &mut Connection) -> Vec<i32> {
     let reply = connection.ok("admin", doc! { "currentOp": 1, "ns": { "$regex": "^expensive" } });
     let operations = reply.get_array("inprog").expect("a list").iter();
@@ -37,7 +36,6 @@ fn begin(connection: &mut Connection, expense: &ExpensiveCommand) {
     connection.send(DATABASE, (expense.command)(), MessageFlags::NONE, None).expect("a request");
 }
 
-/// Runs ordinary reads and writes, and a handshake on a new connection.
 fn serve_others(fresh: &FreshServer, known: &mut Connection) {
     for n in 0..5 {
         assert!(fresh.daemon.connect().ok("admin", doc! { "hello": 1 }).contains_key("ok"));

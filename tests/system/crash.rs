@@ -74,8 +74,7 @@ enum ToggledIndex {
     Either,
 }
 
-/// Runs the writers until `wanted` writes are acknowledged, then kills the server. Returns the
-/// total acknowledged.
+/// Kills the server once enough writes are acknowledged, and returns their total.
 fn write_and_kill(
     daemon: Daemon,
     wanted: usize,

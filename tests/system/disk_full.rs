@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const OUT_OF_DISK_SPACE: i32 = 14031;
-/// Log ids for the disk becoming full and for space becoming available.
+/// Ids of the server log messages for "disk full" and "space available again".
 const FULL: i64 = 7_100_010;
 const SPACE_AGAIN: i64 = 7_100_011;
 

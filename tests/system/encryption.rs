@@ -7,7 +7,7 @@ use quire_x509::authority::TestSubject;
 use rustls::ClientConfig;
 use std::sync::Arc;
 
-/// Log id for a connection whose use of TLS does not match the server's mode.
+/// Id of the log message for a connection that violates the TLS mode.
 const NOT_ENCRYPTED: i64 = 22988;
 
 pub(crate) fn tls_server(

@@ -22,7 +22,6 @@ fn fail_once(fresh: &FreshServer, commands: &[&str], mut data: Document) {
     fresh.daemon.connect().ok("admin", command);
 }
 
-/// Builds a driver handshake with the given application name.
 fn handshake(command: &str, application: &str) -> Document {
     let os = doc! { "type": "Linux" };
     let driver = doc! { "name": "d", "version": "1" };

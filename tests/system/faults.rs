@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 
-/// Starts three members with test commands enabled. Returns the replica set and its primary.
 fn started() -> (TestReplicaSet, usize) {
     let set = TestReplicaSet::started_with(3, &ARGS, |_| ());
     let primary = set.wait_until_healthy();

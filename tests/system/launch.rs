@@ -11,7 +11,7 @@ const BAD_OPTIONS: Option<i32> = Some(2);
 const NET_ERROR: Option<i32> = Some(48);
 const UNCAUGHT: Option<i32> = Some(100);
 
-/// Asserts that the server exits with `code` and one line on stderr that contains `says`.
+/// Asserts the exit code, and that stderr is one line containing the given text.
 fn assert_startup_fails(launch: &DaemonLaunch, code: Option<i32>, says: &str) -> FinishedProcess {
     let finished = launch.finish();
     assert_eq!(finished.code, code, "{launch:?}: {finished:#?}");

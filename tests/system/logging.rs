@@ -5,7 +5,6 @@ use quire_bson::{Bson, doc};
 use quire_tests::Daemon;
 use serde_json::Value;
 
-/// Stops the server and parses each log line as JSON.
 fn every_line(daemon: Daemon) -> Vec<Value> {
     daemon.signal(rustix::process::Signal::TERM);
     let finished = daemon.finish();

@@ -71,7 +71,6 @@ fn directory() -> TempDir {
     TempDir::with_prefix("quire-system-").expect("a temporary directory")
 }
 
-/// Returns the sorted relative paths under a directory. Directories end with a slash.
 fn listing(directory: &Path) -> Vec<String> {
     let mut names = Vec::new();
     collect(directory, directory, &mut names);

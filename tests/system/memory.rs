@@ -5,7 +5,6 @@ use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, doc};
 use quire_protocol::{MessageFlags, MsgRequest};
 use quire_tests::{Connection, failure};
 
-/// Startup options that set the cache size and the request memory limit to their minimum.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 
 /// Maximum allowed growth in peak resident memory: the cache size and request memory limit, plus
@@ -18,8 +17,6 @@ fn small_server() -> FreshServer {
     FreshServer::with(SMALL)
 }
 
-/// Inserts documents whose `n` values are in shuffled order. Each document has `bytes` bytes of
-/// padding.
 fn fill(connection: &mut Connection, documents: i32, bytes: usize) {
     let padding = Binary { subtype: BinarySubtype::Generic, bytes: vec![7; bytes] };
     for n in 0..documents {
@@ -137,7 +134,6 @@ fn concurrent_large_sorts_complete_or_are_rejected() {
     assert_bounded_growth(&mut fresh, before, "forty sorts");
 }
 
-/// Builds a 45 MB message with an unknown command.
 fn long_message() -> Vec<u8> {
     let bytes = vec![7; 15_000_000];
     let part = DocBuf::from(&doc! { "b": Binary { subtype: BinarySubtype::Generic, bytes } });

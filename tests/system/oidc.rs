@@ -34,7 +34,6 @@ impl HttpIdentityProvider {
         HttpIdentityProvider { issuer, provider }
     }
 
-    /// Returns a `saslStart` command with a token that is valid for one hour.
     fn login(&self) -> Document {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("a clock");
         let until = (now + Duration::from_secs(3600)).as_secs();

@@ -13,7 +13,6 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Returns the command that sets the connection rate limit and queue depth.
 fn limited(per_second: i32, waiting: i32) -> Document {
     doc! {
         "setParameter": 1,
@@ -117,7 +116,6 @@ fn rate_limited_requests_have_retry_labels() {
     }
 }
 
-/// Runs one command over a Unix domain socket.
 fn over_unix_socket(path: &Path, command: Document) -> std::io::Result<Document> {
     let mut stream = UnixStream::connect(path)?;
     stream.set_read_timeout(Some(HANG_TIMEOUT))?;

@@ -10,7 +10,6 @@ use tempfile::TempDir;
 
 const TEST_COMMANDS: [&str; 2] = ["--setParameter", "enableTestCommands=1"];
 
-/// Returns an aggregation that uses an operator added in MongoDB 8.1.
 fn newer() -> Document {
     doc! { "aggregate": "orders", "pipeline": [{ "$project": { "s": { "$sigmoid": "$sheets" } } }], "cursor": {} }
 }
@@ -45,7 +44,6 @@ fn recordings(directory: &Path) -> Vec<PathBuf> {
     entries.map(|entry| entry.expect("readable").path()).collect()
 }
 
-/// Records the shop workload followed by `commands`, ignoring their results.
 fn record(commands: &[Document]) -> TempDir {
     let kept = directory();
     let path = kept.path().to_str().expect("UTF-8");

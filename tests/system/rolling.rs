@@ -41,7 +41,6 @@ impl Application {
         self.must_reconnect.store(true, Ordering::Release);
     }
 
-    /// Writes until stopped and returns the number of acknowledged documents.
     fn write(&self) -> i32 {
         let (mut connection, mut written) = (None, 0);
         while !self.ends.load(Ordering::Acquire) {
@@ -51,7 +50,6 @@ impl Application {
         written
     }
 
-    /// Retries one write until a majority acknowledges it.
     fn write_one(&self, connection: &mut Option<Connection>, id: i32) {
         let deadline = Instant::now() + HANG_TIMEOUT;
         loop {
@@ -167,7 +165,6 @@ fn make_root(set: &mut TestReplicaSet) {
     set.log_in(ROOT);
 }
 
-/// Starts a replica set secured with [`KEY`] and a `root` user.
 fn secured_set(args: &[&str], tls: Option<Arc<ClientConfig>>) -> TestReplicaSet {
     let mut set = TestReplicaSet::uninitiated(3, args);
     if let Some(tls) = tls {

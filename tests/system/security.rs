@@ -14,7 +14,6 @@ const WAITING_FOR_CONNECTIONS: &str = "\"id\":23016,";
 const NO_EFFECT: &str = "\"id\":7100030,";
 const UNAUTHORIZED: i32 = 13;
 
-/// Returns the startup warnings that a shell would display.
 fn startup_warnings(daemon: &Daemon) -> Vec<String> {
     let reply = daemon.connect().ok("admin", doc! { "getLog": "startupWarnings" });
     let lines = reply.get_array("log").expect("lines");
@@ -50,7 +49,6 @@ fn incomplete_security_settings_fail_startup() {
     assert_eq!(listing(data.path()), [""; 0]);
 }
 
-/// Returns the paths under `root` that grant group or other permissions.
 fn open_to_others(root: &Path) -> Vec<PathBuf> {
     let mut open = Vec::new();
     for entry in fs::read_dir(root).expect("a directory") {

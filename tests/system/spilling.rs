@@ -13,7 +13,6 @@ const GROWTH_MAX: u64 = 768 << 20;
 
 const NUMBERS: i32 = 800_000;
 
-/// Builds an aggregation that runs `stages` on one 200-byte document per number below [`NUMBERS`].
 fn of_numbers(stages: &[Document]) -> Document {
     const AT_ONCE: i32 = 50_000;
     let first = (0..NUMBERS / AT_ONCE)

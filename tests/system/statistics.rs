@@ -12,8 +12,7 @@ const IDLE: Duration = Duration::from_secs(12);
 fn small_collection_size_ignores_other_memtable_data() {
     let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
-    // Fill the memtable with another collection's documents, so many that their size can only be
-    // estimated.
+    // Put enough documents of another collection in the memtable that its size must be estimated.
     let other: Vec<Document> =
         (0..2_000).map(|n| doc! { "_id": n, "a": "x".repeat(1_000) }).collect();
     connection.ok("test", doc! { "insert": "other", "documents": other });

@@ -1,5 +1,5 @@
-//! Controlling the clock and randomness of the release binary: `quireClock` affects the whole
-//! process, and `quireSeed` decides elections.
+//! Tests of `quireClock` and `quireSeed`, which control the release binary's clock and election
+//! randomness.
 
 use crate::FreshServer;
 use quire_bson::{Bson, DateTime, Document, doc};

@@ -36,12 +36,10 @@ fn forge(log: &SegmentLog, effect: Effect) -> LogIndex {
     index
 }
 
-/// Returns a log operation that no server can apply.
 fn poison() -> Effect {
     Effect::DropCollection { id: CollectionId(999_999) }
 }
 
-/// Returns a log operation that deletes `_id` 0 from the collection of the most recent insert.
 fn deletion(log: &SegmentLog) -> Effect {
     let decoded = entries(log).into_iter().filter_map(|entry| Effects::decode(&entry.payload).ok());
     let inserts = decoded.flat_map(|content| content.effects).filter_map(|effect| match effect {
@@ -55,7 +53,6 @@ fn deletion(log: &SegmentLog) -> Effect {
     Effect::DeleteRow { collection, row_key, revision: Timestamp::ZERO, id: None, before: None }
 }
 
-/// Returns a command that inserts a document large enough for its updates to be logged as diffs.
 fn insert_large() -> Document {
     doc! { "insert": "kept", "documents": [{ "_id": 0, "n": 0, "text": "x".repeat(10_000) }] }
 }

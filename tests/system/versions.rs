@@ -10,7 +10,6 @@ fn emulating(version: &str) -> FreshServer {
     FreshServer::with(&["--emulateVersion", version, "--setParameter", "enableTestCommands=1"])
 }
 
-/// Sends a `ping` with an invalid checksum.
 fn send_bad_checksum(connection: &mut Connection) {
     let body = DocBuf::from(&doc! { "ping": 1, "$db": "admin" });
     let request_id = connection.next_id();
@@ -73,7 +72,6 @@ fn legacy_query(flags: i32, to_return: i32, query: &Document) -> Vec<u8> {
     legacy_message(OpCode::Query, &[&flags, name, &[0; 4], &to_return, query.as_bytes()])
 }
 
-/// Returns the flags of an `OP_REPLY` and the `_id` of its first document.
 fn legacy_reply(connection: &mut Connection) -> (u32, Option<i32>) {
     let reply = connection.receive().expect("an answer");
     let id = reply.body().to_document().get_i32("_id").ok();

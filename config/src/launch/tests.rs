@@ -16,7 +16,6 @@ use crate::{
     Settings, SingleNodeMode, StorageEngine, Warning,
 };
 
-/// Loads the settings from the given file (as `/etc/mongod.conf`), variables and arguments.
 fn launch(file: &str, variables: &[(&str, &str)], args: &[&str]) -> Result<Launch, InvalidConfig> {
     let read_file = |path: &Path| {
         if path == Path::new("/etc/mongod.conf") {
@@ -258,7 +257,6 @@ fn log_components_have_own_verbosity() {
     assert_eq!(found, expected);
 }
 
-/// Returns a valid value for the setting.
 fn sample(setting: &Setting) -> &'static str {
     if let Support::Rejected { harmless: [first, ..], .. } = setting.support {
         return first;
@@ -278,7 +276,6 @@ fn sample(setting: &Setting) -> &'static str {
     }
 }
 
-/// Returns the additional flags without which a setting is rejected.
 fn required_flags(setting: &Setting) -> &'static [&'static str] {
     match setting.key {
         "processManagement.fork" | "systemLog.destination" | "systemLog.logRotate" => {
@@ -320,8 +317,7 @@ fn every_flag_behaves_as_declared() {
                     (vec![format!("{name}={value}")], value)
                 }
                 FlagValue::Mapped(pairs) => {
-                    // Test the last value that the flag accepts. The first value may disable the
-                    // feature, and related flags would then have no effect.
+                    // Test the flag's last value, since the first may disable the feature.
                     let (word, value) = pairs[pairs.len() - 1];
                     (vec![name.clone(), word.to_owned()], value)
                 }
@@ -494,10 +490,16 @@ fn help_and_version_take_precedence() {
 #[test]
 fn unsatisfiable_security_settings_fail_startup() {
     let cases: &[(&[&str], &str)] = &[
-        (&["--tlsMode", "allowTLS"], "(--tlsMode allowTLS): requires a server certificate"),
+        (&["--tlsMode", "allowTLS"], "(--tlsMode allowTLS): TLS requires a server certificate"),
         (&["--sslOnNormalPorts"], "(--tlsMode requireTLS): requires a server certificate"),
-        (&["--tlsCertificateKeyFile", "/c"], "(--tlsCertificateKeyFile): requires TLS"),
-        (&["--tlsAllowInvalidCertificates"], "(--tlsAllowInvalidCertificates): requires TLS"),
+        (
+            &["--tlsCertificateKeyFile", "/c"],
+            "(--tlsCertificateKeyFile): this setting requires TLS",
+        ),
+        (
+            &["--tlsAllowInvalidCertificates"],
+            "(--tlsAllowInvalidCertificates): this setting requires TLS",
+        ),
         (&["--tlsMode", "preferTLS", "--tlsFIPSMode"], "not FIPS 140 certified"),
         (
             &["--tlsMode", "preferTLS", "--tlsCertificateSelector", "s"],
@@ -505,7 +507,7 @@ fn unsatisfiable_security_settings_fail_startup() {
         ),
         (
             &["--clusterAuthMode", "x509"],
-            "(--clusterAuthMode x509): requires net.tls.mode preferTLS",
+            "(--clusterAuthMode x509): X.509 cluster authentication requires net.tls.mode preferTLS",
         ),
         (&["--clusterIpSourceAllowlist", "10.0.0.0/8"], "by source address is not supported"),
     ];
@@ -684,7 +686,7 @@ fn bad_command_line_gives_one_line_error() {
         (&["--slowOpSampleRate", "1.5"], "expected a number from 0 to 1"),
         (&["--slowOpSampleRate", "NaN"], "expected a number from 0 to 1"),
         (&["--setParameter", "a"], "expected name=value"),
-        (&["--setParameter", "=1"], "no name"),
+        (&["--setParameter", "=1"], "missing parameter name"),
         (
             &["--replSet="],
             "Bad value for replication.replSetName (--replSet): '': expected the name",
@@ -764,7 +766,7 @@ fn bad_variable_gives_one_line_error() {
         ("QUIRE_SYSTEM_LOG_COMPONENT_X_VERBOSITY", "1", "Unrecognized environment variable"),
         ("QUIRE_NET_PORT", "x", "Bad value for QUIRE_NET_PORT: 'x': expected an integer"),
         ("QUIRE_CONFIG", "/none", "Error opening config file '/none'"),
-        ("QUIRE_SET_PARAMETER_", "1", "no name"),
+        ("QUIRE_SET_PARAMETER_", "1", "missing parameter name"),
     ];
     for (name, value, expected) in cases {
         let message = load_error("", &[(name, value)], &[]);

@@ -39,7 +39,6 @@ impl RoleName {
         RoleName { role: role.into(), database: database.into() }
     }
 
-    /// Returns the `_id` of the role's document.
     pub fn id(&self) -> String {
         format!("{}.{}", self.database, self.role)
     }

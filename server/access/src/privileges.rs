@@ -79,7 +79,6 @@ impl Privileges {
         self.list.iter().any(|known| known.resource.covers(target))
     }
 
-    /// Returns whether any privilege applies to something in `database`.
     pub fn covers_any_in(&self, database: &str) -> bool {
         self.list.iter().any(|known| known.resource.matches_database(database))
     }

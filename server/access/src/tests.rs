@@ -301,7 +301,6 @@ fn restrictions_check_client_and_server_address() {
     }
 }
 
-/// Returns a user document in MongoDB's format, with the password `pencil`.
 fn stored_user() -> Document {
     let credentials = ScramMechanism::ALL.map(|mechanism| {
         let salt = vec![5; mechanism.salt_bytes()];

@@ -22,8 +22,7 @@ mod tests;
 
 use quire_context::Command;
 
-/// All commands, by family. To add one, create its file and list it in its family's `mod` lines and
-/// `COMMANDS` table.
+/// All commands, by family. Register a new command in its family's `COMMANDS` table.
 pub const FAMILIES: &[&[&Command]] = &[
     access_control::COMMANDS,
     administration::COMMANDS,

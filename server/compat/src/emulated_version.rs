@@ -18,8 +18,7 @@ pub type ServerVersion = (u8, u8);
 #[derive(Debug, PartialEq, Eq)]
 struct Release {
     version: ServerVersion,
-    /// The reported patch version. It is a late one, because drivers check the patch version to
-    /// detect server bug fixes.
+    /// A recent patch version, because drivers check it to detect server bug fixes.
     patch: u8,
     wire_version: i32,
 }

@@ -126,7 +126,7 @@ impl Api {
         Api { unstable, ..self }
     }
 
-    /// Adds a check that `apiStrict` runs on the values nested inside the command.
+    /// Adds an `apiStrict` check for the command's nested values.
     pub const fn with_nested_check(self, nested_check: NestedApiCheck) -> Api {
         Api { nested_check, ..self }
     }

@@ -63,7 +63,7 @@ pub enum Role {
     Leader,
     #[default]
     Follower,
-    /// Running a pre-vote to check whether it could win an election.
+    /// A member in the pre-vote phase.
     PreCandidate,
     Candidate,
 }
@@ -239,8 +239,8 @@ impl Core {
         }
     }
 
-    /// Returns how far this member's log will be known to match the leader's once the append
-    /// message is processed, or `None` if the message will be rejected.
+    /// Returns the log prefix known to match the leader's after this append, or `None` if the
+    /// append will be rejected.
     fn agreement(&self, message: &Consensus) -> Option<Agreement> {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;

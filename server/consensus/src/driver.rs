@@ -81,8 +81,7 @@ pub(crate) struct ReplicaShared {
     pub(crate) meter: Arc<WorkMeter>,
     pub(crate) seen_step: Mutex<ObservedStep>,
     view: Mutex<MemberView>,
-    /// True if this member is the only one in the replica set. Copied from the member's status,
-    /// because it is read on every write.
+    /// True if the replica set has only this member. Cached here because every write reads it.
     pub(crate) is_alone: AtomicBool,
     machine: Arc<dyn StateMachine>,
     pub(crate) transport: Arc<dyn Transport>,
@@ -132,8 +131,8 @@ impl Submitted {
         Submitted { state: Pending::Queued(ticket) }
     }
 
-    /// If the Raft member was idle when the proposal was submitted, commits the proposal on the
-    /// calling thread. In either case, returns a handle with which the caller awaits the outcome.
+    /// Returns a handle for awaiting the outcome. If Raft was idle at submission, first commits the
+    /// proposal on the calling thread.
     pub fn commit(mut self) -> Ticket {
         match std::mem::replace(&mut self.state, Pending::Taken) {
             Pending::Inline(shared, proposal) => shared.commit_inline(proposal),
@@ -144,8 +143,7 @@ impl Submitted {
 }
 
 impl Drop for Submitted {
-    /// Commits the proposal even though its submitter dropped this handle without waiting for the
-    /// result.
+    /// Commits the proposal even if the caller does not wait for the result.
     fn drop(&mut self) {
         if let Pending::Inline(shared, proposal) =
             std::mem::replace(&mut self.state, Pending::Taken)
@@ -277,8 +275,8 @@ impl ReplicaShared {
         self.release();
     }
 
-    /// Starts another batch if queued proposals are ready and the calling thread should process
-    /// them itself, instead of the replica thread.
+    /// Starts another batch on the calling thread, if proposals are ready and inline processing is
+    /// allowed.
     fn next_inline_batch(&self) -> Option<DriverBatch> {
         let mut queue = self.queue.lock();
         let takes = !queue.waiting.is_empty() && self.batching_delay(&queue).is_none();
@@ -388,7 +386,7 @@ impl ReplicaShared {
         self.queue.lock().reject_unless(writable, LostCause::NotLeader);
     }
 
-    /// Ends exclusive use of the member and wakes the replica thread if work remains.
+    /// Releases the Raft member and wakes the replica thread if work remains.
     fn release(&self) {
         let mut queue = self.queue.lock();
         queue.busy_since = None;

@@ -5,8 +5,8 @@
 
 use quire_log::Term;
 
-/// The number of Raft terms reserved for each incarnation. No replica set will use this many, so
-/// leaders of different incarnations never share a term.
+/// Raft terms reserved per incarnation. The range is large enough that incarnations never share a
+/// term.
 const INCARNATION_TERMS: u64 = 1 << 24;
 
 /// Upper bound on the elections that a member can miss while offline: one every 30 seconds for a
@@ -24,8 +24,8 @@ pub(crate) fn first_term(incarnation: u64) -> Term {
     Term(incarnation.saturating_mul(INCARNATION_TERMS))
 }
 
-/// Returns whether a member at term `own` could plausibly have missed all the elections up to the
-/// received term `heard`.
+/// Returns whether a received term is plausible, given how many elections this member could have
+/// missed.
 pub(crate) fn is_plausible_term(own: Term, heard: Term) -> bool {
     let missed = heard.0.saturating_sub(own.0);
     missed == 0 || (missed <= ELECTIONS_MISSED_MAX && incarnation_of(own) == incarnation_of(heard))
@@ -40,8 +40,8 @@ pub(crate) fn is_impossible_term(term: Term) -> bool {
         || elections >= INCARNATION_TERMS - ELECTIONS_MISSED_MAX
 }
 
-/// Returns a term higher than any term in which a member may have voted, given the term `last` of
-/// its last log entry.
+/// Returns a term higher than any in which a member may have voted. `last` is the term of the
+/// member's last log entry.
 pub(crate) fn later_than_any_vote(last: Term) -> Term {
     Term(last.0.saturating_add(ELECTIONS_MISSED_MAX / 2))
 }

@@ -106,8 +106,8 @@ pub struct Member {
 /// The results of one `process_ready` call.
 #[derive(Default)]
 pub struct ReadyOutcome {
-    /// Set if all uncommitted proposals were lost, along with any writes that depend on them. The
-    /// caller must handle the loss before it answers any proposer.
+    /// Set if all uncommitted proposals were lost, along with dependent writes. Handle this before
+    /// reporting any proposal's outcome.
     pub lost: Option<LostCause>,
     answers: Vec<(Waiter, Result<Committed, ProposalLost>)>,
     pub changed: bool,
@@ -123,7 +123,7 @@ impl ReadyOutcome {
         !self.answers.is_empty()
     }
 
-    /// Merges earlier results into these, keeping their order.
+    /// Prepends the results in `earlier`.
     pub(crate) fn merge_earlier(&mut self, earlier: &mut ReadyOutcome) {
         if !earlier.answers.is_empty() {
             earlier.answers.append(&mut self.answers);
@@ -359,8 +359,8 @@ impl Member {
         self.applier.set_delay(seconds);
     }
 
-    /// Sets the replica set's arbiters. `own` says whether this member is an arbiter, and is `None`
-    /// if the configuration omits this member.
+    /// Sets the replica set's arbiters. `own` says whether this member is one (`None` if it is not
+    /// in the configuration).
     pub fn set_witnesses(&mut self, witnesses: BTreeSet<u64>, own: Option<bool>) {
         if self.arbiters.update(witnesses, own, &*self.machine) {
             self.receiver.set_partial(true);
@@ -395,7 +395,8 @@ impl Member {
         }
     }
 
-    /// Becomes the only voter of a new replica set. The caller must propose its configuration next.
+    /// Becomes the only voter of a new replica set. The caller must then propose the set's
+    /// configuration.
     pub fn bootstrap(&mut self) -> Result<(), RecoveryError> {
         self.log.set_gap(None)?;
         self.restart_core(Arc::new(Membership::alone(self.node)))?;

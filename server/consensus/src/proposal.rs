@@ -69,7 +69,7 @@ impl Ticket {
         Ticket { state: State::Done(outcome) }
     }
 
-    /// Stores a proposal's outcome in its future if the outcome has already arrived.
+    /// Caches the outcome if it has already arrived.
     pub(crate) fn resolve_if_ready(mut self) -> Ticket {
         if let State::Waiting(receiver) = &mut self.state
             && let Ok(Some(outcome)) = receiver.try_recv()
@@ -115,7 +115,7 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Creates a payload that is charged for its own size plus `more` bytes of memory.
+    /// Creates a payload whose accounted size includes extra bytes.
     pub fn with_extra_weight(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
         Payload { bytes, weight, is_exempt: false }

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 /// Maximum number of queued peer messages. Further ones are dropped, which Raft tolerates.
 const MESSAGES_MAX: usize = 4_096;
 
-/// Maximum total size of the peer messages that a network thread processes itself, rather than
-/// handing them to the replica thread. The network thread serves other connections too.
+/// Maximum bytes of peer messages that a network thread processes inline, since it also serves
+/// other connections. Larger batches go to the replica thread.
 const INLINE_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// Maximum time to collect new proposals while the previous batch is still replicating. Batching
@@ -30,8 +30,7 @@ pub(crate) struct ProposalQueue {
     /// The total size of the queued proposals that are exempt from the queue's size limit.
     exempt_bytes: usize,
     pub(crate) messages: VecDeque<(u64, Message)>,
-    /// Set when a direct call on the Raft member, bypassing this queue, may have left work to
-    /// process.
+    /// Set when a call that bypassed this queue may have left work to process.
     pub(crate) has_pending_work: bool,
     /// When the current batch of work started, or `None` if no thread is running the Raft member.
     pub(crate) busy_since: Option<Instant>,
@@ -96,8 +95,6 @@ impl ProposalQueue {
             && taken.saturating_add(bytes) <= options.queue_bytes_max
     }
 
-    /// Returns whether any queued proposal has bytes that do not count towards the queue's size
-    /// limit.
     pub(crate) fn has_exempt(&self) -> bool {
         self.exempt_bytes > 0
     }

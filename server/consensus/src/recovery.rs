@@ -77,8 +77,8 @@ pub(crate) fn check(
         return Err(RecoveryError::LogBehindData { log_last: last, applied: applied.index });
     }
     if applied.index > last {
-        // The log has lost entries that were already applied. Unless their range was recorded, mark
-        // the extent of the loss as unknown.
+        // The log has lost applied entries. Record a gap of unknown size, unless a gap is already
+        // recorded.
         log.set_gap(log.gap().or(Some(Gap::UNKNOWN)))?;
         log.restart_after(applied.index, applied.term)?;
     }

@@ -146,9 +146,8 @@ impl Replica {
         })
     }
 
-    /// Proposes a log entry. Calls must be made in timestamp order. `epoch` is the value that
-    /// [`Replica::epoch`] had when the write was prepared. That counter increases whenever
-    /// in-flight proposals are lost, so a write that depends on lost proposals is rejected.
+    /// Proposes a log entry. Calls must be made in timestamp order. Fails if [`Replica::epoch`] has
+    /// changed since the write was prepared, because the write may depend on lost proposals.
     ///
     /// An error guarantees that nothing was written.
     pub fn propose(
@@ -465,7 +464,6 @@ impl Replica {
     }
 }
 
-/// Drives a single-node replica set until it is elected and writable.
 fn elect_single_node(member: &mut Member) -> Result<(), RecoveryError> {
     loop {
         let ready = member.process_ready(&NoPeers);

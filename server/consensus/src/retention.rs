@@ -10,8 +10,7 @@ use quire_log::{LogError, LogIndex, LogStore, Timestamp};
 pub enum Retention {
     /// Retains the given number of log entries, regardless of their size.
     Entries(u64),
-    /// Retains the newest entries up to `bytes`, and all entries of the last `seconds` regardless
-    /// of size.
+    /// Retains the newest entries up to a size limit, and all entries younger than an age limit.
     Size { bytes: u64, seconds: u64 },
 }
 
@@ -41,9 +40,8 @@ impl Retention {
                 }
                 let seconds = u32::try_from(seconds).unwrap_or(u32::MAX);
                 let oldest = Timestamp::new(now_seconds.saturating_sub(seconds), 0);
-                // Use a lower bound for the first entry in the retention period instead of
-                // searching for the entry. This may retain a little more, but reads no entries, so
-                // even a corrupt segment can be purged.
+                // Estimate where the retention period starts. This may retain a little more, but
+                // reads no entries, so even a corrupt segment can be purged.
                 Ok(log.first_since_lower_bound(oldest)?.min(by_size))
             }
         }

@@ -57,8 +57,8 @@ impl ReplicaTimers {
         let tick = if tick.is_zero() { IDLE_SLEEP } else { tick };
         let Some(at) = self.commit_broadcast_at else { return tick };
         match at.saturating_duration_since(Instant::now()) {
-            // The commit index broadcast is overdue, but another thread is running the member and
-            // will probably send it. Sleep briefly instead of spinning.
+            // The broadcast is overdue, but another thread is driving Raft and will probably send
+            // it. Sleep briefly instead of spinning.
             Duration::ZERO => tick.min(COMMIT_BROADCAST_DELAY),
             left => tick.min(left),
         }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const STEP_MAX: Duration = Duration::from_secs(10);
 const BYTES_A_SECOND: u64 = 1 << 20;
 
-/// Lets other threads see how many log append and apply steps the member has started, and the size
-/// in bytes of the current step.
+/// The number of append and apply steps started, and the current step's size. Read by other
+/// threads.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMeter {
     steps: AtomicU64,
@@ -34,8 +34,7 @@ impl ObservedStep {
         ObservedStep { step: 0, since: Instant::now() }
     }
 
-    /// Returns whether the member is still making progress, rather than hung, in the work that it
-    /// started at `batch_start`.
+    /// Returns whether the member is still making progress on its current batch.
     pub(crate) fn is_progressing(&mut self, meter: &WorkMeter, batch_start: Instant) -> bool {
         let step = meter.steps.load(Ordering::Relaxed);
         if step != self.step {

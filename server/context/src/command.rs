@@ -63,7 +63,6 @@ impl Command {
         self
     }
 
-    /// Adds a check that can reject a read concern level depending on the request.
     pub const fn checking_read_level(mut self, check: CheckReadLevel) -> Command {
         self.properties.check_read_level = Some(check);
         self

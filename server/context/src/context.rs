@@ -91,7 +91,6 @@ impl<'a> Context<'a> {
         read_arguments(self.operation.command.name, self.body())
     }
 
-    /// Returns the value of the command's first field.
     pub fn target(&self) -> RawValue<'a> {
         self.body().nth(0).map_or(RawValue::Null, |element| element.value())
     }

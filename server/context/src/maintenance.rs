@@ -54,8 +54,7 @@ impl Watch for BackgroundWork<'_> {
     }
 }
 
-/// The Raft groups that this member can write to, each paired with the `Watch` that interrupts its
-/// maintenance.
+/// This member's writable Raft groups, each with the interruption check for its maintenance.
 type MaintainedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
 impl Server {
@@ -119,7 +118,7 @@ impl Server {
         all
     }
 
-    /// Runs all expiry work immediately after a test has advanced the clock by `time`.
+    /// Runs all expiry work after a test has advanced the clock.
     pub async fn on_clock_advanced(&self, time: Duration) {
         self.session_upkeep().keep_sessions_in_use(self.now_millis());
         self.cursors().age_by(time);
@@ -215,8 +214,7 @@ impl Server {
         }
     }
 
-    /// Drops orphaned temporary collections. Called at startup, when a collection is orphaned, and
-    /// when this member's replica set role changes. Returns false if the call must be retried.
+    /// Drops orphaned temporary collections. Returns false if the call must be retried.
     pub async fn drop_orphans(&self) -> bool {
         let mut is_done = true;
         for (group, watch) in self.maintained_groups() {
@@ -268,8 +266,8 @@ impl Server {
         }
     }
 
-    /// Returns the change counters that `wait_for_orphans` waits on. Read them before dropping
-    /// orphaned temporary collections, so that no wake-up is missed.
+    /// Returns the change counters to pass to `wait_for_orphans`. Call before dropping orphaned
+    /// temporary collections, so that no wake-up is missed.
     pub fn orphans_generation(&self) -> (u64, u64) {
         (self.temporaries().changed().generation(), self.topology().changed.generation())
     }

@@ -59,8 +59,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Opens a collection for writing, after checking that the user has the privileges `actions` on
-    /// it.
+    /// Checks the given privileges and opens a collection for writing.
     pub fn writer<'w>(
         &'w self,
         namespace: &'w Namespace,
@@ -117,8 +116,8 @@ impl<'a> Context<'a> {
         Ok(&self.server.groups().of(database).sequencer)
     }
 
-    /// Removes the details from an error that was raised while processing the stored documents of `namespace`,
-    /// unless the user may read them. Such errors quote values: a duplicate key, or the input of a failed conversion.
+    /// Removes an error's details unless the user may read the namespace. Errors can quote stored
+    /// values, such as a duplicate key.
     pub fn redact_error(&self, namespace: &Namespace, error: CommandError) -> CommandError {
         if ends_command(&error) || self.allows(&target_of(namespace), &[PrivilegeAction::Find]) {
             return error;

@@ -49,13 +49,12 @@ pub struct DescribedNamespace {
     pub collection: Option<Arc<Collection>>,
 }
 
-/// Opens a collection, view or virtual collection for a query. Requires `find`.
+/// Opens a collection, view or virtual collection. Requires the `find` privilege.
 pub fn resolve(context: &Context<'_>, requested: Namespace) -> Result<ResolvedNamespace> {
     resolve_for(context, requested, PrivilegeAction::Find)
 }
 
-/// Opens a namespace for a command that scans documents without returning them, and so requires the
-/// privilege `action` instead of `find`.
+/// Like `resolve`, but requires the given privilege instead of `find`.
 pub fn resolve_for(
     context: &Context<'_>,
     requested: Namespace,
@@ -96,8 +95,8 @@ pub fn authorize_listing(context: &Context<'_>, listing: &SessionListing) -> Res
     }
 }
 
-/// Opens a namespace for a statistics stage such as `$collStats` or `$indexStats`. Requires the
-/// privilege `action`, except inside a view definition.
+/// Opens a namespace for a statistics stage such as `$collStats`. Requires the given privilege,
+/// except inside a view definition.
 pub fn describe(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -106,8 +105,8 @@ pub fn describe(
     constants: &Constants,
 ) -> Result<DescribedNamespace> {
     require_for_stage(context, &requested, action, constants)?;
-    // On a view, `$collStats` reports on the view itself. Other statistics stages must come first
-    // in a pipeline, so they are valid only on a view that has no stages.
+    // `$collStats` reports on the view itself. Other statistics stages must come first, so they
+    // fail on a view that has stages of its own.
     if action == PrivilegeAction::CollStats
         && let Some(view) = catalog.find(&requested).filter(|found| found.is_view())
     {
@@ -221,8 +220,7 @@ impl ResolvedNamespace {
         self.settings.as_ref()?.allowed_indexes(&self.namespace)
     }
 
-    /// Returns the virtual collection that the name resolved to, but only if that collection
-    /// behaves like a capped collection, as the oplog does.
+    /// Returns the virtual collection if it is log-like, such as the oplog.
     pub fn log(&self) -> Option<&VirtualCollection> {
         self.virtual_collection
             .as_ref()

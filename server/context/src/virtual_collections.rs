@@ -69,8 +69,7 @@ impl VirtualCollection {
         VirtualCollection { shape, begin: Box::new(move |scan| Box::new(begin(scan))) }
     }
 
-    /// Creates an unordered virtual collection. Each scan calls `maker` to get a new document
-    /// generator.
+    /// Creates an unordered virtual collection from a factory of document generators.
     fn from_makers<M: DocumentGenerator + 'static>(
         maker: impl Fn() -> M + Send + Sync + 'static,
     ) -> VirtualCollection {

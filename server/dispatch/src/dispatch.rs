@@ -281,8 +281,7 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
 fn count(server: &Server, class: OperationClass) {
     let counters = server.counters();
     let counter = match class {
-        // Write commands are not counted in `opcounters` here, because they count each of their
-        // statements themselves.
+        // Write commands update `opcounters` themselves, once per statement.
         OperationClass::Insert
         | OperationClass::Update
         | OperationClass::Delete

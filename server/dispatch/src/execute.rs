@@ -67,7 +67,7 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// Executes a command between the waits for its read concern and its write concern.
+/// Waits for the read concern, executes the command, then waits for the write concern.
 async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Reply> {
     if context.concerns.needs_wait_before() {
         with_deadline(Box::pin(concerns::wait_for_read_concern(&context.session())), context)

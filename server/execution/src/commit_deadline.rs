@@ -18,8 +18,6 @@ use std::time::{Duration, Instant};
 /// A factory for sleep futures.
 pub type Timer = Box<dyn Fn(Duration) -> BoxedFuture<'static, ()> + Send + Sync>;
 
-/// The limit on how long one command waits for its writes to commit. Without a limit, the command
-/// waits until the outcome is known.
 #[derive(Debug, Default)]
 pub struct CommitDeadline {
     limit: Option<Limit>,

@@ -86,13 +86,12 @@ pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 /// milliseconds even if it is small.
 pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
-/// How many timestamp ranges of lost proposals are remembered. Each loss, such as a leader change,
-/// adds one range. No write stays in progress across more losses than this.
+/// Number of lost-proposal timestamp ranges to remember (one per loss, such as a leader change). No
+/// running write outlives this many losses.
 const LOST_RANGES_MAX: usize = 16;
 
-/// How far the log has been applied. When building this value, read `generation`, then `epoch`,
-/// then `applied`. A concurrent change is then either included, or advances the live counter past
-/// this `generation`.
+/// How far the log has been applied. Read `generation`, then `epoch`, then `applied`, so that any
+/// concurrent change is either included or has a later `generation`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// A counter that is incremented whenever log entries are applied or lost. Waiting writers
@@ -160,15 +159,15 @@ impl ConcurrencyControl {
     fn discard_lost(&mut self, applied: Timestamp) {
         self.catalog_change = Timestamp::ZERO;
         self.evicted.clear();
-        // Record all unapplied writes as lost. Some of them may still be applied later, but writers
-        // that depend on them must read again anyway.
+        // Treat all unapplied writes as lost, even though some may still commit. Dependent writers
+        // must read again.
         self.lost_ranges.push_back((self.progress.applied, self.last));
         self.proposed = applied;
         // Never assign a timestamp below the applied one, which may come from another leader with a
         // faster clock.
         self.last = self.last.max(applied);
-        // A write based on a row version that never committed must fail conflict checking. So
-        // restart the tracking of writes from just after the last timestamp ever assigned.
+        // Track writes only after the last assigned timestamp, so that a write based on a lost row
+        // version fails the conflict check.
         self.pending = Pending::over(self.last.next());
         self.greatest = GreatestKeys::default();
         if self.lost_ranges.len() > LOST_RANGES_MAX {

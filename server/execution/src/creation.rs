@@ -104,9 +104,8 @@ fn creation_with_indexes(
     Ok(effects)
 }
 
-/// Plans the creation of a collection with default options, for callers that add more changes to
-/// the same log entry. Also returns a scratch catalog that contains only this collection, from
-/// which those changes can take unused ids.
+/// Plans the creation of a collection with default options. Also returns a scratch catalog with
+/// only this collection, which supplies ids for further changes in the same log entry.
 pub fn plan_collection(
     catalog: &Catalog,
     identities: &dyn IdentitySource,

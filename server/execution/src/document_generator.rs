@@ -93,7 +93,7 @@ impl GeneratedDocuments {
         }
     }
 
-    /// Returns true if the source found nothing yet but has more input to scan.
+    /// Returns true if the source has more input to scan.
     pub(crate) fn has_backlog(&self) -> bool {
         self.generator.has_backlog()
     }

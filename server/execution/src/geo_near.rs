@@ -18,11 +18,11 @@ use std::sync::Arc;
 
 /// A geospatial proximity search in progress.
 pub struct NearestDocuments {
-    /// A scan of the whole search area that is never executed. It is used to detect catalog
-    /// changes, and as the template for the scan of each distance band (ring).
+    /// The template for the scan of each distance band (ring). Never executed, but also used to
+    /// detect catalog changes.
     base_scan: Scan,
     rings: NearRings,
-    /// The pipeline that sorts the documents of one ring by distance.
+    /// Sorts the documents of one distance band (ring).
     sort: Pipeline,
     hint: Option<Hint>,
     ring: Option<Box<Query>>,

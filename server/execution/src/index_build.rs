@@ -43,9 +43,8 @@ pub async fn build(sequencer: &Sequencer, mut registration: IndexBuildGuard<'_>)
 async fn run(sequencer: &Sequencer, registration: &IndexBuildGuard<'_>) -> Result<()> {
     let watch = registration.watch;
     FillPhase::new(sequencer, registration.collection, &registration.indexes, watch).run().await?;
-    // A write that was checked for uniqueness before the index was complete may have missed a
-    // duplicate. Wait until all such writes are applied, so that the final duplicate check sees
-    // them.
+    // Writes checked against the incomplete index may have added duplicates. Wait until they are
+    // applied, so that the final check sees them.
     sequencer.caught_up().await;
     let (collection, indexes) =
         building(sequencer, registration.collection, &registration.indexes)?;

@@ -55,7 +55,7 @@ thread_local! {
     static USED_UP: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work` with the given time slice length. Returns true if `work` used up a whole time slice.
+/// Runs `work` and returns whether it used up a whole time slice.
 pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     USED_UP.set(false);
     let before = LENGTH.replace(length);

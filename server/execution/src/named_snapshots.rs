@@ -164,10 +164,9 @@ pub async fn fork_database(
 struct Origin<'c> {
     state: Arc<str>,
     collections: Vec<&'c Collection>,
-    /// The catalog change that saves a temporary snapshot, needed when copying a database's current
-    /// state.
+    /// Creates a temporary snapshot when forking a database's current state.
     save_effect: Option<Effect>,
-    /// The next unused collection and index ids, allowing for the ids that `save_effect` uses.
+    /// The next unused collection and index ids, after those of the temporary snapshot.
     free: NextIds,
 }
 
@@ -238,8 +237,7 @@ fn save_effect<'c>(
     Ok(Effect::CreateSnapshot { name: name.clone(), collections: ids, free: catalog.next_ids() })
 }
 
-/// Appends the catalog changes that drop a database's collections and, unless `stays` is set, the
-/// database itself.
+/// Appends the changes that drop a database's collections and, optionally, the database itself.
 fn drop_database(catalog: &Catalog, database: &str, stays: bool, effects: &mut Vec<Effect>) {
     let collections = catalog.collections_of(database);
     effects.extend(collections.map(|gone| Effect::DropCollection { id: gone.id }));
@@ -271,8 +269,7 @@ fn forks<'c>(
     effects
 }
 
-/// Returns the next free collection and index ids, after allocating ids from `free` for the given
-/// collections and their indexes.
+/// Returns the next free ids after allocating one for each collection and each of its indexes.
 fn ids_after<'c>(free: NextIds, collections: impl Iterator<Item = &'c Collection>) -> NextIds {
     collections.fold(free, |NextIds { collection, index }, next| {
         let indexes = u32::try_from(next.indexes.len()).unwrap_or(u32::MAX);

@@ -232,8 +232,8 @@ impl OpenTransaction {
         if !self.has_written() {
             return Ok(());
         }
-        // Free the transaction's copies of its written documents now, before taking the sequencer's
-        // lock. Freeing may be slow, and it makes room for building the log entry.
+        // Free the written documents before taking the sequencer's lock: freeing may be slow, and
+        // it makes room for the log entry.
         self.inner.lock().release_rows();
         let mut sequenced = loop {
             let proposed = self.sequencer.commit_transaction(&mut self.inner.lock());

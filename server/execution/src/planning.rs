@@ -235,9 +235,8 @@ pub fn choose_with(
         &mut access
     {
         planner_input.clone_from(&key_filter);
-        // A covered index scan holds one storage snapshot from start to end only if the query
-        // ignores document order. Such a query reads all its input before replying, so an idle
-        // cursor never holds the snapshot.
+        // Pin one snapshot for a covered index scan only if document order is irrelevant. Such
+        // queries read all input before replying, so idle cursors hold no snapshot.
         let sees_order = !plan_request.any_order || !order.is_empty();
         *pins_snapshot = !sees_order && matches!(entry_use, EntryUse::Fields(_));
     }

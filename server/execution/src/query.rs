@@ -60,7 +60,7 @@ pub struct FindOutput {
     pub record_id: bool,
 }
 
-/// The output field for `showRecordId`; `RECORD_ID` is the corresponding metadata key.
+/// The output field for `showRecordId`.
 const RECORD_ID_FIELD: &str = "$recordId";
 const RECORD_ID: &str = "recordId";
 
@@ -92,8 +92,7 @@ pub trait ForeignPlanner {
 #[derive(Default)]
 struct ForeignQueries(Vec<Option<Box<Query>>>);
 
-/// Gives pipeline stages access to their sub-queries on other collections, until the query next
-/// yields.
+/// Lets pipeline stages read other collections until the query next yields.
 struct ForeignStep<'a> {
     queries: &'a mut ForeignQueries,
     step: QueryStep<'a>,
@@ -156,8 +155,7 @@ pub struct Query {
     foreign: ForeignQueries,
 }
 
-/// A document source, together with the state that it needs to produce rows until the query next
-/// yields.
+/// A document source and the state it needs for one time slice.
 struct SourceStep<'a> {
     source: &'a mut DocumentSource,
     record_id: bool,
@@ -221,7 +219,8 @@ impl Input for SourceStep<'_> {
     }
 }
 
-/// Feeds owned documents to `output` until it stops, the time slice expires or `next` is exhausted.
+/// Pushes documents until the output stops accepting them, the time slice expires or the input
+/// ends.
 fn emit_owned(
     mut next: impl FnMut() -> Result<Option<DocBuf>>,
     as_row: fn(RawDoc<'_>) -> PipelineRow<'_>,

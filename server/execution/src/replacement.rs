@@ -112,7 +112,7 @@ pub struct Replacement<'a> {
     namespace: Namespace,
     target: Namespace,
     before: TargetDefinition,
-    /// The options that the temporary collection gets when it replaces the target.
+    /// The collection options to apply when replacing the target.
     options: DocBuf,
     temporary: TemporaryCollection<'a>,
 }
@@ -148,9 +148,9 @@ impl<'a> Replacement<'a> {
         &self.namespace
     }
 
-    /// Inserts documents into the temporary collection, ignoring the namespace in `writer`. If
-    /// `were_stored` is set, the documents are copies of stored ones, so their `Timestamp(0, 0)`
-    /// values are not replaced with the current time.
+    /// Inserts documents into the temporary collection, ignoring the namespace in `writer`.
+    /// `were_stored` preserves `Timestamp(0, 0)` values instead of replacing them with the current
+    /// time.
     pub async fn insert(
         &self,
         writer: WriteContext<'_>,

@@ -32,7 +32,7 @@ struct Validator {
 }
 
 impl Validator {
-    /// Parses a time-dependent validator again with the current time. Returns `None` for other
+    /// Reparses a time-dependent validator with the current time. Returns `None` for other
     /// validators.
     fn reparse(&self, collection: &Collection, constants: &Constants) -> Result<Option<Filter>> {
         if !self.is_time_dependent {

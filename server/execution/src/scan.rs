@@ -244,8 +244,8 @@ impl Scan {
         }
     }
 
-    /// Passes matching rows to `visit`, resuming where the last call ended. The caller expects to
-    /// consume at least `wanted` rows.
+    /// Resumes the scan and visits matching rows. `wanted` is the minimum number of rows that the
+    /// caller expects to consume.
     pub fn run(
         &mut self,
         view: &ReadView,

@@ -223,8 +223,7 @@ impl Sequencer {
         })
     }
 
-    /// Proposes a log entry to Raft, and tells concurrency control whether it was accepted or must
-    /// be withdrawn.
+    /// Proposes a log entry to Raft and reports the result to concurrency control.
     fn propose(
         &self,
         control: &mut ConcurrencyControl,
@@ -247,8 +246,8 @@ impl Sequencer {
         pace: ProposalPace,
     ) -> Result<Submitted, BatchRejection> {
         gate.map_or(Ok(()), CommitGate::pass)?;
-        // Queue an entry that is slow to apply instead of committing it on this thread, which also
-        // serves other clients.
+        // Queue an expensive entry rather than commit it inline: this thread also serves other
+        // clients.
         let pace = if is_expensive(entry) { ProposalPace::MoreFollows } else { pace };
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
         let frees_space = || parts.is_empty() && effects.effects.iter().all(Effect::frees_space);
@@ -309,22 +308,20 @@ fn is_expensive(entry: &PlannedEntry) -> bool {
     entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
-/// Builds the payload of a log entry. Its accounted size includes documents that are not encoded in
-/// the entry but stay in memory until the entry is applied.
+/// Builds a log entry's payload. Its memory charge includes documents that are logged only as
+/// diffs.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
     Payload::with_extra_weight(bytes, content.omitted_bytes())
 }
 
-/// Returns a consistent pair of the applied timestamp and the replica's epoch (its count of
-/// lost-write events). The values are read in the order that [`Progress`] requires.
+/// Reads a consistent applied timestamp and epoch, in the order that [`Progress`] requires.
 fn progress(documents: &Documents, replica: &Replica, applied: &Signal) -> Progress {
     loop {
         let generation = applied.generation();
         let epoch = replica.epoch();
         let through = documents.applied().timestamp;
-        // A changed epoch means that uncommitted writes were lost during these reads. Retry,
-        // because the applied timestamp could then be later than the lost writes and make them look
-        // applied.
+        // Retry if the epoch changed: uncommitted writes were then discarded, and a later applied
+        // timestamp would make them look applied.
         if replica.epoch() == epoch {
             return Progress { generation, epoch, applied: through };
         }

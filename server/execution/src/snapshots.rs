@@ -26,13 +26,12 @@ mod tests;
 /// then has a snapshot for every timestamp that another member may choose for a read.
 const SINGLE_STEP_SECONDS: u32 = 10;
 
-/// A snapshot that no client has read is released after this many newer snapshots, or after this
-/// many bytes are written to the storage engine.
+/// An unread snapshot is released after this many newer snapshots, or this many bytes written.
 const RECENT_MAX: usize = 4096;
 const RECENT_BYTES_MAX: u64 = 16 << 20;
 
-/// Maximum number of snapshots retained because a client has read them. Each takes under 1 KiB.
-/// Above this limit, the oldest expire early.
+/// Limit on the snapshots retained after a client read them (under 1 KiB each). Above it, the
+/// oldest expire early.
 const PINNED_MAX: usize = 100_000;
 
 const WINDOW: u32 = 300;
@@ -49,7 +48,6 @@ impl ReadSnapshot {
         self.at
     }
 
-    /// Returns the snapshot's view, or `None` if it has expired.
     pub fn view(&self) -> Option<ReadView> {
         self.view.read().clone()
     }
@@ -103,8 +101,8 @@ impl RetainedSnapshot {
 struct States {
     /// True if a snapshot read occurred since the last applied entry.
     note_read: bool,
-    /// The time, in seconds, of the first log entry after the last snapshot read. `None` while
-    /// snapshot reads are not in use.
+    /// Roughly when the last snapshot read occurred, in seconds of log time. `None` while snapshot
+    /// reads are not in use.
     read_at: Option<u32>,
     /// Timestamp of the last log entry that this member has started to apply.
     started: Timestamp,
@@ -172,9 +170,8 @@ impl SnapshotHistory {
         Ok(())
     }
 
-    /// Takes a snapshot of the current data if snapshot reads may need it. Returns how many of
-    /// `entries` can be applied as one batch without skipping a timestamp that also needs a
-    /// snapshot.
+    /// Takes a snapshot if snapshot reads may need one. Returns how many log entries can be applied
+    /// before the next snapshot is needed.
     pub(crate) fn next_step(&self, entries: &[Entry]) -> Result<usize, EngineError> {
         let Some(first) = entries.first().map(|entry| entry.timestamp) else { return Ok(0) };
         let mut states = self.states.lock();
@@ -209,16 +206,15 @@ impl SnapshotHistory {
         states.started = Timestamp::ZERO;
     }
 
-    /// Retains a snapshot of the current state. Applying a batch of entries cannot start while
-    /// `states` is locked, so at most one batch is in progress and not yet visible.
+    /// Retains a snapshot of the current state. No new batch of log entries can start while
+    /// `states` is locked, so the snapshot is at most one batch behind.
     fn retain_newest(&self, states: &mut States) -> Result<Arc<ReadSnapshot>, EngineError> {
         let view = self.documents.view();
         let at = view.applied()?.timestamp;
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
             return Ok(Arc::clone(&newest.snapshot));
         }
-        // If the previous snapshot was taken while log entries were being applied, the time until
-        // which it is valid may be unknown. In that case, treat it as valid only at its own
+        // If the previous snapshot's `until` is unknown, treat it as valid only at its own
         // timestamp.
         if let Some(previous) = states.recent.back_mut() {
             previous.until.get_or_insert(previous.snapshot.at.next());

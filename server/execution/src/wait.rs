@@ -60,7 +60,6 @@ struct SignalState {
 }
 
 impl Signal {
-    /// Returns the number of notifications so far.
     pub fn generation(&self) -> u64 {
         self.state.lock().generation
     }

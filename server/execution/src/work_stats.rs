@@ -6,8 +6,7 @@ use quire_documents::Index;
 use quire_errors::Result;
 use std::borrow::Cow;
 
-/// The number of queries over which the work is averaged. When twice this many have been counted,
-/// the totals are halved.
+/// Approximate number of queries in the moving average. The totals are halved at twice this count.
 const QUERIES_COUNTED: u64 = 16;
 
 /// The recent work done by queries of one shape.
@@ -52,8 +51,7 @@ impl WorkTotals {
     }
 }
 
-/// Wraps an operation's progress observer ([`Watch`]) so that examined keys and documents are also
-/// added to the statistics of the query shape.
+/// A [`Watch`] wrapper that also adds examined keys and documents to the query shape's statistics.
 pub(crate) struct StatsWatch<'w> {
     pub(crate) watch: &'w dyn Watch,
     pub(crate) account: &'w QueryWorkStats,

@@ -70,8 +70,8 @@ impl LocalGroup {
         self.group.get()
     }
 
-    /// Returns the Raft group of the `local` database. If it is not open yet, opens it, provided
-    /// that `check` succeeds.
+    /// Returns the `local` database's Raft group, opening it if needed. `check` can veto the
+    /// opening.
     pub fn get_or_open(&self, check: &dyn Fn() -> Result<()>) -> Result<&RaftGroup> {
         let mut get_or_open = self.group.get().map(Ok);
         if get_or_open.is_none() {

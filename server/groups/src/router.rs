@@ -45,14 +45,13 @@ impl GroupRouter {
         &self.group
     }
 
-    /// The group whose log defines the cluster time. The oplog, change streams, snapshot reads,
-    /// transactions and replication metrics all assume that there is only one such log.
+    /// The Raft group whose log defines the cluster time. The oplog, change streams, snapshot
+    /// reads, transactions and metrics assume there is only one.
     pub fn replicated(&self) -> &RaftGroup {
         &self.group
     }
 
-    /// Returns the open Raft groups that currently accept writes, each with a flag that says
-    /// whether writing to it requires being primary.
+    /// Returns the Raft groups that accept writes, each paired with whether it is replicated.
     pub fn writable(&self) -> impl Iterator<Item = (&RaftGroup, bool)> {
         let replicated = self.accepts_writes().then_some((&self.group, true));
         let own = self.own_group.as_ref().filter(|_| !self.read_only).and_then(LocalGroup::get);
@@ -132,9 +131,8 @@ impl GroupRouter {
         set.is_none_or(|set| set.local_status().state == MemberState::Primary)
     }
 
-    /// Returns the counters to pass to `wait_for_capped_overflow`. Read them before trimming capped
-    /// collections, so that the wait notices any collection that exceeds its limits, or any role
-    /// change, in the meantime.
+    /// Returns the counters to pass to `wait_for_capped_overflow`. Read them before trimming, so
+    /// that no overflow or role change is missed.
     pub fn capped_overflow_generation(&self) -> ([u64; 2], u64) {
         let seen = |group: &RaftGroup| group.sequencer.surplus_signal().generation();
         let own = self.own_group.as_ref().and_then(LocalGroup::get).map_or(0, seen);

@@ -148,8 +148,8 @@ impl<'js> FromJs<'js> {
         Ok(doc.finish())
     }
 
-    /// Converts a wrapper object such as `NumberLong` to BSON, from the class name and fields in
-    /// `parts`. These are untrusted, since a script can forge them.
+    /// Converts a wrapper object such as `NumberLong` to BSON. `parts` holds its class name and
+    /// fields, which a script can forge.
     fn instance(&mut self, parts: &Array<'js>) -> Read<Bson> {
         let class: String = parts.get(0)?;
         Ok(match class.as_str() {

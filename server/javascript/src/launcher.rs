@@ -147,7 +147,6 @@ fn spawn_thread() -> io::Result<WorkerHandle> {
 
 #[cfg(test)]
 impl WorkerLauncher {
-    /// Returns a launcher whose only worker is the peer of `socket`.
     pub(crate) fn connected_to(socket: UnixStream) -> WorkerLauncher {
         let (offer, workers) = channel();
         offer.send(Ok(WorkerHandle { socket, process: None, _thread: None })).unwrap();

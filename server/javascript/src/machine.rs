@@ -73,7 +73,7 @@ impl Machine {
         self.context.runtime().set_memory_limit(bytes);
     }
 
-    /// Compiles a function and registers it under `number`.
+    /// Compiles a function and registers it under the given id.
     pub(crate) fn compile(&self, number: u32, source: &str) -> Result<()> {
         self.run(|_, host| {
             let compile: Function<'_> = host.get("compile")?;
@@ -89,8 +89,7 @@ impl Machine {
         })
     }
 
-    /// Calls the compiled function `number`, and returns its result wrapped in a single-field
-    /// document.
+    /// Calls a compiled function and returns its result in a single-field document.
     pub(crate) fn call(&self, number: u32, arguments: RawDoc<'_>) -> Result<DocBuf> {
         self.run(|ctx, host| {
             let to_js = ToJs::new(ctx, host)?;

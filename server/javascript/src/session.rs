@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 const HEAP_BYTES_MAX: usize = 64 << 20;
 const HEAP_BYTES_MIN: usize = 4 << 20;
 
-/// One operation reserves at most the free request memory divided by this number.
+/// Divisor of the free request memory that gives one operation's maximum reservation.
 const MEMORY_PARTS: usize = 4;
 
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
@@ -199,8 +199,8 @@ impl Scripts for Session {
     }
 }
 
-/// Stops a script call when its operation is interrupted or the call times out. Both failures are
-/// returned as an `io::Error` that wraps the `CommandError`.
+/// Stops a script call on interruption or timeout, with an `io::Error` that wraps the
+/// `CommandError`.
 struct CallLimits {
     check: Check,
     started: Instant,
@@ -217,8 +217,7 @@ impl CallLimits {
         Ok(())
     }
 
-    /// Checks for interruption and timeout each time a poll of the script worker's socket makes no
-    /// progress.
+    /// Checks for interruption and timeout while waiting on the script worker's socket.
     fn keep_waiting(&self) -> io::Result<()> {
         note_blocked();
         self.enforce()
@@ -249,8 +248,7 @@ impl CallLimits {
     }
 }
 
-/// A socket to a script worker that checks for interruption and timeout on every read and write, so
-/// that neither a silent nor a flooding worker can run past them.
+/// A socket to a script worker. Every read and write checks for interruption and timeout.
 struct LimitedSocket<'a> {
     socket: &'a UnixStream,
     limits: &'a CallLimits,

@@ -25,8 +25,8 @@ pub fn worker_main() -> ExitCode {
     if run().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Serves one operation. `confine` receives the heap limit before any script is read, and returns a warning if the
-/// sandbox is incomplete.
+/// Serves one operation. Before reading any script, calls `confine` to enter the sandbox; it
+/// returns a warning if the sandbox is incomplete.
 pub(crate) fn serve(
     socket: UnixStream,
     check: Check,
@@ -63,7 +63,7 @@ pub(crate) fn serve(
     }
 }
 
-/// Executes a request, and returns the number and payload of the reply frame.
+/// Executes a request and returns the reply frame's `number` and `payload`.
 fn execute(machine: &Machine, request: &ScriptFrame) -> Result<(u32, Vec<u8>)> {
     let ScriptFrame { kind, number, payload } = request;
     match kind {

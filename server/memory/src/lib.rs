@@ -232,9 +232,8 @@ impl MemoryCharge {
         MemoryExhausted { used: budget.used(), bytes_max: budget.bytes_max }
     }
 
-    /// Resizes the memory reservation even if that exceeds the limit. Use it for memory that is
-    /// already allocated, or for amounts so small that a rejection would only lock out an
-    /// administrator.
+    /// Resizes the reservation even beyond the limit. Use for memory that is already allocated, or
+    /// for tiny amounts that administrative commands need.
     pub fn hold_anyway(&mut self, bytes: usize) {
         self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
         self.budget.release(self.user, self.bytes.saturating_sub(bytes));

@@ -150,7 +150,6 @@ impl SortPattern {
         })
     }
 
-    /// Returns the subfields of `field` that the pattern reads.
     pub(crate) fn reads_below(&self, field: &str) -> FieldSet {
         let mut reads = FieldSet::NONE;
         for source in &self.sources {

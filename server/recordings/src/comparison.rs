@@ -122,8 +122,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// Learns which ids correspond between the two servers, by comparing the versions of one
-    /// command that were sent to each.
+    /// Learns the id mapping between two servers by comparing the same command as sent to each.
     pub(crate) fn learn(&mut self, expected: &Document, found: &Document) {
         // Compare only to learn the id mappings. Differences between the commands are ignored.
         let _ = self.documents(expected, found, &[]);
@@ -275,7 +274,7 @@ fn without_sizes(reply: &Document) -> Document {
     kept
 }
 
-/// Returns the words of an error message, except those with digits: ids, times, ports and sizes.
+/// Returns an error message's words, omitting those that contain digits (such as ids and times).
 fn wording(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
     words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))

@@ -11,7 +11,7 @@ use std::fmt::Write;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub request_text: String,
-    /// How many requests of this shape had a different reply.
+    /// Number of requests in this group.
     pub times: u64,
     /// The difference between the replies to the first request of this shape.
     pub difference: ReplyDifference,

@@ -19,8 +19,7 @@ pub(crate) enum GeneratedId {
 }
 
 impl GeneratedId {
-    /// Returns the id in a field if it has a type that servers generate. Any 64-bit integer may be
-    /// a cursor id.
+    /// Parses a value that may be a server-generated id. Any int64 counts as a cursor id.
     pub(crate) fn of(field: &str, value: &Bson) -> Option<GeneratedId> {
         match value {
             Bson::ObjectId(id) => Some(GeneratedId::ObjectId(*id)),
@@ -76,7 +75,7 @@ impl IdMapping {
         self.others.get(own) == Some(other)
     }
 
-    /// Records that timestamp `own` on one server corresponds to `other` on the other server.
+    /// Maps a timestamp to its counterpart on the other server.
     pub(crate) fn insert_time(&mut self, own: Timestamp, other: Timestamp) {
         self.times.entry(own).or_insert(other);
     }

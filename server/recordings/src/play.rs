@@ -34,7 +34,7 @@ pub struct Player<S> {
     began: i64,
 }
 
-/// A replayed command, with the target server's ids, and its outcome.
+/// A replayed command and its outcome. Ids are translated for the target server.
 struct Played {
     command: Document,
     answered: ExchangeOutcome<Document>,

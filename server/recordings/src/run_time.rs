@@ -1,5 +1,5 @@
-//! Decides whether two different timestamps from two runs are equivalent: whether each could have
-//! been read from the clock at the same step of its own run.
+//! Compares timestamps from two runs. They are equivalent if both could have been read from the
+//! clock at the same step.
 
 /// Tolerance when comparing times, since a server reads its clock slightly before or after the
 /// event that it timestamps.
@@ -13,9 +13,9 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Returns whether two timestamps could have been read from the clock at the same step of their
-    /// runs. `own` comes from this run and `time` from the run `other`. The check allows for one
-    /// run being much slower, and for a test that set both clocks to the same value.
+    /// Returns whether a timestamp from this run and one from another run could come from the same
+    /// step. Allows for one run being much slower, and for a test that set both clocks to the same
+    /// value.
     pub(crate) fn matches(self, own: i64, other: RunTime, time: i64) -> bool {
         if own == time {
             return true;
@@ -43,13 +43,12 @@ mod tests {
             (5, 5, true),
             (HOUR + 59_000, 50 * HOUR + 800, true),
             (HOUR - 900, 50 * HOUR, true),
-            // Different times do not match if they cannot have come from the clock during the run,
-            // such as constants sent by a client.
+            // Times outside the run, such as constants sent by a client, do not match if they
+            // differ.
             (5, 6, false),
             (HOUR - 2_000, 50 * HOUR, false),
             (2 * HOUR, 50 * HOUR, false),
-            // Times outside the run still match if they are nearly equal, as when a test sets both
-            // servers' clocks to the same value.
+            // Nearly equal times always match, as when a test sets both servers' clocks.
             (90 * HOUR, 90 * HOUR + 300, true),
         ] {
             assert_eq!(recorded.matches(own, played, other), is_same, "{own} {other}");

@@ -58,7 +58,6 @@ pub struct CandidateStatus<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CandidacyMode {
-    /// The member runs for election in order to become primary.
     AsPrimary,
     /// The member runs for election only to replicate its newest entries and then transfer
     /// leadership. Clients never see it as primary.
@@ -118,7 +117,7 @@ impl CandidateStatus<'_> {
     }
 }
 
-/// Returns the number of live, electable members with a higher priority than `own`.
+/// Counts the live, electable members with a higher priority than this member.
 pub fn rank(
     config: &ReplicaSetConfig,
     own: &MemberConfig,
@@ -142,8 +141,8 @@ pub fn timeout_millis(config: &ReplicaSetConfig, rank: u32) -> u64 {
     base.saturating_mul(percent) / 100
 }
 
-/// Returns the delay before a priority takeover, or `None` if `own` does not outrank the primary.
-/// Higher priorities wait less, but always at least one election timeout.
+/// Returns the delay before a priority takeover, or `None` if this member does not outrank the
+/// primary. Higher priorities wait less, but at least one election timeout.
 pub fn takeover_delay_millis(
     config: &ReplicaSetConfig,
     own: &MemberConfig,
@@ -172,8 +171,8 @@ pub struct Follower {
     pub applied: u64,
 }
 
-/// Chooses the target of a leadership transfer among electable, ready members that have the log up
-/// to `last`. Prefers the highest priority, then the highest applied index.
+/// Chooses the target of a leadership transfer among electable, ready, caught-up members. Prefers
+/// the highest priority, then the highest applied index.
 pub fn successor(
     config: &ReplicaSetConfig,
     own: MemberId,

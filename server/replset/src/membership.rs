@@ -90,7 +90,7 @@ impl BoundConfig {
         self.nodes.values().copied().filter(is_arbiter)
     }
 
-    /// Returns whether the node's member has `votes: 1`, even if it is still `newlyAdded`.
+    /// Returns whether this node is configured with `votes: 1`, even if it is still `newlyAdded`.
     fn has_configured_vote(&self, node: RaftId) -> bool {
         self.member_of(node).is_some_and(|member| member.has_vote)
     }
@@ -108,11 +108,10 @@ impl BoundConfig {
         self.split(|node| node == initiator)
     }
 
-    /// Returns the Raft voters and learners for this configuration. A node is a Raft voter if it is
-    /// in the current `voters` and the configuration gives it a vote. All other nodes are learners
-    /// until they are promoted.
+    /// Returns the Raft voters and learners for this configuration. Only current voters that keep
+    /// their vote remain voters; all other nodes are learners.
     ///
-    /// The result may have no voters, in which case the change must not be proposed.
+    /// If no voters remain, the change must not be proposed.
     pub fn sets_after(&self, voters: &BTreeSet<RaftId>) -> RaftSets {
         self.split(|node| {
             let is_voter = self.member_of(node).is_some_and(MemberConfig::is_voter);

@@ -95,7 +95,7 @@ pub trait ReplicaSetListener: Send + Sync {
     /// Called when this member loses the primary role without a requested step-down.
     fn deposed(&self);
 
-    /// Called when another member reports its clients' snapshot reads or sessions in use.
+    /// Called when another member reports its clients' snapshot reads or active sessions.
     fn notice_received(&self, notice: PeerNotice);
 }
 
@@ -124,16 +124,15 @@ pub struct ReplicaSet {
     /// The highest cluster time reported by a client that is not authorised to advance it.
     unverified_time: AtomicU64,
     has_default_concern: AtomicBool,
-    /// On a standalone server, the address that it advertises to clients as a single-node replica
-    /// set; `None` for a real replica set member.
+    /// The address that a standalone server advertises when posing as a single-node replica set.
+    /// `None` for a real member.
     advertised: Option<AdvertisedAddress>,
     /// Whether this is a standalone server whose data never belonged to a replica set. Its Raft
     /// terms are then not reported to clients.
     has_ephemeral_terms: bool,
 }
 
-/// Components attached after construction, to break a cycle: creating the `Replica` requires the
-/// `ReplicaSet`, which observes it.
+/// Attached after construction, because creating the `Replica` requires the `ReplicaSet`.
 struct Parts {
     replica: Arc<Replica>,
     sequencer: Arc<Sequencer>,
@@ -150,8 +149,7 @@ struct Inner {
     stepping_down: bool,
     /// Whether an initiation or reconfiguration is in progress.
     configuring: bool,
-    /// The election eligibility and delay last passed to Raft, with a version number that orders
-    /// the updates.
+    /// An update counter, and the election eligibility and delay last passed to Raft.
     candidacy: (u64, Option<Candidacy>),
     /// Lets tests override the order in which members of equal priority stand for election.
     candidate_order: Option<CandidateOrder>,
@@ -166,7 +164,7 @@ struct Inner {
     /// When the peers were last notified of snapshot reads.
     last_snapshot_notice: Option<Instant>,
     last_probe: Option<Instant>,
-    /// The time since which a member with a higher priority has been ready to take over as primary.
+    /// When a higher-priority member became ready to take over as primary.
     takeover_since: Option<Instant>,
     /// The start of the current period in which this member knows of no leader.
     leaderless_since: Option<Instant>,
@@ -241,7 +239,7 @@ impl ReplicaSet {
         self.parts.get().ok_or_else(crate::status::not_initialized)
     }
 
-    /// Waits until the member's state change counter moves past `seen`, or until the timeout.
+    /// Waits until the state change counter exceeds `seen`, or until the timeout.
     async fn wait_for_change(&self, seen: u64, timeout: Duration) {
         let changed = self.progressed.changed_since(seen);
         let _ = quire_execution::wait::race(changed, self.host_env.sleep(timeout)).await;

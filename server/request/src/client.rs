@@ -40,8 +40,7 @@ pub struct Client {
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
-    /// When the server's statistics last recorded that this client used each Stable API version.
-    /// The slots are: no version, version 1 and version 2.
+    /// When this client's use of each Stable API version (none, 1, 2) was last recorded.
     declared: [AtomicI64; 3],
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
@@ -176,8 +175,8 @@ impl Client {
         *self.streamed.lock() = version;
     }
 
-    /// Rate-limits recording this client's use of a Stable API version: returns true at most once
-    /// per `every_millis`.
+    /// Returns whether to record the client's use of a Stable API version. True at most once per
+    /// interval.
     pub fn is_due(&self, version: usize, now: i64, every_millis: i64) -> bool {
         let Some(noted) = self.declared.get(version) else { return false };
         let last = noted.load(Ordering::Relaxed);

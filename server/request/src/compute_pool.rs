@@ -32,17 +32,16 @@ pub trait ComputePool: Send + Sync {
     /// Marks the start of a computation on this thread.
     fn on_start(&self);
 
-    /// Called periodically during a computation. If the computation has run for long, the other
-    /// connections served by its thread move to another thread, and it may have to wait for a
-    /// compute pool permit. `check` fails if the computation must stop. Returns false if no thread
-    /// is available.
+    /// Called periodically during a computation. Once it runs long, moves this thread's connections
+    /// to another thread and may wait for a permit. Fails if `check` does. Returns false if no
+    /// thread is available.
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool>;
 
     /// Marks that the computation has finished or is about to wait.
     fn on_end(&self);
 
-    /// Called before a computation waits for another process. Releases the computation's permit,
-    /// and moves this thread's connections to another thread.
+    /// Called before waiting for another process. Releases the compute permit and moves this
+    /// thread's connections to another thread.
     fn blocked(&self) {}
 
     /// Waits asynchronously for a permit to run on the compute pool.

@@ -88,7 +88,6 @@ pub struct DiskSpace {
 pub trait Host: Send + Sync {
     fn now(&self) -> SystemTime;
 
-    /// Returns how the wall clock is configured. Tests can override the clock.
     fn clock(&self) -> ClockSetting;
 
     /// Sets the wall clock used for document, session and transaction times.
@@ -169,7 +168,6 @@ pub trait Host: Send + Sync {
 }
 
 impl dyn Host + '_ {
-    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     pub fn now_millis(&self) -> i64 {
         let since = self.now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

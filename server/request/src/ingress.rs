@@ -45,8 +45,7 @@ pub enum ConnectionVerdict {
     Rejected,
 }
 
-/// A connection delayed by the rate limit. It must wait for `after`, and holds a place in the queue
-/// until dropped.
+/// A connection delayed by the rate limit. Holds a place in the queue until dropped.
 #[derive(Debug)]
 pub struct QueuedConnection {
     _slot: Option<ConnectionSlot>,

@@ -94,7 +94,6 @@ pub struct OperationStats {
     pub plan: Mutex<Option<Cow<'static, str>>>,
     /// For `getMore`, the command that opened the cursor.
     pub originating: OnceLock<Arc<DocBuf>>,
-    /// For a transaction's statements and commit, the transaction's metadata.
     pub transaction: OnceLock<Arc<TransactionInfo>>,
     /// Time spent waiting at the client's request, as with `awaitData`. Excluded from the
     /// operation's duration.
@@ -174,8 +173,8 @@ impl Operation {
         self.stop_signal.notify();
     }
 
-    /// Interrupts the operation because its client disconnected. A commit or abort still runs,
-    /// since others wait for the transaction's locks.
+    /// Interrupts the operation, unless it is a commit or abort: other operations may be waiting
+    /// for the transaction's locks.
     fn on_disconnect(&self) {
         if self.command.admission != Admission::Ahead {
             self.stop(Stop::ClientGone);
@@ -421,9 +420,8 @@ impl Operations {
         }
     }
 
-    /// Interrupts running writes when this member steps down; reads and cursors continue. If the
-    /// member is still the Raft leader, writes that are already proposed may keep waiting for their
-    /// commit, which avoids needless retries.
+    /// Interrupts running writes on step-down. If this member is still the Raft leader, proposed
+    /// writes may wait for their commit, which avoids needless retries.
     pub fn stop_writes(&self, still_leads: bool) {
         for operation in self.list().iter().filter(|operation| operation.needs_primary()) {
             match still_leads {
@@ -499,8 +497,6 @@ mod tests {
         operations.begin(operation)
     }
 
-    /// Returns whether the operation's waits are cancelled, and the error code that its next
-    /// interrupt check returns, if any.
     fn stopped(operation: &Operation) -> (bool, Option<i32>) {
         let mut cx = Context::from_waker(Waker::noop());
         let is_cut_off = pin!(operation.stopped()).as_mut().poll(&mut cx).is_ready();

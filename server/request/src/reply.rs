@@ -34,8 +34,8 @@ pub struct Reply {
     pub more: bool,
     /// A write concern error, reported alongside the results with `ok: 1`.
     pub write_concern_error: Option<CommandError>,
-    /// True if the command was forwarded to the primary and this is its reply. The primary has then
-    /// already waited for the read and write concerns.
+    /// True if this reply came from the primary, which has already waited for the read and write
+    /// concerns.
     pub is_from_primary: bool,
     pub memory: ReplyMemory,
 }

@@ -27,11 +27,11 @@ pub trait TlsHost: Send + Sync {
     /// Returns the TLS mode: `allowTLS`, `preferTLS` or `requireTLS`.
     fn mode(&self) -> &'static str;
 
-    /// Advances to the next TLS mode. Existing connections are unaffected.
+    /// Sets the TLS mode for new connections.
     ///
     /// # Errors
     ///
-    /// Fails if `name` is not a mode, or not the next one.
+    /// Fails unless the requested mode is the next stricter one.
     fn set_mode(&self, name: &str) -> Result<(), String>;
 
     /// Reloads all certificates for new connections. Blocks on disk I/O.

@@ -41,7 +41,7 @@ impl TransactionInfo {
         }
     }
 
-    /// Records the collections that the transaction will create, when its commit starts.
+    /// Called at the start of the commit to record the collections that it will create.
     pub fn record_commit(&self, created: Vec<Namespace>) {
         let _ = self.created.set(created);
     }

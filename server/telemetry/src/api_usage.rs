@@ -15,7 +15,7 @@ const APPLICATIONS_MAX: usize = 1_000;
 /// Minimum interval between two updates of the API usage statistics by one connection.
 const RECORD_INTERVAL_MILLIS: i64 = 60 * 1000;
 
-/// When an application last used each API version: none, 1 and 2.
+/// When an application last used each API version in `VERSION_NAMES`.
 type LastSeen = [Option<i64>; 3];
 
 const VERSION_NAMES: [&str; 3] = ["default", "1", "2"];

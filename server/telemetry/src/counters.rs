@@ -54,8 +54,7 @@ pub struct Counters {
     /// Internal errors returned to clients.
     pub asserts_internal: AtomicU64,
     pub asserts_tripwire: AtomicU64,
-    /// The number of retried commands that had already been partly or fully executed. The next
-    /// field counts their already executed statements.
+    /// Retried commands that had already been partly or fully executed.
     pub retried_commands: AtomicU64,
     pub retried_statements: AtomicU64,
     /// Writes of session records (`transactionsCollectionWriteCount`).
@@ -64,7 +63,6 @@ pub struct Counters {
     pub write_conflicts: AtomicU64,
     pub keys_examined: AtomicU64,
     pub docs_examined: AtomicU64,
-    /// The number of collection scans. `scans_not_tailing` excludes those of tailable cursors.
     pub collection_scans: AtomicU64,
     pub scans_not_tailing: AtomicU64,
     pub docs_returned: AtomicU64,

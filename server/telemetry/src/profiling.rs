@@ -21,8 +21,8 @@ pub enum ProfilingLevel {
 }
 
 impl ProfilingLevel {
-    /// Converts the level number of a `profile` command. Returns `None` for any number other than
-    /// 0, 1 or 2; with such a number, the command only reads the settings.
+    /// Returns `None` for numbers other than 0, 1 or 2, with which `profile` only reads the
+    /// settings.
     pub fn of_number(level: i64) -> Option<ProfilingLevel> {
         match level {
             0 => Some(ProfilingLevel::Off),

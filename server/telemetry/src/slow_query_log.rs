@@ -36,7 +36,7 @@ impl ReportTrigger {
         self.slow
     }
 
-    /// Writes the slow query line if one is due. Returns whether the profiler records the operation.
+    /// Logs the operation if it qualifies as slow. Returns whether the profiler should record it.
     pub fn report(
         self,
         reported: &OperationReport<'_>,

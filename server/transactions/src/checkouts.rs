@@ -20,8 +20,8 @@ use quire_request::lsid::format_session;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The maximum number of idle sessions kept in memory. Evicting a session is safe, because every
-/// transaction number that wrote anything is also in the stored session record.
+/// Maximum number of idle sessions in memory. Eviction is safe, because the stored session record
+/// reflects every write.
 const IDLE_MAX: usize = 65_536;
 
 /// What a transaction number (`txnNumber`) is used for.
@@ -50,8 +50,8 @@ struct Slot {
     committed: Option<i64>,
 }
 
-/// A session's writes that were proposed to the Raft log and whose outcome is unknown. Holds their
-/// transaction number and the last log position that they can occupy.
+/// A session's proposed writes whose outcome is unknown: their transaction number and last possible
+/// log position.
 #[derive(Clone, Copy, Debug)]
 struct UnresolvedProposals {
     number: i64,
@@ -169,8 +169,7 @@ impl CheckedOutSession<'_> {
         })
     }
 
-    /// Records in the session that a transaction has started with this checkout's transaction
-    /// number.
+    /// Records that the current transaction number has started a transaction.
     pub fn begin_transaction(&self) {
         let number = Some(self.number);
         self.change(|slot| (slot.number, slot.started) = (slot.number.max(number), number));
@@ -186,13 +185,12 @@ impl CheckedOutSession<'_> {
         self.with_slot(|slot| slot.number)
     }
 
-    /// Returns whether an earlier transaction with this number committed on this member, or `None`
-    /// if there was none.
+    /// Returns whether an earlier transaction with this number committed on this member; `None` if
+    /// no such transaction ran.
     pub fn prior_outcome(&self) -> Option<bool> {
         self.prior_outcome
     }
 
-    /// Takes ownership of the session's open transaction.
     pub fn take_transaction(&self) -> Option<Box<SessionTransaction>> {
         self.with_slot(|slot| slot.transaction.take())
     }

@@ -95,8 +95,8 @@ impl<'a> RetryableWrite<'a> {
         self.command.result(position)
     }
 
-    /// Marks the session's write as resolved; call it after awaiting all writes. If the commit
-    /// timed out, the write stays unresolved, and a retry waits for its outcome.
+    /// Call after awaiting all writes. Marks their outcome as known, unless the commit timed out; a
+    /// retry then waits for the outcome.
     pub fn finish(self) -> FinishedRetryableWrite<'a> {
         if !self.deadline.has_expired() {
             self.session.resolve();

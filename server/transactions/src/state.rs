@@ -14,7 +14,6 @@ use quire_request::operations::Operation;
 use quire_telemetry::counters::Counters;
 use std::sync::Arc;
 
-/// The sessions that are checked out, their open transactions, and the services that they use.
 pub struct TransactionManager {
     pub(crate) checkouts: Checkouts,
     pub(crate) groups: Arc<GroupRouter>,
@@ -47,9 +46,9 @@ impl TransactionManager {
         &self.checkouts
     }
 
-    /// Aborts the idle transactions that satisfy `matches` and returns their number. Calling it
-    /// from a replica set event listener can deadlock, because the write path may be waiting for
-    /// that listener.
+    /// Aborts the idle transactions that the predicate selects, and returns their number. Do not
+    /// call this from a replica set event listener: the write path may be waiting for the listener,
+    /// which would deadlock.
     pub fn end_transactions(
         &self,
         matches: impl Fn(&SessionKey, &SessionTransaction) -> bool,

@@ -152,8 +152,8 @@ fn find(
 enum SessionTxnOutcome {
     Committed,
     Aborted,
-    /// The transaction never ran on this member and has no commit record. The value is the
-    /// session's current transaction number.
+    /// The transaction never ran on this member and has no commit record. Holds the session's
+    /// current transaction number.
     Unknown(Option<i64>),
 }
 

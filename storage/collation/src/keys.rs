@@ -70,8 +70,8 @@ impl Collation {
         out.finish()
     }
 
-    /// Passes the collation key of a nested value to a callback. Values beyond the depth limit,
-    /// which validation excludes, are passed unchanged.
+    /// Passes the collation key of a nested value to a callback. Values beyond the depth limit are
+    /// passed unchanged.
     fn with_key(&self, value: RawValue<'_>, depth: usize, consume: impl FnOnce(RawValue<'_>)) {
         match value {
             RawValue::String(text) | RawValue::Symbol(text) => {

@@ -44,7 +44,7 @@ impl ValueOrder {
         }
     }
 
-    /// Returns a key for `value` whose binary order matches this order.
+    /// Returns a key for `value`. Comparing keys without a collation gives this order.
     #[inline]
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
         match &self.0 {

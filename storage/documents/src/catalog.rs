@@ -148,9 +148,8 @@ impl Catalog {
         self.block_layers = Arc::new(series.flat_map(|series| series.all_layers()).collect());
     }
 
-    /// Updates the set of storage key ranges that belong to time series collections, after a
-    /// collection changes. If named snapshots or cloned collections share data, the caller must
-    /// then call `rebuild_layer_map`.
+    /// Updates which key ranges hold time series data. If snapshots or clones share data, call
+    /// `rebuild_layer_map` afterwards.
     fn update_block_layers(&mut self, before: Option<&Collection>, now: Option<&Collection>) {
         let is_series = |collection: &&Collection| collection.time_series().is_some();
         let (before, now) = (before.filter(is_series), now.filter(is_series));

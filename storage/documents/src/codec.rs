@@ -215,8 +215,8 @@ impl<'a> BinaryReader<'a> {
         Err(MalformedRecord::Number)
     }
 
-    /// Reads an item count and checks that the input can hold that many items of at least `least`
-    /// bytes.
+    /// Reads an item count and checks that the remaining input is long enough, given the minimum
+    /// item size.
     pub(crate) fn count(&mut self, least: usize) -> Result<usize, MalformedRecord> {
         let n = self.len()?;
         let enough = n.checked_mul(least).is_some_and(|needed| needed <= self.rest.len());

@@ -148,9 +148,8 @@ pub enum Effect {
         id: Option<DocBuf>,
         before: Option<PriorRow>,
     },
-    /// The previous version of the document that the next change modifies. For `collMod`, it holds
-    /// the request and the previous options instead. This record changes no data and is logged only
-    /// for change streams.
+    /// The pre-image for the next change, or a `collMod` request with the old options. Changes no
+    /// data; logged only for change streams.
     PreImage {
         collection: CollectionId,
         doc: SharedDoc,
@@ -202,9 +201,8 @@ pub enum Effect {
         id: IndexId,
         spec: DocBuf,
     },
-    /// One batch of a background index build. Indexes the listed documents whose last-write
-    /// timestamp is still the one that the builder read; any other was already indexed by the write
-    /// that changed it.
+    /// One batch of a background index build. Skips documents changed since the builder read them,
+    /// because those writes already indexed them.
     IndexRows {
         collection: CollectionId,
         index: IndexId,
@@ -237,8 +235,8 @@ pub enum Effect {
     /// Marks this entry's changes as part of a transaction that spans several log entries. They
     /// stay invisible until it commits.
     StagePart(TransactionPart),
-    /// Commits a multi-entry transaction by applying the preceding `parts` log entries. Must be the
-    /// first change in its entry.
+    /// Commits a multi-entry transaction by applying its earlier log entries. Must be the first
+    /// change in its entry.
     PublishParts {
         parts: u32,
     },
@@ -297,9 +295,8 @@ impl Effect {
         }
     }
 
-    /// Returns whether this change creates or drops a named snapshot, or copies a collection from
-    /// one. If a log entry contains such a change, its last change must also be of this kind. The
-    /// entry is applied in its own write batch.
+    /// Returns whether this change creates, drops or forks from a named snapshot. A log entry with
+    /// such a change must also end with one, and is applied in its own write batch.
     pub fn changes_snapshots(&self) -> bool {
         matches!(
             self,

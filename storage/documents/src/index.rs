@@ -130,7 +130,7 @@ impl IndexKeys {
         self.types = (start, self.bytes.len());
     }
 
-    /// Adds the key that `write` encodes, unless it equals the previous key.
+    /// Calls `write` to append a key, and drops that key if it equals the previous one.
     fn push(
         &mut self,
         budget: &mut KeyBudget,

@@ -79,14 +79,14 @@ impl KeyLayer {
         }
     }
 
-    /// Returns a storage key made of this layer's id followed by `rest`.
+    /// Prefixes a key with this layer's id.
     pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
         [&self.id().to_be_bytes(), rest].concat()
     }
 }
 
-/// The stack of copy-on-write layers for each collection or index id, newest first. Only the newest
-/// layer is written. An id that is not listed has just its own layer.
+/// Maps each collection or index id to its copy-on-write layers, newest first. Only the newest
+/// layer is written. An unlisted id has a single layer.
 pub(crate) type Layers = BTreeMap<KeyLayer, Vec<KeyLayer>>;
 
 /// The stacks of copy-on-write layers of all collections and indexes.
@@ -112,9 +112,9 @@ impl LayerMap {
         (!map.used.is_empty()).then_some(map)
     }
 
-    /// Returns the copy-on-write layers to search for a key, and the key without its leading
-    /// collection or index id. Returns `None` if the key can be read directly, without layers. For
-    /// a dropped collection the list is empty, even if a snapshot still shares its data.
+    /// Returns the layers to search for a key, and the key without its collection or index id.
+    /// Returns `None` if the key has no layers. A dropped collection yields an empty list, even if
+    /// a snapshot still shares its data.
     fn find<'k>(&self, space: Space, key: &'k [u8]) -> Option<(&[KeyLayer], &'k [u8])> {
         let (own, rest) = KeyLayer::of(space, key)?;
         match self.layers.get(&own) {

@@ -65,8 +65,8 @@ pub struct Documents {
     /// Set after a storage write returned an error, since the write may nevertheless have taken
     /// effect.
     is_write_uncertain: AtomicBool,
-    /// After a failure to apply a batch of entries, the last log index that was applied before that
-    /// batch. The retry uses it to skip entries that did take effect.
+    /// The applied index before a batch that failed. The retry uses it to skip entries that did
+    /// take effect.
     retry_from: Mutex<Option<LogIndex>>,
     proposed: ProposedEffects,
     recent_blocks: Arc<DecodedBlockCache>,
@@ -76,8 +76,8 @@ pub struct Documents {
 /// The state that readers see.
 struct VisibleState {
     catalog: Arc<Catalog>,
-    /// The storage snapshot to read while a large batch that changes the catalog is being written.
-    /// It predates the batch, so it matches `catalog`. If `None`, readers use the engine directly.
+    /// A snapshot that matches `catalog`, served to readers while a large batch of catalog changes
+    /// is being written. If `None`, readers use the engine directly.
     before: Option<Arc<dyn Read>>,
 }
 
@@ -191,8 +191,8 @@ impl Documents {
         }
     }
 
-    /// Returns a counter that increases when the catalog or an `admin.system.*` collection (users,
-    /// roles) changes. A cache reads it before loading, and stays valid while it is unchanged.
+    /// Returns a counter of changes to the catalog and `admin.system.*` collections (users, roles).
+    /// Caches must read the counter before loading, and stay valid until it changes.
     pub fn server_data_version(&self) -> u64 {
         self.server_data_version.load(Ordering::Acquire)
     }
@@ -347,7 +347,7 @@ impl Documents {
             ));
         }
         let position = store_state.applied.index;
-        // Entries are repeated only after a failure. Skip those that already took effect.
+        // When retrying after a failure, skip the entries that were already applied.
         let done = |entry: &&Entry| entry.index > first && entry.index <= position;
         let skipped = entries.iter().take_while(done).count();
         let left = &entries[skipped..];
@@ -545,8 +545,8 @@ impl StateMachine for Documents {
                 && Effects::decode(&entry.payload)
                     .is_ok_and(|content| content.published_parts().is_some())
         };
-        // If a multi-entry transaction commits here, add the size of its entries that earlier
-        // batches stored. Its other entries are in `entries` and are counted below.
+        // A large transaction spans several log entries. On commit, also count those stored by
+        // earlier batches.
         let more = if staged > 0 && entries.iter().any(publishes) { staged } else { 0 };
         payload_bytes(entries).saturating_add(more)
     }

@@ -75,8 +75,7 @@ impl StoreMetadata {
         StoreMetadata { store_state, ..StoreMetadata::default() }
     }
 
-    /// Loads the store's metadata with the given `completeness`. Ignores the on-disk marker of an
-    /// unfinished Raft snapshot install.
+    /// Loads the store's metadata, ignoring any marker of an unfinished Raft snapshot install.
     pub(crate) fn load_as(
         reader: &dyn Read,
         completeness: Completeness,

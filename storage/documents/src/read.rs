@@ -36,8 +36,7 @@ pub struct IndexEntry<'a> {
     pub key: &'a [u8],
     /// The encoded values of the indexed fields. They form the start of the index entry's key.
     pub fields: &'a [u8],
-    /// The key of the row that the index entry points to. It forms the end of the index entry's
-    /// key.
+    /// The key of the indexed row, which is a suffix of `key`.
     pub row_key: &'a [u8],
     /// The BSON type information that the key encoding loses; see [`crate::IndexKeys::types`].
     pub types: &'a [u8],
@@ -125,8 +124,8 @@ impl ReadView {
         })
     }
 
-    /// Scans rows, also calling `pass` while skipping tombstones so that the caller can yield.
-    /// Generic over the visitor, so that the per-row call is inlined.
+    /// Scans rows. While skipping tombstones, calls the `pass` callback so that the caller can
+    /// yield. The visitor is generic so that it can be inlined.
     pub fn scan_rows_yielding(
         &self,
         collection: CollectionId,
@@ -197,8 +196,8 @@ impl ReadView {
         )
     }
 
-    /// Scans several index ranges, which must be ordered in `direction`. Calls `pass` while
-    /// skipping tombstones so that the caller can yield.
+    /// Scans several index ranges, given in scan order. While skipping tombstones, calls the `pass`
+    /// callback so that the caller can yield.
     pub fn scan_index_yielding(
         &self,
         index: &Index,

@@ -47,8 +47,8 @@ impl<'a> Row<'a> {
             _ => return None,
         };
         let parsed = RawDoc::from_validated(doc);
-        // If the bytes are not a well-framed document, `from_validated` returns a static empty
-        // document instead. Comparing the pointers detects that.
+        // `from_validated` returns a static empty document for malformed bytes, so compare the
+        // pointers.
         let whole = std::ptr::eq(parsed.as_bytes(), doc);
         whole.then_some(Row { revision, inserted_at, doc: parsed })
     }

@@ -65,8 +65,7 @@ pub enum StatementResult {
     /// An upsert inserted a document. Holds only the document's `_id`.
     Upserted(DocBuf),
     Deleted,
-    /// The session's transaction committed. A session record that holds this result holds no other
-    /// statement.
+    /// The session's transaction committed. This is then the record's only result.
     Committed,
     /// A `findAndModify` changed a document; holds the reply.
     FindAndModify {
@@ -118,8 +117,7 @@ impl FindAndModifyChange {
 }
 
 impl Statements {
-    /// Appends a statement's result to a session record, merging it into the last run of statements
-    /// if its id is consecutive and its result the same.
+    /// Appends a statement's result. Consecutive statements with the same result share one entry.
     pub fn push(list: &mut Vec<Statements>, id: i32, result: StatementResult) {
         if let Some(last) = list.last_mut()
             && last.result == result
@@ -160,7 +158,6 @@ impl Statements {
     }
 }
 
-/// Returns whether the statements mark a transaction commit.
 pub(crate) fn is_commit(statements: &[Statements]) -> bool {
     matches!(statements, [Statements { result: StatementResult::Committed, .. }])
 }
@@ -216,8 +213,7 @@ fn read_one(input: &mut BinaryReader<'_>) -> Result<Statements, MalformedRecord>
     Ok(Statements { first, count, result })
 }
 
-/// The header of a session's record of executed statements. For most commands the whole record fits
-/// in the header.
+/// The header of a session record. It usually holds all of the executed statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionHeader {
     pub txn_number: i64,

@@ -31,8 +31,7 @@ impl StagedEntries {
         Ok(staged)
     }
 
-    /// Returns `staged`, the range of log entries stored for an uncommitted transaction, extended
-    /// to include `entry`.
+    /// Extends the range of staged log entries to include `entry`.
     pub(crate) fn followed_by(staged: Option<StagedEntries>, entry: &Entry) -> StagedEntries {
         StagedEntries::with(staged, entry.index.0, entry.payload.len())
     }
@@ -42,14 +41,12 @@ impl StagedEntries {
         StagedEntries { first, last: index, bytes: before.saturating_add(bytes) }
     }
 
-    /// Returns whether exactly `count` entries of an uncommitted transaction are stored, and they
-    /// directly precede log index `index`.
+    /// Returns whether exactly `count` entries are staged, ending just before `index`.
     pub(crate) fn directly_precede(&self, index: LogIndex, count: u32) -> bool {
         self.last.checked_add(1) == Some(index.0)
             && index.0.checked_sub(u64::from(count)) == Some(self.first)
     }
 
-    /// Returns the storage keys of the uncommitted transaction's log entries, in log order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = Vec<u8>> + use<> {
         (self.first..=self.last).map(|index| Key::StagedEntry { index }.encode())
     }

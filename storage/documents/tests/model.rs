@@ -20,8 +20,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// An action for the simulated leader. Numbers select among the existing objects, modulo their
-/// count.
+/// An action of the simulated leader. Each index selects an existing object, modulo the number of
+/// objects.
 #[derive(Clone, Debug)]
 enum Action {
     Create {
@@ -197,15 +197,14 @@ impl Leader {
         Some((**id, (*key).clone(), (*row).clone()))
     }
 
-    /// Returns the size and insertion time of a replaced row, or `None` half of the time, so that
-    /// applying is tested with and without them.
+    /// Returns `None` half of the time, to test applying entries with and without the prior row's
+    /// metadata.
     fn prior_row(&self, before: &ModelRow) -> Option<PriorRow> {
         let (bytes, inserted_at) = (DocBuf::from(&before.doc).as_bytes().len(), before.inserted_at);
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, inserted_at })
     }
 
-    /// Creates the internal index that records insertion order, if inserting `_id` `next` would
-    /// make insertion order differ from `_id` order.
+    /// Creates the insertion-order index if the next `_id` is out of order.
     fn start_insertion_index(&mut self, id: CollectionId, next: i32, shape: u8) {
         let Some(collection) = self.catalog.collection(id) else { return };
         let rows = self.rows.get(&id).into_iter().flatten();
@@ -295,7 +294,6 @@ impl Leader {
         });
     }
 
-    /// Builds a replacement, a full-document update or a diff-only update.
     fn change(
         &self,
         collection: CollectionId,
@@ -370,7 +368,6 @@ impl Leader {
         self.propose(Effect::DropIndex { collection, index: indexes[n].0 });
     }
 
-    /// Returns the ids of a collection's secondary indexes, and whether each is partial.
     fn indexes(&self, collection: CollectionId) -> impl Iterator<Item = (IndexId, bool)> + use<> {
         let found = self.catalog.collection(collection).map(|c| c.indexes.clone());
         let plain = |index: &Arc<Index>| (index.id, index.spec.partial_filter.is_some());
@@ -378,9 +375,8 @@ impl Leader {
         secondary.map(move |index| plain(&index))
     }
 
-    /// Advances the oldest unfinished index build by proposing entries for the rows it has scanned,
-    /// in every secondary index. If `ready` is set, also indexes the current rows and completes the
-    /// build.
+    /// Indexes the rows scanned by the oldest unfinished index build. If `ready` is set, also
+    /// indexes the current rows and completes the build.
     fn build(&mut self, ready: bool) {
         if self.builds.is_empty() {
             return;

@@ -30,7 +30,6 @@ fn apply(to: &Documents, effects: Vec<Effect>) {
     to.apply(&[Entry { index, term: Term(1), timestamp, kind, payload }]).unwrap();
 }
 
-/// Creates an indexed collection with `rows` rows of about 1 KiB.
 fn fill(documents: &Documents, name: &str, rows: i32) {
     apply(
         documents,
@@ -123,7 +122,6 @@ fn installation_is_atomic_under_power_loss() {
     assert_eq!(cut.applied().index, LogIndex(applied.index.0 + 1));
 }
 
-/// Creates a time series or an ordinary collection, with an index on the meta and time fields.
 fn create_measured(documents: &Documents, id: u32, is_series: bool) {
     let (collection, options) = (CollectionId(id), doc! { "timeField": "at", "metaField": "of" });
     let spec = doc! { "v": 2, "name": "of_1_at_1", "key": { "of": 1, "at": 1 } };

@@ -49,8 +49,8 @@ impl MemoryEngine {
         self.state.lock().unsynced.len()
     }
 
-    /// Simulates a power failure in which only the first `kept` unsynced batches reach the disk,
-    /// and returns the recovered store.
+    /// Returns the store after a power failure that loses all but the given number of unsynced
+    /// batches.
     #[must_use]
     pub fn after_crash(&self, kept: usize) -> MemoryEngine {
         let state = self.state.lock();

@@ -21,8 +21,7 @@ const COVERING_COMPARISONS: usize = 16_384;
 /// The cost of testing two nearby polygon edges for a crossing, in comparisons.
 const CROSSING_COMPARISONS: usize = 4;
 
-/// The cost of a pair of nearby edges is divided by this for a line. Unlike polygons, lines are not
-/// tested for self-intersection.
+/// Divisor for the cost of nearby edge pairs in a line, which needs no self-intersection test.
 const LINE_DISCOUNT: usize = 32;
 
 /// Up to this many edges, quadratic work is negligible.
@@ -43,7 +42,7 @@ impl GeometryBudget {
         GeometryBudget(Cell::new(comparisons))
     }
 
-    /// Returns the remaining comparisons, or zero once a shape has been rejected as too expensive.
+    /// Returns the number of comparisons left in the budget.
     pub fn remaining(&self) -> usize {
         self.0.get()
     }

@@ -11,8 +11,8 @@ pub enum Location {
 }
 
 impl Location {
-    /// Parses a value as a geometry, or returns `None`. Scalars are rejected early because they are
-    /// frequent: a query also tries each number inside a coordinate pair.
+    /// Parses a geometry, or returns `None`. Rejects scalars early, because queries also call this
+    /// for each coordinate.
     pub(crate) fn find(value: RawValue<'_>) -> Option<Location> {
         matches!(value, RawValue::Array(_) | RawValue::Document(_))
             .then(|| Location::parse(value).ok())

@@ -28,8 +28,7 @@ impl DistanceMeasure {
         }
     }
 
-    /// Returns the radius at which the search stops adding rings one by one. Everything beyond it
-    /// is searched as one last ring.
+    /// Returns the radius beyond which the remaining area is searched in one step.
     fn last_step(self) -> f64 {
         match self {
             DistanceMeasure::Plane => 1e12,

@@ -244,8 +244,7 @@ fn cell_filter_matches_circle_containment() {
     let ring = near.between(0.01, 0.02).unwrap().cell_filter().unwrap();
     let passes = |x: f64| ring.may_match(cells(&point(x, 50.0))[0]);
     assert_eq!([10.0, 10.8, 11.0, 11.7, 11.9].map(passes), [false, false, true, true, false]);
-    // For a circle that covers a hemisphere or more, index entries are not filtered by their
-    // geospatial cell id.
+    // A circle that covers a hemisphere or more has no cell filter.
     let max = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 2.into()]);
     assert!(predicate(GeoRelation::Within, &doc! { "$centerSphere": max }).cell_filter().is_none());
 }

@@ -13,8 +13,7 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Represents an unknown number of lost log entries. No log position is high enough to close
-    /// this gap.
+    /// An unknown number of lost entries. The log can never catch up to this position.
     pub const UNKNOWN: Gap = Gap { through: LogIndex(u64::MAX), term: Term(u64::MAX) };
 
     /// Returns whether a log that ends at this index and term has recovered all lost entries, or

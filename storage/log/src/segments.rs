@@ -65,8 +65,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Default segment size. A larger append gets a segment of its own, and the first segment is
-/// smaller.
+/// Default segment size. The first segment is smaller, and an oversized append gets its own
+/// segment.
 pub const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// The maximum size of the write buffer that is kept between log appends. It is enough for a
@@ -232,9 +232,8 @@ impl SegmentLog {
         }
     }
 
-    /// Handles a failed write or sync. Deletes the new segment, if the write started one. That
-    /// segment may reappear after a crash, so no more writes are made until a segment with a higher
-    /// number exists.
+    /// Handles a failed write or sync, deleting any segment that it created. A crash could bring
+    /// that segment back, so later writes must go to a higher-numbered segment.
     fn handle_write_error(
         &self,
         writer: &mut Writer,
@@ -488,8 +487,8 @@ impl LogStore for SegmentLog {
     }
 }
 
-/// Returns an unpredictable salt for the mask that is applied to log data on disk, so that clients
-/// cannot craft payloads that are stored as zeros and look like a torn write.
+/// Returns a random salt for masking log data on disk. Masking stops clients from crafting payloads
+/// that are stored as zeros and resemble a torn write.
 fn new_salt() -> u64 {
     RandomState::new().build_hasher().finish()
 }

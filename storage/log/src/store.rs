@@ -57,9 +57,8 @@ pub trait LogStore: Send + Sync {
     /// Returns the entries in `range`, up to `bytes_max` in total but at least one if any exists.
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError>;
 
-    /// Returns the index just after the last retained entry that is older than `time`. The result
-    /// may be one past the end of the log. Entries without a timestamp that directly follow that
-    /// entry may also count as older.
+    /// Returns the index after the last retained entry older than `time`, possibly one past the end
+    /// of the log. The result may also skip entries without a timestamp.
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     /// Returns a lower bound on the index of the first entry at or after `time`, without reading
@@ -86,9 +85,8 @@ pub trait LogStore: Send + Sync {
     /// installed (and thus committed) snapshot. Current term, vote and node id are preserved.
     fn restart_after(&self, index: LogIndex, term: Term) -> Result<(), LogError>;
 
-    /// Recovers from a failed write and truncates the entries after `keep_through`, which should be
-    /// the last entry before the failed append. The Raft hard state ends up as it was either before
-    /// or after that append, with its commit index capped at the last entry.
+    /// Recovers from a failed append by truncating the entries after `keep_through`. The append's
+    /// Raft hard state may or may not survive, and the commit index is capped at the last entry.
     fn reopen(&self, keep_through: LogIndex) -> Result<(), LogError>;
 
     /// Returns the range of entries that this node acknowledged but then lost, if any. The record

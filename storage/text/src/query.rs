@@ -77,7 +77,6 @@ impl SearchParts {
     }
 }
 
-/// Returns the stemmed terms of `text`, without stop words.
 pub(crate) fn terms(text: &str, language: TextLanguage, form: TextSensitivity) -> BTreeSet<String> {
     let mut terms = BTreeSet::new();
     let _ = each_token(text, language, form, StopWordMode::SkipStopWords, &mut |word| {

@@ -198,7 +198,7 @@ impl TextWalk<'_, '_> {
 }
 
 impl WeightedText<'_> {
-    /// Visits each distinct term accepted by `wants`, with its score in this string.
+    /// Visits each distinct term that passes the `wants` filter, with its score in this string.
     pub(crate) fn each_score(self, wants: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, f64)) {
         let WeightedText { text, weight, language } = self;
         let (mut counts, mut total) = (BTreeMap::<String, u32>::new(), 0u32);

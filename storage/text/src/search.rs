@@ -17,8 +17,7 @@ pub struct TextSearch {
     form: TextSensitivity,
     /// Terms as stored in the index, with case and diacritics folded.
     terms: BTreeSet<String>,
-    /// The search terms that are not negated, with case and diacritics folded only as the query's
-    /// options allow.
+    /// The non-negated search terms, folded according to the query's case and diacritic options.
     wanted: BTreeSet<String>,
     negated: BTreeSet<String>,
     phrases: Vec<String>,
@@ -251,8 +250,8 @@ mod tests {
     }
 
     proptest! {
-        /// Every matching document has an index entry for some query term, and the scores stored
-        /// for those terms add up to the document's score for the query.
+        /// Every matching document has an index entry for some query term, and the stored term
+        /// scores add up to the document's score.
         #[test]
         fn index_terms_cover_all_matches(
             text in "[aecfAÉé '\"-]{0,24}", input in "[aecfAÉé '\"-]{0,12}",

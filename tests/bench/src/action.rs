@@ -18,14 +18,12 @@ pub(crate) enum BenchAction {
         from: i64,
         count: u16,
     },
-    /// Finds all documents with a given value of the indexed field.
     Group(i64),
     /// A full-text search for either of two terms, which are derived from the seed.
     TextSearch(u64),
     /// A geospatial query for all documents within a circle.
     SearchCircle(QueryCircle, GeoSurface),
     InsertOrder,
-    /// Inserts `count` documents with the given kind of `_id`.
     Insert {
         ids: Ids,
         count: u16,
@@ -60,7 +58,6 @@ pub(crate) enum TransactionStep {
 }
 
 impl BenchAction {
-    /// Returns whether the next action belongs to the same transaction.
     pub(crate) fn continues_transaction(self) -> bool {
         let is_of_transaction = matches!(self, BenchAction::Transaction(_));
         is_of_transaction && !matches!(self, BenchAction::Transaction(TransactionStep::Commit))

@@ -25,7 +25,6 @@ pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     builder.finish()
 }
 
-/// Returns a random term from the vocabulary of a dataset with `records` documents.
 fn random_term(random: &mut Random, records: u64) -> String {
     word(random.below_u64((records * TERMS / DOCUMENTS_PER_TERM).max(1)))
 }

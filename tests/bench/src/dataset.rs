@@ -12,16 +12,16 @@ pub(crate) enum Dataset {
     Numbered,
     /// 1 KiB documents in a second collection, for transactions that write to two collections.
     Second,
-    /// 1 KiB documents with an index on `n`. Each value is shared by a hundred widely separated
-    /// documents.
+    /// 1 KiB documents with an index on the field `n`. A hundred scattered documents share each
+    /// value.
     Indexed,
     /// Like [`Dataset::Numbered`], but with 254-byte documents, so that more records can be loaded.
     SmallNumbered,
     /// 254-byte order documents.
     Business,
-    /// Order documents with an index on `created`.
+    /// Business orders, with an index on `created`.
     BusinessByDate,
-    /// Order documents with indexes on five fields.
+    /// Orders, with indexes on five fields.
     Orders,
     /// Short texts with a text index.
     Articles,
@@ -59,7 +59,6 @@ impl Dataset {
         }
     }
 
-    /// Returns the specifications of the secondary indexes, for `createIndexes`.
     pub(crate) fn indexes(self) -> Vec<Document> {
         let ascending = |field: &str| doc! { "key": { field: 1 }, "name": field };
         let typed = |field: &str, kind: &str| doc! { "key": { field: kind }, "name": field };
@@ -109,7 +108,6 @@ impl Dataset {
     }
 }
 
-/// Returns the number of distinct values of the indexed field.
 pub(crate) fn groups(records: u64) -> u64 {
     (records / GROUP_DOCUMENTS).max(1)
 }

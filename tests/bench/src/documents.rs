@@ -11,8 +11,7 @@ pub(crate) const DOCUMENT_BYTES: usize = 1024;
 /// Offset of the `_id` value, after the document length, the type byte and `_id\0`.
 const ID_OFFSET: usize = 9;
 
-/// The number of bytes between the `_id` value and the value of the field `n`: the type byte and
-/// the name of `n`.
+/// Bytes between the values of `_id` and `n`: a type byte and a field name.
 const N_OFFSET_AFTER_ID: usize = 1 + "n\0".len();
 
 const TEMPLATES: usize = 64;
@@ -23,12 +22,10 @@ pub(crate) struct BenchDocuments {
 }
 
 impl BenchDocuments {
-    /// Creates a generator for documents with an ObjectId `_id`.
     pub(crate) fn with_object_ids() -> BenchDocuments {
         BenchDocuments::new(RawValue::ObjectId(ObjectId::from_bytes([0; 12])))
     }
 
-    /// Creates a generator for documents with an int64 `_id`.
     pub(crate) fn numbered() -> BenchDocuments {
         BenchDocuments::new(RawValue::Int64(0))
     }
@@ -43,7 +40,6 @@ impl BenchDocuments {
         self.append_with(out, random, id, 0);
     }
 
-    /// Appends a document with the given `_id` and value of `n`.
     pub(crate) fn append_with(&self, out: &mut Vec<u8>, random: &mut Random, id: &[u8], n: i64) {
         let start = out.len();
         let which = random.below(TEMPLATES);

@@ -116,8 +116,6 @@ impl<'a> BenchEnvironment<'a> {
         self.wire = None;
     }
 
-    /// Returns a benchmark target for each server build or configuration, started and loaded for
-    /// the workload.
     pub(crate) fn variants(
         &mut self,
         workload: &BenchWorkload,
@@ -131,7 +129,6 @@ impl<'a> BenchEnvironment<'a> {
             .collect()
     }
 
-    /// Returns the benchmark target for the main server under test only.
     pub(crate) fn subject(&mut self, workload: &BenchWorkload) -> TestResult<Option<BenchTarget>> {
         self.ensure(workload)?;
         self.deployment(Deployment::of(workload)).first().map(Subject::target).transpose()
@@ -198,8 +195,7 @@ impl<'a> BenchEnvironment<'a> {
         Store::new(self.options.records, self.zipf.clone())
     }
 
-    /// Returns a baseline server that answers every request with the reply to the workload's first
-    /// request.
+    /// Returns a baseline server that sends the same canned reply to every request.
     pub(crate) fn wire(&mut self, workload: &BenchWorkload) -> TestResult<BenchTarget> {
         let running = match self.wire.take() {
             Some(running) => running,

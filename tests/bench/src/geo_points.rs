@@ -35,7 +35,6 @@ pub(crate) fn document(id: i64) -> DocBuf {
     builder.finish()
 }
 
-/// Returns a random query circle for a dataset with `records` points.
 pub(crate) fn random_circle(random: &mut Random, records: u64) -> QueryCircle {
     let area = 4.0 * EXTENT_DEGREES * EXTENT_DEGREES;
     let radius = (POINTS_PER_CIRCLE / records as f64 * area / std::f64::consts::PI).sqrt();

@@ -62,7 +62,6 @@ fn bucket(nanos: u64) -> usize {
     shift as usize * SUB_BUCKETS + within
 }
 
-/// Returns the largest value in a bucket.
 fn upper_end(index: usize) -> u64 {
     let shift = (index / SUB_BUCKETS).saturating_sub(1);
     let within = index - shift * SUB_BUCKETS;

@@ -31,7 +31,6 @@ const ROW_HEAD: [u8; 9] = [1, 0, 0, 0, 0, 0, 0, 0, 0];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MeasuredWork {
     Get,
-    /// A seek followed by reading a hundred rows.
     Range,
     /// One multi-get of a hundred widely separated rows.
     MultiGet,

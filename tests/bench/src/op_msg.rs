@@ -203,8 +203,6 @@ impl RequestWriter {
         })
     }
 
-    /// Builds a collection command with a session id. `fill` appends the fields after the command
-    /// name.
     fn command(&self, name: &str, dataset: Dataset, fill: impl FnOnce(&mut DocBuilder)) -> DocBuf {
         let mut builder = DocBuilder::new();
         builder.append_str(name, dataset.name());
@@ -292,8 +290,7 @@ pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static s
         BenchAction::Find(_) => batch_fault(reply, 1),
         BenchAction::Group(_) => batch_fault(reply, GROUP_DOCUMENTS as usize),
         BenchAction::Analysis(analysis) => batch_fault(reply, analysis.documents_min),
-        // A range query near the end of the collection returns fewer documents, and the number of
-        // search results varies randomly.
+        // Range queries and searches return a varying number of documents.
         BenchAction::Range { .. } | BenchAction::TextSearch(_) | BenchAction::SearchCircle(..) => {
             batch_fault(reply, 1)
         }
@@ -365,7 +362,7 @@ fn batch_fault(reply: RawDoc<'_>, least: usize) -> Option<&'static str> {
     }
     let cursor = reply.get("cursor").and_then(RawValue::as_document);
     let batch = cursor.and_then(|cursor| cursor.get("firstBatch")).and_then(RawValue::as_array);
-    // Checking that the document at index `least - 1` exists is cheaper than counting the batch.
+    // Probing for the last expected document is cheaper than counting the batch.
     let is_full = least == 0 || batch.is_some_and(|batch| batch.nth(least - 1).is_some());
     (!is_full).then_some("the reply has too few documents")
 }

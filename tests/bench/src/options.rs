@@ -13,7 +13,6 @@ pub(crate) struct BenchOptions {
     pub(crate) rounds: u32,
     /// The duration of one measurement.
     pub(crate) window: Duration,
-    /// Number of documents in each loaded collection.
     pub(crate) records: u64,
     /// The block cache size of the server and of the in-process baseline.
     pub(crate) cache_gib: u8,

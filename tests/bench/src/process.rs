@@ -6,7 +6,6 @@ use quire_tests::{TestFailure, TestResult};
 use std::fs;
 use std::time::Duration;
 
-/// The CPU time and memory of one process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ProcessUsage {
     /// User and system CPU time since the process started.

@@ -220,8 +220,8 @@ impl Run<'_> {
         }
         let documents = workload.documents_per_operation(self.options.records);
         let mut window = Window::new(latencies, *took, documents);
-        // Requests may finish after the resource counters were last sampled, so scale the counters
-        // up to the full elapsed time.
+        // Resource counters cover only the measurement window. Scale them up to include requests
+        // that finished after it.
         let longer = took.as_secs_f64() / self.options.window.as_secs_f64();
         let count = latencies.total() as f64;
         let per_document =

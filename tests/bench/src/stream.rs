@@ -22,11 +22,10 @@ pub(crate) struct Stream {
 
 /// Tracks which `_id`s exist in one benchmarked server or baseline store.
 pub(crate) struct Store {
-    /// Number of documents in each loaded collection.
     pub(crate) records: u64,
     tail: AtomicU64,
-    /// The next `_id` for the workload that inserts orders. It has a separate counter, so that
-    /// readers of recent documents find no gaps in their `_id`s.
+    /// The next `_id` for inserted orders. Separate from `tail`, so that `tail` yields `_id`s
+    /// without gaps.
     orders_tail: AtomicU64,
     zipf: Arc<Zipf>,
 }

@@ -15,7 +15,6 @@ pub(crate) struct BenchTarget {
     pub(crate) store: Arc<Store>,
 }
 
-/// How the generator connects to a target.
 #[derive(Clone, Debug)]
 pub(crate) enum TargetProtocol {
     OpMsg,

@@ -14,8 +14,8 @@ pub(crate) struct BenchWorkload {
     /// Number of nodes. With more than one, writes use majority write concern.
     pub(crate) members: usize,
     pub(crate) uses_tls: bool,
-    /// The dataset to load before measuring. Without one, the database starts empty and grows, so a
-    /// single-node server is restarted for each round.
+    /// The dataset to load first. If `None`, a single-node server is restarted for each round so
+    /// that it starts empty.
     pub(crate) dataset: Option<Dataset>,
     pub(crate) actions: fn(Stream) -> Box<dyn Actions>,
     pub(crate) counted: CountingUnit,
@@ -28,7 +28,6 @@ pub(crate) struct BenchWorkload {
 /// The unit in which a workload's metrics are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CountingUnit {
-    /// Metrics are counted per request, regardless of the number of documents.
     Request,
     /// Metrics are counted per transaction, which consists of several requests.
     Transaction,
@@ -53,7 +52,6 @@ pub(crate) enum BenchBaseline {
 }
 
 impl BenchWorkload {
-    /// The defaults for workload definitions: reads from a single node over one plain connection.
     pub(crate) const DEFAULT: BenchWorkload = BenchWorkload {
         name: "",
         summary: "",

@@ -44,7 +44,6 @@ pub(crate) enum Network {
 }
 
 impl Cluster {
-    /// Starts three nodes with these server parameters and initiates the replica set.
     pub(crate) async fn start(
         binary: &Path,
         directory: &Path,
@@ -141,7 +140,6 @@ impl Cluster {
         self.restore_members().await
     }
 
-    /// Returns each member's `hello` reply, or `None` if it does not answer.
     pub(crate) async fn hellos(&self) -> Vec<Option<MemberHello>> {
         let requests: Vec<_> = self
             .members

@@ -19,8 +19,7 @@ const READY_MARKER: &str = "\"id\":23016,";
 /// Identifies log lines with severity error or fatal, which include panics.
 const ERROR_MARKERS: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 
-/// The log message ids of the errors that a full disk is expected to cause in the Raft log, the
-/// data store and snapshots.
+/// Identifies the errors that the server is expected to log when its disk is full.
 const DISK_FULL_ERRORS: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
@@ -120,7 +119,6 @@ impl ChaosNode {
         Ok(())
     }
 
-    /// Kills the process and deletes its data.
     pub(crate) fn wipe_disk(&mut self) -> TestResult<()> {
         self.kill()?;
         fs::remove_dir_all(&self.data)?;

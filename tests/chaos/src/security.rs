@@ -32,7 +32,6 @@ impl ClusterSecurity {
         flags
     }
 
-    /// Returns the command that creates the workload user.
     pub(crate) fn create_user() -> Document {
         let roles = ["readWriteAnyDatabase", "dbAdminAnyDatabase", "clusterMonitor"];
         doc! { "createUser": USER, "pwd": PASSWORD, "roles": roles.to_vec() }

@@ -31,7 +31,6 @@ pub(crate) fn apply(times: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// Applies an update of a large document, as a follower does.
 pub(crate) fn apply_update(times: u32) -> Result<(), String> {
     let mut follower = Follower::new()?;
     let doc = DocBuf::from(&texts(0, 163));
@@ -52,7 +51,6 @@ pub(crate) fn apply_update(times: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// A state machine on an in-memory engine, with one collection.
 struct Follower {
     documents: Documents,
     next: u64,

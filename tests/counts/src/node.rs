@@ -61,7 +61,6 @@ impl CountedNode {
         Ok(CountedNode { server: Arc::new(Server::new(parts)), client, reply: Vec::new() })
     }
 
-    /// Decodes a request, runs it and encodes the reply.
     pub(crate) fn answer(&mut self, message: &[u8]) -> Result<&[u8], String> {
         let request = decode(message.to_vec(), DecodeLimits::default())
             .map_err(|rejected| format!("{rejected:?}"))?;

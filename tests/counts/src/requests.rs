@@ -78,7 +78,6 @@ pub(crate) fn update(times: u32) -> Result<(), String> {
     increment(times, DOCUMENTS, large)
 }
 
-/// `updateOne` by `_id` with `$inc`, on 16 KiB documents.
 pub(crate) fn update_long(times: u32) -> Result<(), String> {
     increment(times, LONG, long)
 }
@@ -118,7 +117,6 @@ fn long(id: i64) -> Document {
     texts(id, 163)
 }
 
-/// Returns a document with ten string fields of `10 * tens` letters each.
 pub(crate) fn texts(id: i64, tens: usize) -> Document {
     let mut document = doc! { "_id": id, "n": 0_i64 };
     for field in 0..10 {
@@ -147,7 +145,6 @@ fn loaded(count: i64, document: fn(i64) -> Document) -> Result<CountedNode, Stri
     Ok(node)
 }
 
-/// Encodes a command as a driver would send it.
 fn message(mut command: Document, sequences: &[(&str, &[RawDoc<'_>])]) -> Vec<u8> {
     let session = quire_bson::Bson::Binary(quire_bson::Binary {
         subtype: quire_bson::BinarySubtype::Uuid,
@@ -162,7 +159,6 @@ fn message(mut command: Document, sequences: &[(&str, &[RawDoc<'_>])]) -> Vec<u8
     message
 }
 
-/// Returns the body of a reply, or an error unless it has `ok: 1`.
 fn body(reply: &[u8]) -> Result<RawDoc<'_>, String> {
     let body = RawDoc::from_validated(reply.get(BODY_AT..).unwrap_or_default());
     match number(body, "ok") {

@@ -22,7 +22,6 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Reads every value at every depth, without recursion.
 fn read(doc: RawDoc<'_>) {
     let mut open = vec![doc.iter()];
     while let Some(elements) = open.last_mut() {

@@ -71,7 +71,6 @@ fn collation_spec(choices: &mut Choices<'_>) -> Document {
     collation_spec
 }
 
-/// Generates arbitrary text, or letters whose order depends on the locale.
 fn sample_text(choices: &mut Choices<'_>) -> String {
     const LETTERS: &[char] = &[
         'a',

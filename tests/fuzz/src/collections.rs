@@ -68,9 +68,8 @@ impl ForeignCollections for InMemoryForeignCollections {
         Ok(ForeignCursor { id, is_collection_scan, is_in_id_order: false })
     }
 
-    /// Reports the collection size only in the test mode where cursors yield after every document.
-    /// A stage that knows the size may load the whole collection instead of querying it, so the two
-    /// modes cover both join strategies.
+    /// Hides the size unless cursors yield, so that both join strategies are tested: a stage that
+    /// knows the size may load the whole collection.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
         Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.yielding))
     }
@@ -113,7 +112,6 @@ impl Input for Documents<'_> {
     }
 }
 
-/// Runs a pipeline in batches of `batch` documents and returns its output.
 pub(crate) fn run(
     pipeline: &Pipeline,
     documents: &[DocBuf],

@@ -44,8 +44,7 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Splits a byte stream into messages. The stream is fed in all at once or, if `cut` is set, in
-/// chunks whose sizes depend on it.
+/// Splits a byte stream into messages. If `cut` is set, it seeds the sizes of the input chunks.
 fn messages(
     stream: &[u8],
     message_bytes_max: usize,

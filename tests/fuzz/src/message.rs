@@ -58,7 +58,6 @@ fn apply_event(member: &mut Member, choices: &mut Choices<'_>, second: u32) {
     }
 }
 
-/// Creates a member of a three-voter replica set, with a few committed log entries.
 fn member() -> Member {
     let membership = Membership { voters: BTreeSet::from([1, 2, 3]), ..Membership::default() };
     let noop = |index| entry(index, vec![Effect::Noop { note: DocBuf::new() }]);

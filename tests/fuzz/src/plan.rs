@@ -67,7 +67,6 @@ pub(crate) fn check(input: &[u8]) {
     });
 }
 
-/// Generates an index specification with up to three fields.
 fn index(choices: &mut Choices<'_>, constants: &Constants, n: usize) -> Document {
     let fields = (0..1 + choices.below(3)).map(|_| {
         let direction = if choices.one_in(2) { -1 } else { 1 };
@@ -89,7 +88,6 @@ fn index(choices: &mut Choices<'_>, constants: &Constants, n: usize) -> Document
     spec
 }
 
-/// Creates the collection and its indexes, inserts the indexable documents, and returns them.
 fn fill(
     documents: &Documents,
     layout: Layout,

@@ -136,7 +136,6 @@ fn start_auth(choices: &mut Choices<'_>, nonce: &str) -> Document {
     doc! { "saslStart": 1, "mechanism": mechanism, "payload": payload, "options": options }
 }
 
-/// Generates a SASL payload: plausible but invalid, or random.
 fn payload(choices: &mut Choices<'_>, nonce: &str) -> Binary {
     let bytes = match choices.below(8) {
         0 => b"n,,n=root,r=abc".to_vec(),

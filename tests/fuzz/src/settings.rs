@@ -28,7 +28,6 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Generates a configuration file in INI or YAML format.
 fn file(choices: &mut Choices<'_>, is_ini: bool) -> String {
     let mut lines = String::new();
     for _ in 0..1 + choices.below(4) {

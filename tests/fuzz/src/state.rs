@@ -18,8 +18,6 @@ pub(crate) fn open(engine: &Arc<dyn Engine>) -> Documents {
         .unwrap_or_else(|error| panic!("failed to open the document store: {error}"))
 }
 
-/// Builds a log entry with these row and catalog changes, and a timestamp derived from its log
-/// index.
 pub(crate) fn entry(index: u64, effects: Vec<Effect>) -> Entry {
     let payload = Effects { effects, ..Effects::default() }.encode();
     Entry {
@@ -31,7 +29,6 @@ pub(crate) fn entry(index: u64, effects: Vec<Effect>) -> Entry {
     }
 }
 
-/// Builds the entry that follows the last applied one.
 pub(crate) fn next_entry(documents: &Documents, effects: Vec<Effect>) -> Entry {
     entry(documents.applied().index.0 + 1, effects)
 }

@@ -38,7 +38,6 @@ impl SplitMix64 {
     }
 }
 
-/// Returns a mutated and possibly truncated seed, or random bytes.
 fn generate_input(rng: &mut SplitMix64, seeds: &[Vec<u8>]) -> Vec<u8> {
     if seeds.is_empty() || rng.below(2) == 0 {
         return (0..rng.below(400)).map(|_| rng.byte()).collect();
@@ -56,7 +55,6 @@ fn generate_input(rng: &mut SplitMix64, seeds: &[Vec<u8>]) -> Vec<u8> {
     input
 }
 
-/// Returns a description of the first input on which the target panics.
 fn first_failure(name: &str, target: FuzzTarget) -> Option<String> {
     let seeds = seeds(name);
     let mut rng = SplitMix64(1);

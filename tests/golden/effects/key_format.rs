@@ -37,7 +37,6 @@ impl KeyValueNames {
         }
     }
 
-    /// Consumes and formats the first encoded value in `bytes`.
     fn next(&self, bytes: &mut &[u8]) -> String {
         let (value, rest) = bytes.split_at(skip_value(bytes).unwrap_or(bytes.len()));
         *bytes = rest;
@@ -119,8 +118,6 @@ impl KeyFormatter<'_> {
         (name, text)
     }
 
-    /// Formats a row's `_id`, or its insertion timestamp if the collection's rows are keyed by
-    /// that, as in a capped collection.
     fn row_key(&self, collection: &Collection, mut row_key: &[u8]) -> String {
         match row_key.try_into() {
             Ok(time) if collection.layout == Layout::ByRevision => {

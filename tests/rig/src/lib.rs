@@ -65,13 +65,11 @@ impl Rig {
         Rig::on(Arc::default(), |parts| parts)
     }
 
-    /// Creates a server on `host` and lets `change` customise it.
     fn on(host: Arc<FakeHost>, change: impl FnOnce(ServerParts) -> ServerParts) -> Rig {
         let server = Arc::new(Server::new(change(parts(&host, EmulatedVersion::default(), None))));
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
-    /// Creates a server with the given memory budget and spill storage.
     pub fn with(workspace: Workspace) -> Rig {
         Rig::on(Arc::default(), |parts| ServerParts { workspace, ..parts })
     }
@@ -84,7 +82,6 @@ impl Rig {
         })
     }
 
-    /// Creates a server with an audit log and an optional audit filter.
     pub fn with_audit_log(filter: Option<&str>) -> Rig {
         let host = Arc::new(FakeHost::default());
         let audit_log = AuditLog::new(host.clone(), AuditFormat::Bson, filter).unwrap();
@@ -95,8 +92,6 @@ impl Rig {
         Rig::on(Arc::default(), |parts| ServerParts { parameters: parameters(values), ..parts })
     }
 
-    /// Creates a server with authentication enabled and no users. `keys` authenticate other
-    /// members.
     pub fn secured(keys: &[&str]) -> Rig {
         let keys: Vec<_> = keys.iter().map(|key| (*key).to_owned().into()).collect();
         let access = AccessControl::new(true, MemberKeys::new(&keys));
@@ -137,7 +132,6 @@ impl Rig {
         quire_dispatch::may_run_scripts(&self.server, request)
     }
 
-    /// Runs a command and returns its reply, successful or not.
     pub fn run(&self, database: &str, command: Document) -> Document {
         self.run_with(database, command, &[])
     }
@@ -176,7 +170,6 @@ impl Rig {
         self
     }
 
-    /// Returns the catalog entry of a replicated collection.
     pub fn collection(&self, database: &str, name: &str) -> Option<Arc<Collection>> {
         self.server.groups().replicated().documents.catalog().find_by_name(database, name).cloned()
     }
@@ -197,8 +190,6 @@ impl Rig {
         reply
     }
 
-    /// Runs a command that must fail, and returns the code and message of its error or first write
-    /// error.
     #[track_caller]
     pub fn rejected(&self, database: &str, command: Document) -> (i32, String) {
         let reply = self.run(database, command.clone());
@@ -233,7 +224,6 @@ impl Rig {
         block_on(added).unwrap();
     }
 
-    /// Drops a collection, bypassing the command layer.
     pub fn drop_collection(&self, database: &str, collection: &str) {
         let dropped = self.server.groups().replicated().sequencer.change_catalog(|catalog| {
             let id = catalog.find_by_name(database, collection).expect("a collection").id;
@@ -251,7 +241,6 @@ impl Rig {
         assert!(report.is_valid(), "{:?}", report.findings);
     }
 
-    /// Returns a collection's documents in storage order, bypassing the command layer.
     pub fn stored(&self, database: &str, collection: &str) -> Vec<Document> {
         let view = self.server.groups().replicated().documents.view();
         let mut found = Vec::new();
@@ -271,7 +260,6 @@ impl Rig {
     }
 }
 
-/// Returns the logical session id whose UUID repeats the byte `n`.
 pub fn lsid(n: u8) -> Document {
     doc! {"id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] }}
 }
@@ -286,7 +274,6 @@ pub fn first_batch(reply: &Document) -> Vec<Document> {
     batch.unwrap().iter().map(|doc| doc.as_document().unwrap().clone()).collect()
 }
 
-/// Builds a request by encoding and decoding an OP_MSG.
 pub fn request(database: &str, command: Document, sequences: &[(&str, &[Document])]) -> Request {
     flagged_request(database, command, sequences, MessageFlags::NONE)
 }
@@ -383,13 +370,11 @@ pub struct FakeHost {
     now_millis: AtomicI64,
     dial: AdjustableClock,
     random: AtomicU64,
-    /// The request made by the `shutdown` command.
     pub shutdown: Mutex<Option<ShutdownRequest>>,
-    /// How often the server asked to close all client connections.
+    /// How many times the server asked to close all client connections.
     pub closings: AtomicU64,
     /// The log retention setting that the server last asked the host to persist.
     pub retention: Mutex<Option<Retention>>,
-    /// The records written to the audit log.
     pub audited: Mutex<Vec<Document>>,
     pub tls: OnceLock<Box<dyn TlsHost>>,
     /// The HTTP response bodies to serve, by URL.
@@ -471,7 +456,6 @@ impl Host for FakeHost {
         }))
     }
 
-    /// Returns the next number of a deterministic pseudo-random sequence.
     fn random(&self) -> u64 {
         let n = self.random.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let mixed = n.wrapping_mul(0x9E37_79B9_7F4A_7C15);

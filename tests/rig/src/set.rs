@@ -26,7 +26,6 @@ use std::time::Duration;
 const NODE: RaftId = 7;
 
 impl Rig {
-    /// Creates a member of the replica set `rs` that has not been initiated.
     pub fn without_configuration() -> Rig {
         Rig::uninitiated(EmulatedVersion::default(), |parts| parts)
     }
@@ -83,7 +82,6 @@ impl Rig {
         rig
     }
 
-    /// Creates a primary with the given memory budget and spill storage.
     pub fn primary_with(workspace: Workspace) -> Rig {
         let rig = Rig::uninitiated(EmulatedVersion::default(), |parts| ServerParts {
             workspace,
@@ -93,7 +91,6 @@ impl Rig {
         rig
     }
 
-    /// Creates a primary with an audit log and an unreplicated `local` database.
     pub fn audited_primary() -> Rig {
         let host = Arc::new(FakeHost::default());
         let log = AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap();
@@ -105,7 +102,6 @@ impl Rig {
         rig
     }
 
-    /// Creates a primary that emulates the given MongoDB version.
     pub fn primary_as(version: &str) -> Rig {
         let emulated_version = EmulatedVersion::named(version).expect("a version");
         let rig = Rig::uninitiated(emulated_version, |parts| parts);

@@ -37,8 +37,7 @@ pub struct Checks {
     pub snapshots: u64,
     /// The first term after a forced reconfiguration, if one has happened.
     forced_from: Option<Term>,
-    /// Members with a damaged log, which may contain unreadable entries that they have not yet
-    /// detected.
+    /// Members whose logs may contain undetected corruption.
     damaged: BTreeSet<u64>,
 }
 
@@ -149,8 +148,8 @@ impl Checks {
         self.durable.restarted_after(node, after);
     }
 
-    /// Records a forced reconfiguration. The log of the member that it was forced on becomes
-    /// authoritative, and entries that only other members hold are lost.
+    /// Records a forced reconfiguration. The reconfigured member's log becomes authoritative, and
+    /// entries missing from it are lost.
     pub fn forced(&mut self, from: Term, log: &dyn LogStore, applied: LogIndex, commit: LogIndex) {
         let tail = match entries_from(log, applied.next().max(log.first_index())) {
             Ok(entries) => entries,

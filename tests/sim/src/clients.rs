@@ -17,8 +17,7 @@ struct Operation {
     id: OperationId,
     key: i32,
     started: u64,
-    /// The id of the node process that evaluated the write against its data, and the result of that
-    /// evaluation.
+    /// The process that evaluated the write, and the result.
     evaluated: Option<((u64, u64), Box<EvaluatedStatement>)>,
 }
 
@@ -55,7 +54,6 @@ impl RunClient {
         self.waiting = Some(Waiting { slot, ticket, since, seen });
     }
 
-    /// Returns the session of the current write, which the client may still retry.
     pub fn open_session(&self) -> Option<u32> {
         let operation = self.operation.as_ref()?;
         (operation.kind == ClientOperationKind::Append).then_some(self.session)
@@ -159,8 +157,8 @@ impl World {
         self.step_node(slot);
     }
 
-    /// Evaluates the client's append against the node's data, unless it is already evaluated. The
-    /// append is submitted now or, to provoke write conflicts, on the client's next attempt.
+    /// Evaluates the client's append, then submits it either now or, to provoke write conflicts, on
+    /// the next attempt.
     fn request_append(&mut self, client: usize, slot: usize) {
         let now = self.now;
         let (state, node) = (&mut self.clients[client], &mut self.nodes[slot]);

@@ -36,7 +36,6 @@ impl Store {
         Store::over(self.memory.clone())
     }
 
-    /// Returns the store after a power failure.
     fn after_power_loss(&self, seed: u64) -> Store {
         Store::over(Arc::new(self.memory.after_crash_seeded(seed)))
     }
@@ -81,7 +80,8 @@ impl RunDisk {
         RunDisk::with(self.log.clone(), self.data.after_power_loss(seed))
     }
 
-    /// Returns the disk after a process crash, or after a power failure if `power` holds a seed.
+    /// Returns the disk after a crash: a power failure if a seed is given, otherwise a process
+    /// crash.
     #[must_use]
     pub fn after_crash(&self, power: Option<u64>) -> RunDisk {
         match power {
@@ -112,7 +112,6 @@ impl RunDisk {
         Documents::open(self.data.faults.clone()).map_err(|error| error.to_string())
     }
 
-    /// Schedules an I/O fault in the log or data store and returns its description.
     pub fn fail(&self, random: &mut RunRandom) -> &'static str {
         let effect =
             [FailedCallEffect::Nothing, FailedCallEffect::Unsynced, FailedCallEffect::Complete];
@@ -123,8 +122,8 @@ impl RunDisk {
         let once = |call, error| EngineFault { effect, ..EngineFault::once(call, nth, error) };
         let complete = effect == FailedCallEffect::Complete;
         let of_file = FileFault {
-            // Double the call number, because each log append makes two file calls (write and
-            // sync), whereas a write to the data store makes one.
+            // Doubled because a log append makes two file calls (write and sync), while a data
+            // write makes one.
             nth: nth.saturating_mul(2).saturating_sub(random.below(2)),
             times: 1,
             error: ErrorKind::StorageFull,

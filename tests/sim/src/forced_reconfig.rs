@@ -9,8 +9,8 @@ use quire_consensus::Membership;
 use quire_log::{StateMachine, Term};
 
 impl World {
-    /// Cuts power to a majority of voters, at most once per run. The voter that has applied the
-    /// least survives.
+    /// Cuts power to a majority of voters, at most once per run. The voter with the lowest applied
+    /// index survives.
     pub fn lose_majority(&mut self, _: usize) {
         let applied = |node: &RunNode| {
             let running = node.running.as_ref()?;
@@ -81,8 +81,8 @@ impl World {
             return false;
         };
         if let Some(running) = &node.running {
-            // The surviving member increments its term by starting an election as soon as it is
-            // reconfigured, so the forced configuration began in the previous term.
+            // The reconfiguration triggered an election, so the forced configuration began in the
+            // previous term.
             let from = Term(running.member.term().0 - 1);
             let applied = running.documents.applied().index;
             let committed = running.member.committed();

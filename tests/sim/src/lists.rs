@@ -43,7 +43,6 @@ fn find(catalog: &Catalog, name: &str) -> Option<Arc<Collection>> {
     catalog.find_by_name("sim", name).cloned()
 }
 
-/// Returns the catalog changes that create the workload's collections and their indexes.
 pub fn set_up(catalog: &Catalog) -> Vec<Effect> {
     let next = catalog.next_ids();
     let (mut effects, mut index) = (Vec::new(), next.index);
@@ -103,7 +102,6 @@ pub fn next_index_step(documents: &Documents) -> Vec<Effect> {
     }
 }
 
-/// Returns the list document `before` with `id` appended to its `ops` array.
 pub fn list_with(before: Option<RawDoc<'_>>, key: i32, id: OperationId) -> DocBuf {
     let mut list = before.map(operations).unwrap_or_default();
     list.push(id.to_number());
@@ -116,7 +114,6 @@ pub fn note_of(id: OperationId) -> DocBuf {
     DocBuf::from(&doc! { "_id": id, "a": [id % 7, id % 11], "s": "note".repeat(8) })
 }
 
-/// Returns the account document with `amount` added to its balance.
 pub fn account_with(before: Option<RawDoc<'_>>, account: i32, amount: i64) -> DocBuf {
     DocBuf::from(&doc! { "_id": account, "money": before.map_or(0, money) + amount })
 }
@@ -125,7 +122,6 @@ fn money(account: RawDoc<'_>) -> i64 {
     account.get("money").and_then(|money| money.to_bson().as_i64()).unwrap_or_default()
 }
 
-/// Returns the sum of all account balances.
 pub fn total_balance(view: &ReadView) -> Result<i64, EngineError> {
     let mut sum = 0;
     scan(view, ACCOUNTS, &mut |account| sum += money(account))?;
@@ -177,7 +173,6 @@ impl Statement {
         (session_key(self.session), self.command)
     }
 
-    /// Returns the retryable-write record for the statement's log entry.
     pub fn record(self, epoch: u64) -> StatementRecord {
         let statements = vec![(self.id, StatementResult::Updated)];
         let session = session_key(self.session);
@@ -228,8 +223,8 @@ pub fn read_lists(documents: &Documents) -> BTreeMap<i32, Vec<i64>> {
     lists
 }
 
-/// Returns the id of an operation that was applied only in part: either to a list or to its marker
-/// document, but not both. Returns `None` if there is no such operation or a read fails.
+/// Finds an operation that changed a list or its marker document, but not both. Returns `None` if a
+/// read fails.
 pub fn find_partial_operation(documents: &Documents) -> Option<i64> {
     let view = documents.view();
     let (mut listed, mut noted) = (BTreeSet::new(), BTreeSet::new());
@@ -238,8 +233,8 @@ pub fn find_partial_operation(documents: &Documents) -> Option<i64> {
         noted.extend(doc.get("_id").and_then(|id| id.to_bson().as_i64()));
     })
     .ok()?;
-    // Only each session's newest operation must have a marker document, because the next operation
-    // deletes the previous one.
+    // Require a marker document only for each session's newest operation, since each operation
+    // deletes the previous marker.
     let newest: BTreeMap<i64, i64> = listed.iter().map(|id| (id >> 32, *id)).collect();
     let not_noted = newest.into_values().find(|id| !noted.contains(id));
     not_noted.or_else(|| noted.difference(&listed).next().copied())

@@ -11,7 +11,6 @@ pub struct RunNetwork {
 }
 
 impl RunNetwork {
-    /// Creates a network with fault injection disabled.
     pub fn reliable() -> RunNetwork {
         RunNetwork { cut: BTreeSet::new(), reliable: true }
     }

@@ -128,7 +128,6 @@ impl RunNode {
         (self.id, self.starts)
     }
 
-    /// Returns the node's skewed wall-clock time in seconds.
     pub fn seconds(&self, now: Micros) -> u32 {
         let seconds = 1_000_000 + i64::try_from(now / 1_000_000).unwrap_or_default();
         u32::try_from(seconds.saturating_add(self.clock_seconds).max(1)).unwrap_or(u32::MAX)

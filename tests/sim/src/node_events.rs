@@ -32,7 +32,6 @@ impl Transport for Outbox {
 }
 
 impl World {
-    /// Returns the node index of the writable leader with the highest term.
     pub fn leader(&self) -> Option<usize> {
         let members = self.nodes.iter().filter_map(|node| Some((node, node.running.as_ref()?)));
         let leaders = members.filter(|(_, running)| running.member.view().writable);
@@ -117,7 +116,6 @@ impl World {
         }
     }
 
-    /// Returns a random duration for a member's log syncs, and whether it is an injected stall.
     fn latency(&mut self, synced: u64) -> (Micros, bool) {
         if synced == 0 {
             return (0, false);
@@ -148,8 +146,8 @@ impl World {
         self.step_node(slot);
     }
 
-    /// Runs `act` on a node that is up. Returns `None` if the node is down, or if a failed log read
-    /// made the member panic, which counts as a crash.
+    /// Runs a closure on a node. Returns `None` if the node is down, or crashes because a log read
+    /// fails.
     pub fn run_or_crash<T>(
         &mut self,
         slot: usize,

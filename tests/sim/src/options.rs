@@ -26,7 +26,7 @@ pub struct RunOptions {
     /// Approximate interval between faults.
     pub fault_interval: Micros,
     pub think: Micros,
-    /// Message loss rate, per thousand (as are `doubled` and `late`).
+    /// Messages lost per thousand. The next two rates use the same unit.
     pub lost: u64,
     pub doubled: u64,
     pub late: u64,
@@ -47,7 +47,7 @@ pub struct RunOptions {
     pub wipes: u64,
     pub pauses: u64,
     pub forces: u64,
-    /// How many of every thousand simulated administrator actions expire sessions.
+    /// Relative frequency of session expiry.
     pub session_expiries: u64,
     /// Relative frequency of disks losing synced data or being restored from a backup.
     pub damages: u64,
@@ -110,8 +110,8 @@ impl RunOptions {
     }
 
     pub fn has_transactions(&self, session: u32) -> bool {
-        // Multiply to spread the session numbers out, so that even a run with few sessions has some
-        // that use transactions and some that do not.
+        // Multiply so that even a run with few sessions has both transactional and
+        // non-transactional ones.
         session.wrapping_mul(7) % 10 < self.transactions
     }
 

@@ -140,8 +140,7 @@ impl Primary {
         let list = |before: Option<RawDoc<'_>>| Some(list_with(before, key, id));
         let list = self.change(&into.lists, list_key(key), list);
         let note = self.change(&into.notes, note_key(id), |_| Some(note_of(id)));
-        // The marker document that records the client's previous operation may be missing, because
-        // a forced reconfiguration can lose writes.
+        // The previous operation's marker document may have been lost in a forced reconfiguration.
         let old = self.change(&into.notes, note_key(before), |_| None);
         let (Ok(Some(list)), Ok(note), Ok(old)) = (list, note, old) else {
             return Evaluation::Wait;
@@ -151,8 +150,6 @@ impl Primary {
         Evaluation::Write(Box::new(EvaluatedStatement { session, into, list, notes, record }))
     }
 
-    /// Returns the change that `edit` makes to a row, or `None` if the row neither exists nor is
-    /// created.
     fn change(
         &self,
         collection: &Collection,
@@ -207,9 +204,8 @@ impl Primary {
     }
 
     fn propose(&mut self, member: &mut Member, entry: &PlannedEntry) -> Ticket {
-        // Record the log entry as pending before submitting it to Raft. This is safe even if Raft
-        // rejects the entry, because the member reports the rejection before it accepts another
-        // one.
+        // Marking the entry as pending first is safe: Raft reports a rejection before it accepts
+        // another entry.
         self.control.note_proposed(entry);
         for (time, part) in &entry.parts {
             drop(member.submit(*time, part.encode()));
@@ -296,8 +292,6 @@ impl Primary {
     }
 }
 
-/// Converts an edit into an insert, update or delete, or `None` if the row neither exists nor is
-/// created.
 fn edited(
     row: Option<CurrentRow>,
     row_key: Vec<u8>,

@@ -23,7 +23,6 @@ impl RunRandom {
         z ^ (z >> 31)
     }
 
-    /// Returns a number in `0..end`, or zero if `end` is zero.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next().checked_rem(end).unwrap_or_default()
     }
@@ -33,7 +32,6 @@ impl RunRandom {
         from.saturating_add(self.below(to.saturating_sub(from)))
     }
 
-    /// Returns true with probability `per_mille / 1000`.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille
     }

@@ -68,7 +68,6 @@ impl World {
             })
     }
 
-    /// Returns whether every member has applied the whole log and the leader knows it.
     fn has_converged(&self) -> bool {
         let Some(leader) = self.leader() else { return false };
         let Some(members) = self.membership(leader) else { return false };
@@ -104,7 +103,6 @@ impl World {
         }
     }
 
-    /// Describes the state of every member, for failure reports.
     fn describe(&self) -> String {
         let mut lines = Vec::new();
         for node in &self.nodes {

@@ -8,7 +8,7 @@ use quire_bson::doc;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Log id of the line that reports the admin port's address.
+/// The id of the server log message that reports the admin port's address.
 const SERVING_ADMIN: i64 = 7_100_041;
 
 /// How long the log must stay unchanged to count as quiescent.
@@ -28,7 +28,6 @@ impl TestReplicaSet {
         value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name} in {page}"))
     }
 
-    /// Returns a member's last, committed and applied log indexes.
     pub fn positions(&self, slot: usize) -> [i64; 3] {
         ["quire_log_last_index", "quire_log_committed_index", "quire_log_applied_index"]
             .map(|name| self.metric(slot, name))

@@ -224,7 +224,6 @@ fn compressed(op_code: i32, claimed: i32, compressor: u8, data: &[u8]) -> Vec<u8
     framed(OP_COMPRESSED, &[&fields, [compressor].as_slice(), data].concat())
 }
 
-/// Builds a compressed message whose declared uncompressed size is off by `by`.
 fn with_wrong_uncompressed_size(by: i32) -> Vec<u8> {
     let filler = doc! { "ping": 1, "filler": "x".repeat(1000), "$db": "admin" };
     let mut bytes = msg(0, &[body(&filler)]);
@@ -235,7 +234,6 @@ fn with_wrong_uncompressed_size(by: i32) -> Vec<u8> {
     bytes
 }
 
-/// Builds a decompression bomb: 40 MB of zeros, which is not a valid document.
 fn bomb() -> Vec<u8> {
     let mut bytes = framed(OP_MSG, &vec![0; 40_000_000]);
     compress(&mut bytes, 0, Compressor::Zlib);

@@ -23,7 +23,6 @@ pub(super) fn prepare(connection: &mut Connection) {
     connection.ok(DATABASE, doc! { "create": "strict", "validator": validator });
 }
 
-/// Returns an expression that takes 10^12 steps to evaluate.
 fn steps() -> Bson {
     nested(bson!("$n"))
 }
@@ -46,13 +45,10 @@ fn find(filter: Document) -> Document {
     doc! { "find": "c", "filter": filter }
 }
 
-/// Returns many conditions on `field` for an `$or`, none of which matches.
 fn misses(field: &str) -> Vec<Document> {
     (1..=MISSES).map(|n| doc! { field: -n }).collect()
 }
 
-/// Builds a pipeline that produces one document for every pair of elements in `items`, followed by
-/// the stage `then`.
 fn pairs(then: Bson) -> Document {
     aggregate(bson!([
         { "$project": { "a": "$items.v", "b": "$items.v" } },

@@ -32,7 +32,6 @@ impl WriteLedger {
         WriteLedger { first_id, next_id: first_id, rows: BTreeMap::new(), in_flight: None }
     }
 
-    /// Returns the expected document for a row, derived from its id and update count.
     pub(super) fn document(id: i64, row: LedgerRow) -> Document {
         let payload = (id ^ row.version).wrapping_mul(0x9E37_79B9) % 1_000;
         doc! { "_id": id, "unique": id, "version": row.version, "payload": payload }

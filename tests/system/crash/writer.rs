@@ -34,7 +34,6 @@ impl<'a> CrashWriter<'a> {
         }
     }
 
-    /// Returns the next write: an insert, or an update or delete of an earlier row.
     fn next_write(&mut self, iteration: u64) -> (i64, Option<LedgerRow>, Document) {
         let some = self.ledger.rows.iter().nth(usize::try_from(iteration % 7).unwrap_or(0));
         match (iteration % 5, some) {

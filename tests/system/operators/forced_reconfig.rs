@@ -4,7 +4,6 @@ use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{TestReplicaSet, failure, members_of};
 
-/// Returns the log indexes of the entries that a member discarded, grouped by file.
 fn discarded_entries(set: &TestReplicaSet, slot: usize) -> Vec<Vec<i64>> {
     let Ok(files) = std::fs::read_dir(set.data(slot).join("discarded")) else { return Vec::new() };
     let positions = |path: std::path::PathBuf| {
@@ -19,7 +18,6 @@ fn discarded_entries(set: &TestReplicaSet, slot: usize) -> Vec<Vec<i64>> {
     files.flatten().map(|file| positions(file.path())).collect()
 }
 
-/// Returns a member's configuration, reduced to the members in `kept`.
 fn with_only(set: &TestReplicaSet, slot: usize, kept: &[usize]) -> Document {
     let mut config = set.config(slot);
     let hosts: Vec<String> = kept.iter().map(|slot| set.host(*slot)).collect();

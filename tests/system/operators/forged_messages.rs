@@ -13,7 +13,6 @@ fn peer_handshake(node: i64, host: &str, purpose: &str) -> Document {
     "purpose": purpose }
 }
 
-/// Returns a member's node id, which it reveals to any client.
 fn node_of(set: &TestReplicaSet, slot: usize) -> i64 {
     let challenge = set.connect(slot).ok("admin", peer_handshake(99, "127.0.0.1:1", "probe"));
     challenge.get_i64("node").expect("a number")

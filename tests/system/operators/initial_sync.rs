@@ -11,13 +11,12 @@ use std::time::Duration;
 const DOCUMENTS: i32 = 400;
 const FILLER_BYTES: usize = 100_000;
 
-/// Log ids for the start and the completion of a snapshot transfer.
+/// Ids of the log messages for the start and end of a snapshot transfer.
 const SNAPSHOT_STARTED: i64 = 7_200_010;
 const SNAPSHOT_COMPLETE: i64 = 7_200_014;
 
 const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
 
-/// Starts a replica set with a large data set and a truncated log.
 fn filled(count: usize) -> TestReplicaSet {
     let set = TestReplicaSet::started_with(count, &SHORT_LOG, |_| ());
     let primary = set.wait_until_healthy();
@@ -35,7 +34,6 @@ fn filled(count: usize) -> TestReplicaSet {
     set
 }
 
-/// Adds a member, which will need a snapshot.
 fn add(set: &mut TestReplicaSet) -> usize {
     let primary = set.primary();
     let new = set.add_started(&SHORT_LOG);
@@ -54,7 +52,6 @@ fn has_logged(set: &TestReplicaSet, slot: usize, id: i64) -> bool {
     set.daemon(slot).log().lines().iter().any(|line| line.contains(&mark))
 }
 
-/// Returns the bytes received so far, if an initial sync is in progress.
 fn bytes_copied(set: &TestReplicaSet, slot: usize) -> Option<i64> {
     let status = set.connect(slot).reply("admin", doc! { "replSetGetStatus": 1 });
     status.get_document("initialSyncStatus").ok()?.get_i64("approxTotalBytesCopied").ok()

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 const UNAUTHORIZED: i32 = 13;
 
-/// Writes a key file with permissions that the server accepts.
 pub(crate) fn key_file(directory: &Path, name: &str, key: &str) -> PathBuf {
     let path = directory.join(name);
     std::fs::write(&path, key).expect("the key is written");
@@ -77,8 +76,6 @@ fn users_replicate_to_all_members() {
     }
 }
 
-/// Starts two members with a key file and logs in as `root`. Returns the replica set, the primary
-/// and the secondary.
 fn secured_pair(directory: &Path) -> (TestReplicaSet, usize, usize) {
     const KEY: &str = "c2VjcmV0IG9mIHRoZSBzZXQ=";
     let file = key_file(directory, "key", KEY);

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 /// Election timeout, long relative to the delays of a loaded machine.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns a connection with an awaitable `hello` pending on the primary.
 fn monitor_topology(set: &TestReplicaSet, slot: usize) -> Connection {
     let mut monitor = set.connect(slot);
     let now = monitor.ok("admin", doc! { "hello": 1 });

@@ -59,7 +59,6 @@ fn bytes_under(path: &Path) -> u64 {
         .sum()
 }
 
-/// Returns a member's disk usage, excluding the log.
 fn bytes_of_data(set: &TestReplicaSet, index: usize) -> u64 {
     let data = set.data(index);
     bytes_under(data) - bytes_under(&data.join("log"))
@@ -96,16 +95,13 @@ fn remove(set: &TestReplicaSet, primary: usize, index: usize) {
     assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
 }
 
-/// Retains few log entries, so that new members need a snapshot.
 const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
 
-/// Log id that the primary writes when new members have caught up and become voters.
+/// Identifies the primary's message that new members have caught up and become voters.
 const VOTERS_PROMOTED: i64 = 7_200_042;
 
 const MEGABYTE: u64 = 1 << 20;
 
-/// Starts two members with 8 MB of data and a spare process. Returns the replica set, the primary
-/// and the spare.
 fn with_data(args: &[&str]) -> (TestReplicaSet, usize, usize) {
     let mut set = TestReplicaSet::started_with(2, args, |_| ());
     let primary = set.wait_until_healthy();

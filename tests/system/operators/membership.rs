@@ -4,10 +4,10 @@ use super::write_load::while_writing;
 use quire_bson::doc;
 use quire_tests::{TestReplicaSet, members_of};
 
-/// Log id for the start of a snapshot transfer.
+/// The id of the server log message for the start of a snapshot transfer.
 const SNAPSHOT_STARTED: i64 = 7_200_010;
 
-/// Log id that the primary writes when a different node answers at a member's address.
+/// Id of the server log message for a different node answering at a member's address.
 const NODE_REPLACED: i64 = 7_200_043;
 
 #[test]

@@ -4,8 +4,6 @@ use quire_bson::{Document, doc};
 use quire_tests::{Connection, TestReplicaSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Inserts documents on the primary, with ids counting up from `first`, while `act` runs. Returns
-/// the next unused id.
 pub(super) fn while_writing(
     set: &mut TestReplicaSet,
     first: i32,

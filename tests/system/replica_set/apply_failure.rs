@@ -1,4 +1,4 @@
-//! A primary that fails to apply a committed entry, on real processes.
+//! Tests a primary that fails to apply a committed entry, using real processes.
 //! `server/consensus/tests/traces` runs the same scenario on the Raft core.
 
 use quire_bson::{Document, doc};

@@ -3,7 +3,7 @@
 use quire_bson::Document;
 use quire_tests::{DaemonLaunch, SET_NAME, TestReplicaSet, free_port, members_of};
 
-/// Log ids for a successful initiation and for a postponed one.
+/// Ids of the log messages for a successful and a postponed initiation.
 const INITIATED: i64 = 7_200_050;
 const POSTPONED: i64 = 7_200_051;
 

@@ -3,7 +3,6 @@
 use quire_bson::{Document, doc};
 use quire_tests::{Connection, TestReplicaSet};
 
-/// Reads all available events after the resume token and advances the token.
 fn watch(connection: &mut Connection, resume_token: &mut Option<Document>) -> Vec<i32> {
     let options = resume_token.as_ref().map_or(doc! {}, |token| doc! { "resumeAfter": token });
     let opened = connection.ok(

@@ -68,7 +68,6 @@ fn secondary_forwards_writing_pipeline_and_reads_result() {
     assert_eq!(client.fails("test", unasked).0, 13435);
 }
 
-/// Returns a stage that effectively never finishes.
 fn endless() -> Document {
     let script = doc! { "body": "function() { sleep(1000000); }", "args": [], "lang": "js" };
     doc! { "$set": { "never": { "$function": script } } }

@@ -19,7 +19,6 @@ fn majority() -> Document {
     doc! { "w": "majority", "wtimeout": 60_000 }
 }
 
-/// Returns one retryable write of each kind, each in its own session.
 fn commands() -> Vec<Document> {
     let upsert = doc! { "q": { "_id": 50 }, "u": { "$inc": { "n": 1 } }, "upsert": true };
     let increment = |id: i32| doc! { "q": { "_id": id }, "u": { "$inc": { "n": 1 } } };
@@ -37,7 +36,6 @@ fn commands() -> Vec<Document> {
     (1..).zip(all).map(|(session, command)| retryable(command, session, 1)).collect()
 }
 
-/// Runs every command once and returns each with its reply.
 fn write(set: &TestReplicaSet, primary: usize) -> Vec<(Document, Document)> {
     let documents: Vec<_> = (1..=5).map(|id| doc! { "_id": id, "n": 0 }).collect();
     let insert = doc! { "insert": "kept", "documents": documents, "writeConcern": majority() };

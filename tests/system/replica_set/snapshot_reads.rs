@@ -25,7 +25,6 @@ fn time(doc: &Document, name: &str) -> Timestamp {
     }
 }
 
-/// Runs a snapshot read to completion and returns its `atClusterTime` and document count.
 fn read(connection: &mut Connection, at: Option<Timestamp>) -> (Timestamp, usize) {
     let mut command = find(snapshot(at));
     if let Some(at) = at {

@@ -97,7 +97,6 @@ fn client_matches_test_vectors() {
     }
 }
 
-/// Runs a full conversation and returns the first error from either side.
 fn converse(
     mechanism: ScramMechanism,
     (user, password): (&str, &str),

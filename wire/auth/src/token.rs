@@ -49,7 +49,6 @@ pub struct TokenRules<'a> {
 #[derive(Clone, Debug, PartialEq)]
 pub struct TokenClaims {
     claims: Map<String, Value>,
-    /// The expiry time, in seconds since the Unix epoch.
     pub expires: i64,
 }
 

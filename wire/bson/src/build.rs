@@ -271,8 +271,8 @@ impl DocBuilder {
     }
 }
 
-/// The buffer offset of a parent document, saved while a nested document is open. Used instead of a
-/// closure when the nested document is written across several calls.
+/// The buffer offset of a parent document, saved while a nested document is written across several
+/// calls.
 #[derive(Debug)]
 #[must_use]
 pub struct ParentDocument {

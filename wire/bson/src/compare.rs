@@ -61,7 +61,6 @@ pub fn canonical_type_of_tag(tag: u8) -> u8 {
     }
 }
 
-/// Compares two values in BSON comparison order.
 #[inline]
 pub fn compare(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
     compare_at(a, b, 0)

@@ -35,8 +35,7 @@ pub fn key_word(key: &[u8]) -> u64 {
     }
 }
 
-/// Returns whether `word`, the zero-padded first eight bytes of a field name, holds the whole name.
-/// It does if its last byte is zero.
+/// Returns whether a field name fits in `word`, its zero-padded first eight bytes.
 #[inline]
 pub(crate) fn is_whole_key(word: u64) -> bool {
     word < 1 << 56
@@ -103,8 +102,7 @@ pub(crate) fn value_length(tag: u8, body: &[u8]) -> Option<usize> {
 #[derive(Clone, Copy)]
 enum Length {
     Fixed(u8),
-    /// The value starts with an int32. Its total length is that number plus the given number of
-    /// bytes.
+    /// The length is the value's leading int32 plus this many bytes.
     Prefixed(u8),
     TwoCStrings,
     Unknown,

@@ -120,8 +120,8 @@ impl<'a> RawElement<'a> {
         self.key_word
     }
 
-    /// Returns whether the key equals `key`. The caller must already have matched their 8-byte
-    /// prefixes.
+    /// Compares the element's key with the given one. The caller must already have matched their
+    /// first 8 bytes.
     #[inline]
     pub fn has_key(self, key: &[u8]) -> bool {
         is_whole_key(self.key_word) || self.key == key

@@ -11,7 +11,6 @@ pub fn shell_text(doc: RawDoc<'_>) -> String {
     out
 }
 
-/// Formats a value in mongo shell syntax.
 pub fn shell_value(value: RawValue<'_>) -> String {
     let mut out = String::new();
     write_value(&mut out, value);

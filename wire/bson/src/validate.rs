@@ -148,8 +148,7 @@ pub fn is_nested_deeper_than(doc: RawDoc<'_>, levels_max: usize) -> bool {
     doc.as_bytes().len() / LEVEL_BYTES_MIN >= levels_max && has_more_levels(doc, levels_max)
 }
 
-/// Returns whether `doc` nests more than `levels_max` levels. Recurses at most that deep, and skips
-/// subdocuments that are too short to exceed it.
+/// Returns whether `doc` nests deeper than `levels_max`, which also bounds the recursion.
 fn has_more_levels(doc: RawDoc<'_>, levels_max: usize) -> bool {
     // Check each element's type before decoding it, because decoding a string would validate its
     // UTF-8 again.
@@ -229,7 +228,7 @@ impl Validator<'_> {
         self.open(scope_start, scope_length)
     }
 
-    /// Makes the document of `length` bytes at `start` the innermost open document.
+    /// Enters the document of `length` bytes at offset `start`.
     fn open(&mut self, start: usize, length: usize) -> Result<(), InvalidBson> {
         if length < 5 {
             return Err(self.error(InvalidReason::Length));

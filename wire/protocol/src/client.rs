@@ -107,7 +107,6 @@ impl From<SectionError> for ReplyDecodeError {
     }
 }
 
-/// A decoded reply that owns its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientReply {
     message: Vec<u8>,

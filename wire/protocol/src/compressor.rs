@@ -77,7 +77,6 @@ impl Compressor {
         output <= input.saturating_mul(ratio_max)
     }
 
-    /// Compresses `input`. Returns `None` if the codec fails.
     pub(crate) fn compress(self, input: &[u8]) -> Option<Vec<u8>> {
         match self {
             Compressor::Noop => Some(input.to_vec()),

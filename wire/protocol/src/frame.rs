@@ -29,11 +29,10 @@ pub fn progress(received: &[u8], message_bytes_max: usize) -> Result<FrameProgre
 /// Initial buffer capacity, enough for a handshake.
 const FIRST_READ_BYTES: usize = 512;
 
-/// Minimum growth of the buffer once the initial capacity is exceeded.
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// The most buffer space to reserve in advance until `FULL_RESERVE_BYTES` of a message have
-/// arrived. Also the size of the largest buffer that is kept for reuse.
+/// Maximum buffer space reserved ahead for a partly received message, and maximum size of a buffer
+/// kept for reuse. See `FULL_RESERVE_BYTES` for the exception.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Once this much of a message has arrived, its full length is reserved. That avoids further

@@ -48,7 +48,6 @@ impl ReplyTo {
         ReplyTo { response_to: request_id, form, compressor }
     }
 
-    /// Selects an OP_REPLY with a cursor batch.
     pub(crate) fn documents(
         request_id: i32,
         starting_from: i32,
@@ -61,8 +60,7 @@ impl ReplyTo {
         self.compressor.is_some()
     }
 
-    /// Returns the reply target for the next reply of an exhaust stream. Its `responseTo` is
-    /// `response_id`, the id of the previous reply.
+    /// Addresses the next reply of an exhaust stream. `response_id` is the previous reply's id.
     #[must_use]
     pub fn next_in_stream(self, response_id: i32) -> ReplyTo {
         ReplyTo { response_to: response_id, ..self }

@@ -61,7 +61,6 @@ impl TestAuthority {
         TestAuthority { issuer: Issuer::new(params, key), pem }
     }
 
-    /// Returns a signed certificate and its private key, in PEM.
     pub fn certify(&self, subject: &TestSubject<'_>) -> String {
         let key = new_key();
         let certificate = subject.params().signed_by(&key, &self.issuer).expect("signed");

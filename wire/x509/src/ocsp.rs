@@ -23,8 +23,7 @@ struct CertId {
     serial_number: SerialNumber<Raw>,
 }
 
-/// Only the OCSP status "successful" is declared: a response with any other status has no body, and
-/// fails to decode.
+/// Other statuses are omitted: their responses have no body, so they fail to decode anyway.
 #[derive(Clone, Copy, Enumerated)]
 #[repr(u8)]
 enum ResponseStatus {

@@ -6,7 +6,6 @@ use rcgen::{
     date_time_ymd,
 };
 
-/// A DER roles extension with `backup` and `readAnyDatabase` on `admin`.
 const ROLES: &[u8] =
     b"\x31\x2b\x30\x0f\x0c\x06backup\x0c\x05admin\x30\x18\x0c\x0freadAnyDatabase\x0c\x05admin";
 
@@ -100,7 +99,6 @@ fn corrupt_certificates_do_not_panic() {
     }
 }
 
-/// Encodes one DER value whose content is the concatenation of `parts`.
 fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     AnyRef::new(Tag::from_der(&[tag]).unwrap(), &parts.concat()).unwrap().to_der().unwrap()
 }
@@ -133,7 +131,6 @@ fn ocsp_responder_is_read_from_authority_information_access() {
 }
 
 fn ocsp_response(request: &OcspRequest, status: &[u8], until: Option<&str>) -> Vec<u8> {
-    // The certificate id is nested in four sequences.
     let mut id = request.bytes.as_slice();
     for _ in 0..4 {
         id = AnyRef::from_der(id).unwrap().value();

@@ -48,8 +48,8 @@ async fn drop_all(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|b| _ = b.append_i64("n", i64::try_from(n).unwrap_or(i64::MAX))))
 }
 
-/// Revokes the given roles from all users and roles, then deletes them, so that an interruption
-/// leaves only unused roles. Returns the number of roles deleted.
+/// Deletes roles and returns how many were deleted. Revokes them from all users and roles first, so
+/// an interruption leaves no dangling references.
 async fn drop_roles(context: &Context<'_>, names: &[RoleName]) -> Result<u64> {
     let which = doc! { "$in": role_documents(names) };
     let holders = doc! { "roles": which.clone() };

@@ -73,8 +73,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Imports users or roles from the temporary collection `source`. Existing users or roles are kept,
-/// unless `drop` is set, in which case they are replaced or removed.
+/// Imports users or roles from a temporary collection. With the `drop` option, existing ones are
+/// replaced or removed.
 async fn merge(
     context: &Context<'_>,
     kind: Principals,

@@ -28,8 +28,8 @@ fn roles(access: &AccessRequest<'_>, field: &str) -> Result<Vec<RoleName>> {
     role_names(listed, access.database())
 }
 
-/// Requires `action` on each privilege's database, or on `admin` if the privilege is not limited to
-/// one.
+/// Requires `action` on each privilege's database, or on `admin` if the privilege names no
+/// database.
 pub fn on_privileges(
     access: &AccessRequest<'_>,
     action: PrivilegeAction,

@@ -15,8 +15,6 @@ use std::net::SocketAddr;
 const SHA1: ScramMechanism = ScramMechanism::Sha1;
 const SHA256: ScramMechanism = ScramMechanism::Sha256;
 
-/// Starts a server with access control and a user `root` (password `secret`). Returns an
-/// unauthenticated and a `root` connection.
 fn secured() -> (Rig, Rig) {
     let rig = Rig::secured(&[]);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});

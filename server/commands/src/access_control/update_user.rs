@@ -97,8 +97,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Removes a user's credentials for the SCRAM mechanisms that are not in `kept`. Adding a mechanism
-/// is rejected, because it requires a new password.
+/// Removes a user's credentials for all SCRAM mechanisms not listed in `kept`. Adding a mechanism
+/// fails, since that needs a new password.
 fn drop_mechanisms(
     context: &Context<'_>,
     name: &UserName,
@@ -120,8 +120,7 @@ fn drop_mechanisms(
     Ok(())
 }
 
-/// Adds to an update the change that replaces `authenticationRestrictions`, or that removes the
-/// field if the new list is empty.
+/// Sets `authenticationRestrictions` in an update, or unsets it if the list is empty.
 pub fn change_restrictions(
     restrictions: RawDoc<'_>,
     set: &mut Document,

@@ -42,8 +42,8 @@ impl UserSelection {
             RawValue::Document(all) if all.get("forAllDBs").is_some_and(is_true) => {
                 Ok(UserSelection::All)
             }
-            // For an empty array of users, MongoDB builds an empty `$or` filter and returns that
-            // filter's error, which is copied here.
+            // MongoDB returns this error because it turns an empty array into an empty `$or`
+            // filter.
             RawValue::Array(names) if names.is_empty() => {
                 Err(CommandError::bad_value("$and/$or/$nor must be a nonempty array"))
             }

@@ -96,8 +96,8 @@ impl Drop for FsyncLockGuard<'_> {
     }
 }
 
-/// Releases one fsync lock on every Raft group. Returns the remaining lock count, or `None` if it
-/// was not locked.
+/// Releases one fsync lock on every Raft group. Returns the remaining count, or `None` if no lock
+/// was held.
 fn release(server: &Server) -> Option<u32> {
     let left: Vec<_> = server.groups().all().map(|group| group.sequencer.fsync_unlock()).collect();
     // Report the remaining lock count of the replicated Raft group, which is first in the list.

@@ -9,7 +9,6 @@ fn apply(operations: &[Document]) -> Document {
     doc! {"applyOps": operations.to_vec()}
 }
 
-/// Returns each collection's `listCollections` entry, indexes and documents.
 fn contents(rig: &Rig) -> Vec<(Document, Vec<Document>, Vec<Document>)> {
     let collections = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
     let with_documents = |collection: Document| {

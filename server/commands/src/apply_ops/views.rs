@@ -57,8 +57,8 @@ impl ViewOperation {
 
     pub(super) async fn apply(&self, context: &Context<'_>) -> Result<()> {
         let catalog = context.group().documents.catalog();
-        // Skip the operation if the name now belongs to a collection instead of a view. That is
-        // either a time series or a newer collection restored from the dump.
+        // Skip a name that now belongs to a collection: a time series, or a newer one restored from
+        // the dump.
         if catalog.find(&self.namespace).is_some_and(|found| !found.is_view()) {
             return Ok(());
         }

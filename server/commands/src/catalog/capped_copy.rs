@@ -36,8 +36,7 @@ pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
     CollectionShape { options: options.finish(), layout: Layout::ByRevision, indexes: Vec::new() }
 }
 
-/// Copies the newest documents that fit in `size` bytes, and replaces the collection `to` with the
-/// copy. `reading` is the privilege action required on the source collection.
+/// Replaces the collection `to` with a copy of the newest documents that fit in `size` bytes.
 pub(super) async fn copy(
     context: &Context<'_>,
     (from, reading): (&Collection, PrivilegeAction),

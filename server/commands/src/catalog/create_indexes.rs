@@ -99,8 +99,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let names = specs.iter().map(|spec| spec.name.clone()).collect();
     let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
-        // Read the counter that signals index build changes before inspecting the catalog, so that
-        // this request is still woken if a build ends between the two steps.
+        // Read the change counter before the catalog, or a build that ends in between would not
+        // wake this request.
         let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
@@ -128,8 +128,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// Parses the index specifications and commit quorum of `createIndexes`. `series` is the time
-/// series collection, if the request names its `system.buckets` collection.
+/// Parses the index specifications and commit quorum. `series` is set if the request names a time
+/// series' `system.buckets` collection.
 fn read(
     context: &Context<'_>,
     namespace: &Namespace,

@@ -49,8 +49,8 @@ fn required_privileges(
     Ok(())
 }
 
-/// The privileges needed on the source collection. With `MOVE_TO` on the target, the user could
-/// copy and drop the collection, so any rename is allowed.
+/// Privileges needed on the source. Together with `MOVE_TO` on the target, they allow a copy and
+/// drop, and therefore any rename.
 const MOVE_FROM: &[PrivilegeAction] = &[PrivilegeAction::Find, PrivilegeAction::DropCollection];
 const MOVE_TO: &[PrivilegeAction] = &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert];
 

@@ -170,8 +170,7 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
     Ok(b.finish())
 }
 
-/// Rejects options that are incompatible with `timeseries`. `unfit` lists each such option's name
-/// and whether the request sets it.
+/// Rejects options that are incompatible with `timeseries`. Each pair is (is set, option name).
 pub fn check_incompatible_options(unfit: &[(bool, &str)]) -> Result<()> {
     match unfit.iter().find(|(given, _)| *given) {
         None => Ok(()),

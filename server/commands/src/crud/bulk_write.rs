@@ -118,7 +118,6 @@ struct Execution<'a, 'c> {
 struct Step<'a, 'c> {
     position: usize,
     operation: &'a BulkOperation<'c>,
-    /// The operation that runs after the current one, or after the current batch of inserts.
     next: Option<&'a BulkOperation<'c>>,
 }
 
@@ -168,7 +167,7 @@ impl<'a, 'c> Execution<'a, 'c> {
     fn writer<'w>(&'w self, step: Step<'w, 'c>) -> Result<WriteContext<'w>> {
         let target = step.operation.target;
         let known = self.request.targets.get(target).zip(self.constants.get(target));
-        // Parsing has already validated the namespace index.
+        // Unreachable: the parser has already checked the `nsInfo` index.
         let (namespace, constants) = known.ok_or_else(|| {
             CommandError::bad_value(
                 "bulkWrite operation has an invalid nsInfo index: it must be the position of an \

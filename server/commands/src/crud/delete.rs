@@ -114,8 +114,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Executes one delete statement and records it for the log and the profiler. `many` is the calling
-/// command's name for the option that deletes multiple documents; it appears in error messages.
+/// Executes one statement and records it for the log and the profiler. `many` names the
+/// multi-delete option in error messages.
 pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

@@ -109,7 +109,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     open_cursor(context, namespace.to_string(), prepared.query, prepared.summary, options).await
 }
 
-/// Runs a `find` command on the collection, calling `visit` for each result.
 pub async fn for_each_found(
     context: &Context<'_>,
     namespace: Namespace,
@@ -269,7 +268,6 @@ pub fn add_projection_node(mut tree: PlanNode, projection: RawDoc<'_>) -> PlanNo
     })
 }
 
-/// The explain stage for a projection of whole top-level fields.
 const SIMPLE: &str = "PROJECTION_SIMPLE";
 
 fn projection_stage(projection: RawDoc<'_>) -> &'static str {

@@ -198,9 +198,8 @@ struct ResultBuilder<'a> {
 }
 
 impl ResultBuilder<'_> {
-    /// Takes the `findAndModify` reply that was built and stored for retries, so that it need not
-    /// be built again. Returns `None` if the command changed nothing, since no reply is stored
-    /// then.
+    /// Takes the reply that was already built for retries. Returns `None` if the command changed
+    /// nothing.
     fn take_recorded(&self, found: &FoundAndModified) -> Option<DocBuf> {
         let is_deleted = found.before.is_some() && found.after.is_none();
         let is_recorded = found.modified || is_deleted || found.upserted.is_some();

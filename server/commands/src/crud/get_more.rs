@@ -203,8 +203,8 @@ async fn next_or_awaited(
     };
     let signal = own.as_ref().unwrap_or(group.sequencer.applied_signal());
     loop {
-        // Read the signal's generation number before running the query, so that a write applied
-        // between the query and the wait is not missed.
+        // Read the notification count before running the query, so that a write between the query
+        // and the wait is not missed.
         let generation = signal.generation();
         let left = ends.saturating_duration_since(Instant::now());
         // Poll a change stream only if it may have new events, or at the timeout, when it must

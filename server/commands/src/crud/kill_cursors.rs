@@ -28,8 +28,7 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1);
 
 fn run(context: &Context<'_>) -> Result<Reply> {
-    // Cursors are identified by id alone, regardless of the named collection. `OP_KILL_CURSORS`
-    // names none.
+    // The legacy `OP_KILL_CURSORS` has no collection name. Cursors are found by id alone.
     if context.request.kind() != RequestKind::Unanswered {
         context.target_name()?;
     }

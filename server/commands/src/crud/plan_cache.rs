@@ -91,8 +91,8 @@ fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<Reques
     };
     let (sort, projection, own) = (option("sort")?, option("projection")?, option("collation")?);
     let Some(query) = query else {
-        // Without `query`, the other query shape fields are rejected, so that an accidentally
-        // omitted query does not select all shapes.
+        // Require `query` with these options, so that omitting it by accident does not select all
+        // query shapes.
         return match sort.or(projection).or(own) {
             None => Ok(None),
             Some(_) => Err(CommandError::bad_value(
@@ -144,7 +144,6 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Parses the names and key patterns of the allowed indexes.
 fn indexes(given: Option<RawValue<'_>>) -> Result<DocBuf> {
     let reject = |why: &str| Err(CommandError::bad_value(why));
     let indexes = match given {
@@ -216,7 +215,6 @@ mod tests {
         }
     }
 
-    /// Returns the plan cache entries of `db.c`, each with the field paths of its filter.
     fn cache_entries(rig: &Rig) -> Vec<(String, Document)> {
         let pipeline = [doc! {"$planCacheStats": {}}];
         let command = doc! {"aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}};

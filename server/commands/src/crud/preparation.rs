@@ -32,8 +32,7 @@ pub struct ExplainData {
     /// The plan that the planner chose. Its explain tree is built only on demand, since most
     /// queries are never explained.
     chosen: Option<ExplainablePlan>,
-    /// A prebuilt explain tree, used instead of the planner's choice. If neither exists, the
-    /// documents come from a source stage such as `$collStats`.
+    /// A prebuilt explain tree, which takes precedence over `chosen`.
     built: Option<PlanNode>,
     pub filter: Arc<Filter>,
     /// The stages that run after the scan.
@@ -73,8 +72,7 @@ impl ExplainData {
         self.chosen.as_ref().is_some_and(ExplainablePlan::is_on_rows_by_id)
     }
 
-    /// Passes the explain tree to the callback and replaces it with the result, typically to add a
-    /// root node.
+    /// Adds a new root node above the explain tree.
     pub fn wrap_root(&mut self, above: impl FnOnce(PlanNode) -> PlanNode) {
         self.built = Some(above(self.tree()));
     }
@@ -212,7 +210,7 @@ pub fn key_fields(choice: &ChosenPlan) -> Option<Vec<IndexKeyOutputField>> {
     let Some(index) = choice.only_index() else {
         return choice.is_on_rows_by_id().then(id_key);
     };
-    // The keys of a text index are terms, which MongoDB does not expose.
+    // A text index has no key fields to report: MongoDB does not expose the indexed words.
     if matches!(index.spec.kind, IndexKind::Text(_)) {
         return None;
     }

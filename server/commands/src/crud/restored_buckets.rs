@@ -23,7 +23,7 @@ use quire_request::reply::Reply;
 use records::{BucketRecord, BucketRecords};
 use std::collections::HashMap;
 
-/// Small buckets are inserted in batches whose unpacked measurements total about this many bytes.
+/// Target size of one insert batch of unpacked measurements.
 const CHUNK_BYTES: usize = 1 << 20;
 
 const VERBATIM: InsertOptions =
@@ -105,8 +105,7 @@ pub(super) async fn insert(
     }))
 }
 
-/// Replays an oplog operation on the bucket with this `_id`. `change` is the new bucket, a `$v: 2` diff, or `None` to
-/// delete the bucket.
+/// Replays an oplog operation on a bucket: a replacement, a `$v: 2` diff, or a delete (`None`).
 pub(crate) async fn replay(
     context: &Context<'_>,
     authorized: WriteContext<'_>,
@@ -121,8 +120,7 @@ pub(crate) async fn replay(
         (_, Some(diff), Some(before)) => Some(patch(series, before, diff)?),
         (Some(bucket), None, _) => Some(BucketRecord { applied: bucket.into(), pending: None }),
         (None, _, Some(_)) => None,
-        // The oplog operation names an unknown bucket, which was deleted before `mongodump` read
-        // the collection.
+        // The bucket is unknown: it was deleted before `mongodump` read the collection.
         (_, _, None) => return records.check_tracked(series),
     };
     let unpack = |record: &Option<BucketRecord>| match record {
@@ -188,7 +186,7 @@ fn measurements_of(series: &Collection, bucket: RawDoc<'_>) -> Result<Vec<DocBuf
     Ok(unpack_bucket(bucket, fields_of(series)?)?.into_iter().map(sorted).collect())
 }
 
-/// Deletes and inserts measurements to turn the multiset `before` into `after`.
+/// Replaces a bucket's old measurements with its new ones, writing only those that differ.
 async fn replace_measurements(
     writer: WriteContext<'_>,
     series: &Collection,

@@ -6,7 +6,6 @@ use quire_compat::server_info::WRITE_BATCH_MAX;
 use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 
-/// Returns the statements in the field or document sequence `name`, checking their count.
 pub fn read<'a>(
     context: &Context<'a>,
     arguments: &mut FieldReader<'a>,

@@ -30,8 +30,6 @@ fn run_concurrently<T: Send>(
     })
 }
 
-/// Returns a test server with nine documents and an index on each field. All fields of document `n`
-/// have the value `n`.
 pub(super) fn indexed(fields: &[&str]) -> Rig {
     let rig = Rig::new();
     let numbered = |n: i32| -> Document {

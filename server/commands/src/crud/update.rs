@@ -111,8 +111,7 @@ impl<'a> UpdateArguments<'a> {
         b.finish()
     }
 
-    /// Returns the command's constants plus the statement's `c` variables, which are literals and
-    /// not evaluated.
+    /// Returns the command's constants plus the statement's `c` variables, which are not evaluated.
     fn with_variables(&self, constants: &Arc<Constants>) -> Result<Arc<Constants>> {
         let Some(variables) = self.variables else { return Ok(constants.clone()) };
         if !matches!(self.update, RawValue::Array(_)) {

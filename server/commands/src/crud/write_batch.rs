@@ -31,8 +31,7 @@ pub fn is_ordered(context: &Context<'_>, ordered: Option<bool>) -> bool {
 }
 
 impl<'a, 'c> StatementBatch<'a, 'c> {
-    /// Starts a batch of `statements` statements, waiting for exclusive use of the session if the
-    /// write is retryable.
+    /// Starts a batch. A retryable write first waits for exclusive use of the session.
     pub async fn begin(
         context: &'a Context<'c>,
         statements: usize,
@@ -44,9 +43,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(StatementBatch { context, retryable, backlog, ordered, errors, details, retried })
     }
 
-    /// Returns the result that an earlier attempt of a retryable write stored for the statement at
-    /// `position`, decoded by `read`. A statement with a stored result must not run again. Fails if
-    /// the operation was interrupted.
+    /// Returns the result stored by an earlier attempt of this statement, which then must not run
+    /// again. Fails if the operation was interrupted.
     pub fn earlier_result<T>(
         &mut self,
         position: usize,
@@ -72,8 +70,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         WriteContext { backlog: Some(&self.backlog), more_follows, retryable: numbering, ..writer }
     }
 
-    /// Returns the write context for `findAndModify`. `show` builds the result that is recorded for
-    /// retries.
+    /// Returns the write context for `findAndModify`. The callback builds the result that is
+    /// recorded for retries.
     pub fn writer_with_result<'w>(
         &'w self,
         writer: WriteContext<'w>,

@@ -31,8 +31,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Delays the end of a step-down while the step-down fail point is enabled. Returns true if the
-/// fail point was enabled, in which case the caller closes client connections.
+/// Waits while the step-down fail point is enabled. Returns whether it was enabled.
 async fn hang(context: &Context<'_>) -> bool {
     let point = &context.server.failpoints().stepdown_hang;
     if point.enter().is_none() {

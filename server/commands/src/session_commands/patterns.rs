@@ -30,7 +30,6 @@ impl SessionPattern {
     }
 }
 
-/// Returns the documents of the array in the command's first field.
 fn documents<'a>(context: &Context<'a>) -> Result<Vec<RawDoc<'a>>> {
     let name = context.operation.command.name;
     let target = context.target();

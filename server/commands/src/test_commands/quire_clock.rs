@@ -23,8 +23,7 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// The times to which the clock can be set, 1970 to 2100, in milliseconds since the Unix epoch. The
-/// upper limit exists because timestamps in the replicated log overflow in 2106 and can never go
+/// The allowed clock range, 1970 to 2100. Log timestamps overflow in 2106 and can never go
 /// backwards.
 const ALLOWED_MILLIS: RangeInclusive<i64> = 0..=4_102_444_800_000;
 

@@ -18,8 +18,6 @@ fn rig() -> Rig {
     filled(Rig::new().with_test_commands())
 }
 
-/// Returns the `_id`s of the three documents in `users` with the lowest `a`, read through the
-/// index, and the number of documents in the view named `old`.
 fn users(rig: &Rig, database: &str) -> (Vec<i32>, i32) {
     let find = doc! { "find": "users", "sort": { "a": 1 }, "limit": 3, "hint": "a" };
     let found = first_batch(&rig.ok(database, find));

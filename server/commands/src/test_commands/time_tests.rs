@@ -18,7 +18,6 @@ fn now(rig: &Rig) -> i64 {
     millis(&rig.ok("admin", doc! { "quireClock": 1 }))
 }
 
-/// Inserts a document that expires in one hour.
 fn expiring(rig: &Rig) {
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 3600 };
     rig.ok("db", doc! { "createIndexes": "c", "indexes": [index] });

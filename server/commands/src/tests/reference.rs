@@ -1,9 +1,7 @@
-//! Generates and checks `commands.md`, the list of all supported commands, operators and index
-//! types.
+//! Generates and checks `commands.md`, the list of supported commands, operators and index types.
 //!
-//! The lists come from the server's dispatch tables. Those also contain names that are recognised
-//! only to be rejected, so each pipeline name is tried on a server and each example index is
-//! created. `QUIRE_UPDATE=1` rewrites the page.
+//! The server's dispatch tables also contain unsupported names, so each pipeline name and example
+//! index is tried on a server. `QUIRE_UPDATE=1` rewrites the page.
 
 use crate::{
     FAMILIES, access_control, administration, catalog, crud, diagnostics, handshake, legacy,

@@ -28,7 +28,6 @@ const ADMIN_ROLES: [&str; 11] = [
     "root",
 ];
 
-/// Returns a typical request for a command. Most need only a collection name.
 fn typical_request(name: &str) -> Document {
     let privileges = || {
         let resource = doc! {"db": "db", "collection": ""};

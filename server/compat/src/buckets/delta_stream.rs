@@ -156,8 +156,7 @@ fn push_byte(number: i128, byte: &u8) -> i128 {
     number << 8 | i128::from(*byte)
 }
 
-/// Decodes `number` as a BSON value of type `tag` and stores its bytes in `value`. Bits beyond the
-/// type's width are ignored.
+/// Converts an integer to the bytes of a BSON value of type `tag`, ignoring excess bits.
 fn write_number(tag: u8, value: &mut Vec<u8>, number: i128, scale: Option<f64>) -> Result<()> {
     let bytes = number.to_le_bytes();
     match tag {

@@ -36,8 +36,7 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rej
     let last = raft.raft_log.last_index();
     match message.kind {
         ConsensusKind::Append => check_append(raft, message),
-        // A heartbeat's commit index must not be past the end of the local log. Legitimate cases
-        // were already corrected before this check.
+        // A heartbeat's commit index must not be past the end of the local log.
         ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => {
             Err(RejectedRaftMessage::Malformed)
         }

@@ -19,7 +19,7 @@ const BACKLOG_BYTES_MAX: usize = 32 << 20;
 const STEP_BYTES_MAX: usize = 4 << 20;
 const STEP_ENTRIES_MAX: usize = 128;
 
-/// Applied entries between two compactions of the log.
+/// The log is compacted once per this many applied entries.
 const COMPACT_EVERY: u64 = 10_000;
 
 /// Ticks for which applying must keep failing before the member counts as stalled. Allows a full or
@@ -70,8 +70,8 @@ impl Applier {
         self.delay_seconds = seconds;
     }
 
-    /// Returns whether there are log entries to apply. The entries of a batch that failed count
-    /// even if their data was written, because the steps after the write must still be retried.
+    /// Returns whether there are entries to apply, including a failed batch whose data may already
+    /// be written.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
         !self.backlog.failed.is_empty() || core.committed() > machine.applied().index
     }
@@ -123,8 +123,7 @@ impl Applier {
         is_due
     }
 
-    /// Schedules a retry after the batch `step` failed to apply. `step` is empty if the failure was
-    /// in reading the entries from the log.
+    /// Schedules a retry of a failed batch. The batch is empty if reading the log failed.
     pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
         self.backlog.failed = step;
         if let Some(times) = self.failures.failed() {

@@ -23,11 +23,11 @@ impl DivergenceDetector {
         self.suspected.is_some()
     }
 
-    /// Records that the leader contradicts the committed entry `first`, and returns whether the
-    /// divergence is confirmed.
+    /// Records that the leader contradicts a committed entry, and returns whether the divergence is
+    /// confirmed.
     ///
-    /// A single message may be forged or corrupt, so confirmation takes a second conflict an
-    /// election timeout later, with no matching message in between.
+    /// One message may be forged or corrupt. Confirmation needs a second conflict an election
+    /// timeout later, with no matching message in between.
     pub(super) fn record_conflict(&mut self, leader: u64, first: LogIndex, core: &Core) -> bool {
         if core.leader() != Some(leader) || core.agreed_with(leader, core.term()) >= first {
             return false;

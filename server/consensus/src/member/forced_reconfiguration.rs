@@ -44,9 +44,8 @@ impl DiscardArchive {
         }
     }
 
-    /// Archives the whole log before a snapshot replaces it, if a forced reconfiguration happened
-    /// after the log's last entry. The snapshot does not show which of the entries survived that
-    /// reconfiguration.
+    /// Archives the log before a snapshot replaces it, if a forced reconfiguration came after the
+    /// last entry. It is then unknown which entries survived.
     pub(super) fn save_if_superseded(&self, term: Term, log: &dyn LogStore) {
         let last = log.term(log.last_index()).ok().flatten().unwrap_or_default();
         if incarnation_of(term) > incarnation_of(last) {
@@ -75,8 +74,8 @@ pub(super) fn begin_incarnation(
     Ok(Membership { incarnation, ..Membership::alone(node) })
 }
 
-/// Whether the current term was started by a forced reconfiguration that is not yet reflected in
-/// this member's view of the membership.
+/// Whether this member's membership predates the forced reconfiguration that started the current
+/// term.
 pub(super) fn has_stale_incarnation(core: &Core) -> bool {
     incarnation_of(core.term()) > core.membership().incarnation
 }

@@ -23,8 +23,7 @@ pub(super) struct LogWriter {
 pub(super) struct PendingReopen {
     /// The last entry before the append that failed.
     pub(super) keep_through: LogIndex,
-    /// True if the proposals that were in flight when the append failed have already been answered
-    /// with an error.
+    /// Whether the proposals affected by the failed append have received their errors.
     pub(super) reported: bool,
 }
 
@@ -45,7 +44,7 @@ impl LogWriter {
         }
     }
 
-    /// Appends and syncs the entries and the hard state of `work`.
+    /// Appends and syncs new entries and the Raft hard state.
     pub(super) fn write(
         &mut self,
         work: &CoreWork,
@@ -68,8 +67,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Persists the commit index now rather than with the next entry. Otherwise a restarted member could use
-    /// an older membership than the one it has applied, and know too few voters to elect a leader.
+    /// Persists the commit index immediately. Otherwise a restart could restore an outdated
+    /// membership, with too few voters to elect a leader.
     pub(super) fn persist_commit(&mut self, core: &Core) {
         if let Err(error) = self.log.append(&[], Some(core.hard_state())) {
             tracing::warn!(
@@ -82,8 +81,8 @@ impl LogWriter {
         }
     }
 
-    /// Resets the commit index when this member discards its log. Also advances the term to
-    /// `later`, so that the leaders who wrote the discarded entries are ignored.
+    /// Resets the commit index when this member discards its log. Also advances to the given term,
+    /// so that earlier leaders are ignored.
     pub(super) fn reset_commit(&self, later: Term, core: &Core) -> Result<(), LogError> {
         let HardState { term, vote, .. } = core.hard_state();
         let vote = if later > term { 0 } else { vote };
@@ -134,8 +133,8 @@ impl LogWriter {
         self.pending_reopen = Some(PendingReopen { keep_through, reported: false });
     }
 
-    /// Tries to reopen the log after a failed write. On success, returns the `PendingReopen` that
-    /// was carried out. The log accepts no writes until [`LogWriter::resume`] is called.
+    /// Tries to reopen the log after a failed write; returns `None` on failure. Writes stay blocked
+    /// until [`LogWriter::resume`].
     pub(super) fn reopen(&mut self) -> Option<PendingReopen> {
         let pending = self.pending_reopen?;
         if let Err(error) = self.log.reopen(pending.keep_through) {
@@ -166,8 +165,8 @@ impl LogWriter {
         }
     }
 
-    /// Subtracts applied bytes from the unapplied total. Overwritten entries are never applied, so
-    /// the total is reset once applying has caught up.
+    /// Reduces the count of unapplied bytes. Resets it when caught up, because overwritten entries
+    /// are never applied.
     pub(super) fn note_applied(&mut self, bytes: usize, caught_up: bool) {
         self.unapplied_bytes =
             if caught_up { 0 } else { self.unapplied_bytes.saturating_sub(bytes) };

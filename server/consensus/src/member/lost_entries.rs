@@ -15,14 +15,13 @@ pub(super) struct LostEntries {
     /// The commit index from the leader's last heartbeat, if it is beyond the end of this member's
     /// log.
     claimed: Option<Gap>,
-    /// The number of consecutive heartbeats whose commit index was beyond the end of this member's
-    /// log. It takes two to conclude that entries were lost, because a single heartbeat may be
-    /// corrupt.
+    /// Consecutive heartbeats with a commit index beyond the end of this log. Two are needed to
+    /// conclude that entries were lost, since one may be corrupt.
     heartbeats: u32,
 }
 
 impl LostEntries {
-    /// The entries that this member has acknowledged and no longer has.
+    /// Returns the range of entries that this member acknowledged but has lost.
     pub(super) fn gap(&self, log: &dyn LogStore, core: &Core) -> Option<Gap> {
         let claimed = self.claimed.filter(|_| self.heartbeats > 1);
         log.gap().or(claimed).filter(|gap| !gap.is_closed_by(core.end()))

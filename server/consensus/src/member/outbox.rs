@@ -17,7 +17,7 @@ impl MemberOutbox {
         self.messages.push((to, message));
     }
 
-    /// Rejects an append at `index`, which makes the leader probe this member's log again from `hint`.
+    /// Rejects an append, so that the leader resumes probing from the hinted index.
     pub(super) fn reject_append(&mut self, to: u64, term: Term, index: LogIndex, hint: LogIndex) {
         let rejection = Consensus {
             kind: ConsensusKind::AppendResponse,

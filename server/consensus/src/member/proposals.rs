@@ -86,7 +86,7 @@ impl Proposals {
         }
     }
 
-    /// Fails the writes up to `committed`, which could not be applied.
+    /// Fails the writes that are committed but could not be applied.
     pub(super) fn fail_committed(
         &mut self,
         committed: LogIndex,
@@ -98,8 +98,8 @@ impl Proposals {
         }
     }
 
-    /// Fails all waiting writes and reads. Entries up to index `kept` stay in the log and may yet
-    /// commit, so their outcome is reported as unknown.
+    /// Fails all waiting writes and reads. Writes at or below the given log index may still commit,
+    /// so their outcome is reported as unknown.
     pub(super) fn fail_keeping(
         &mut self,
         kept: LogIndex,

@@ -94,8 +94,7 @@ impl Member {
         }
     }
 
-    /// Stops serving requests because applying the batch of log entries that ends at `through`
-    /// found corrupt data.
+    /// Stops serving requests after corrupt data was found while applying log entries.
     pub(super) fn stop_applying(
         &mut self,
         fatal: Fatal,
@@ -190,8 +189,7 @@ impl Member {
         self.outbox.push(from, Message::SnapshotDone { token });
     }
 
-    /// Restarts the log and the Raft state machine wrapper (`Core`) at the position of an installed
-    /// snapshot.
+    /// Restarts the log and the Raft core at the installed snapshot's position.
     fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
         recovery::restart_log_after_snapshot(&*self.log, &*self.machine)?;
         self.receiver.set_partial(self.arbiters.is_missing_data(&*self.machine));
@@ -243,8 +241,8 @@ impl Member {
         true
     }
 
-    /// Handles a conflict: member `from` has a different log entry at index `first`, which this
-    /// member has committed. May replace this member's data with a snapshot.
+    /// Handles a peer's log entry that conflicts with a locally committed one. May replace the
+    /// local data with a snapshot.
     pub(super) fn committed_entry_contradicted(&mut self, from: u64, first: LogIndex) {
         if !self.receiver.is_partial() && self.divergence.record_conflict(from, first, &self.core) {
             self.archive.save_from(first, &*self.log);

@@ -1,12 +1,12 @@
 //! Recovery of a member whose state is corrupt or does not match a committed entry.
 //!
-//! The member stops applying, resigns, does not stand for election, and replaces its state with a
-//! snapshot. It still votes and appends, because its log is intact.
+//! The member stops applying, steps down, does not stand for election, and replaces its state with
+//! a snapshot. It still votes and appends, because its log is intact.
 //!
-//! Installing a snapshot deletes the local state first. If the entry itself is at fault, it fails on
-//! every member, and deleting their states would destroy the data. So a member keeps its state until a
-//! leader confirms that it has applied the entry, and the leader confirms this to one member at a time.
-//! See `docs/src/design/0007-resynchronisation.md`.
+//! Installing a snapshot deletes the local state first, so a faulty entry that fails on every
+//! member could destroy all copies. Hence a member needs permission from a leader that applied the
+//! entry successfully. The leader permits one member at a time. See
+//! `docs/src/design/0007-resynchronisation.md`.
 
 use super::outbox::MemberOutbox;
 use crate::core::ELECTION_TICKS;
@@ -31,7 +31,7 @@ impl Resync {
         self.corruption.is_some()
     }
 
-    /// Records that corruption was found while applying the batch that ends with entry `through`.
+    /// Records corruption found while applying log entries up to index `through`.
     pub(super) fn begin(&mut self, fatal: &Fatal, through: LogIndex) {
         tracing::error!(
             target: "STORAGE",
@@ -56,8 +56,8 @@ impl Resync {
     /// Permits the corrupt member `to` to resynchronise, unless a permission was granted recently.
     pub(super) fn grant(&mut self, to: u64, through: LogIndex, outbox: &mut MemberOutbox) {
         if self.pause == 0 {
-            // Grant no further permission until this member has had time to start fetching the
-            // snapshot.
+            // Give the corrupt member time to start fetching its snapshot before permitting another
+            // resync.
             self.pause = 2 * ELECTION_TICKS;
             outbox.push(to, Message::ResyncGrant { through });
         }

@@ -18,7 +18,7 @@ use crate::message::{Consensus, Message, Transport};
 use quire_log::{AppliedPosition, Completeness, Fatal, LogIndex, StateMachine, Term};
 use std::sync::Arc;
 
-/// The number of snapshot chunks (64 MiB) received between two progress messages in the server log.
+/// Number of snapshot chunks between progress messages (64 MiB in total).
 const LOG_EVERY: u64 = 128;
 
 /// Ticks after which a chunk request is retried, and the number of attempts before the transfer
@@ -161,7 +161,7 @@ impl SnapshotReceiver {
             .take_if(|install| token != 0 && (install.from, install.token) == (from, token));
     }
 
-    /// Abandons the transfer if `is_obsolete` holds for its sender.
+    /// Abandons the transfer if the predicate accepts its sender's node id.
     pub(super) fn cancel_if(&mut self, is_obsolete: impl FnOnce(u64) -> bool) {
         self.install.take_if(|install| is_obsolete(install.from));
     }

@@ -1,9 +1,9 @@
 //! Recovers the Raft state of a member that does not know its earlier votes and acknowledgements.
 //!
-//! This happens if its record of them is lost, or its data directory is a copy that may be stale.
-//! The member neither votes nor acknowledges entries until enough peers have replied to overlap
-//! with every majority that it belonged to. It cannot have voted or acknowledged beyond the highest
-//! term and log position that they report. See `docs/src/design/0002-state-recovery.md`.
+//! This happens if that record is lost, or the data directory is a possibly stale copy. The member
+//! neither votes nor acknowledges entries until it has replies from enough peers to overlap every
+//! majority. Their highest term and log position bound its earlier votes and acknowledgements. See
+//! `docs/src/design/0002-state-recovery.md`.
 
 use super::outbox::MemberOutbox;
 use crate::Membership;
@@ -105,8 +105,8 @@ pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
     PeerLogPosition { term: core.term(), last, is_sure: lost != Some(Gap::UNKNOWN) }
 }
 
-/// Ends the recovery of lost Raft state once the member has caught up with a leader's commit index.
-/// Recovery ends this way when the member knew of no voters that it could ask about its lost state.
+/// Ends the recovery of lost Raft state on reaching a leader's commit index. Needed when the member
+/// knew no voters to ask.
 pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
     if log.gap() != Some(Gap::UNKNOWN) || !core.is_caught_up_follower() {
         return;

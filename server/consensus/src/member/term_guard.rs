@@ -17,8 +17,8 @@ pub(super) struct TermGuard {
 }
 
 impl TermGuard {
-    /// Returns whether a message's term is plausible or confirmed, so that a member currently in
-    /// term `own` may process the message.
+    /// Returns whether the message may be processed: its term is plausible, or its sender has
+    /// confirmed the term.
     pub(super) fn admits(
         &mut self,
         message: &Consensus,
@@ -40,9 +40,8 @@ impl TermGuard {
         }
         if replicates || kind == ConsensusKind::Heartbeat {
             self.suspect(from, term, own);
-            // Reject the message, so that the sender confirms its term by sending it again. The
-            // rejection goes to the member's configured address, so an impersonator does not
-            // receive it.
+            // Reject the message to make the sender repeat its term. The rejection goes to the
+            // sender's configured address, so an impersonator never sees it.
             outbox.reject_append(from, own, index, LogIndex::ZERO);
         }
         false

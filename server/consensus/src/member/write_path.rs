@@ -10,7 +10,7 @@ use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
 use std::sync::Arc;
 
-/// Limits on how many log entries a Raft member applies at a time before it handles messages again.
+/// Limits on the log entries applied at once, so that messages are not delayed.
 const MAX_BYTES_PER_CALL: usize = 16 << 20;
 const MAX_ENTRIES_PER_CALL: usize = 4_000;
 
@@ -223,8 +223,7 @@ impl Member {
         if !self.core.change_membership(membership.clone())
             && let Err(error) = self.restart_core(membership)
         {
-            // The membership entry is already applied, so the member must halt if Raft cannot adopt
-            // it.
+            // The membership change is already applied, so halt if Raft cannot adopt it.
             self.halt(error);
         }
         Ok(())

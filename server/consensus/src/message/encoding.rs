@@ -107,7 +107,6 @@ impl Message {
         out
     }
 
-    /// Decodes a message. Returns `None` if the bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Option<Message> {
         let (&kind, rest) = bytes.split_first()?;
         let mut input = Input(rest);

@@ -10,8 +10,7 @@ use std::sync::atomic::Ordering;
 const NO_SPACE: ErrorKind = ErrorKind::StorageFull;
 const BROKEN: ErrorKind = ErrorKind::Other;
 
-/// A log append makes two file operations: first a write, then a sync. These numbers select the one
-/// that fails.
+/// The positions of the write and the sync among a log append's file operations.
 const WRITE: u64 = 1;
 const SYNC: u64 = 2;
 
@@ -40,8 +39,8 @@ fn full_disk_fails_proposal_without_trace() {
 fn rejected_entry_does_not_reappear_after_crash() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
     bench.commit(b"before").unwrap();
-    // Make the entry reach the disk even though its sync fails. The first sync of the log
-    // truncation that follows fails too.
+    // The entry reaches the disk although its sync fails. The sync that would truncate it fails
+    // too.
     let full = FileFault::once(SYNC, NO_SPACE);
     bench.files.fail(FileFault { effect: FileEffect::Complete, ..full });
     bench.files.add_fault(FileFault { nth: SYNC + SYNC, ..full });

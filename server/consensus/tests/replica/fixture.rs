@@ -22,7 +22,6 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Default)]
 pub struct EntryLedger {
     pub entries: Mutex<Vec<Entry>>,
-    /// The name of the thread that ran each apply.
     pub threads: Mutex<Vec<String>>,
     pub durable: AtomicU64,
     /// If set, `flush` does not advance the durable index.
@@ -176,7 +175,6 @@ impl ReplicaFixture {
         ReplicaFixture { replica, ledger, log, files, stamp }
     }
 
-    /// Proposes a payload with the next timestamp.
     pub fn propose(&self, payload: &[u8]) -> Result<Submitted, ProposalLost> {
         let mut stamp = self.stamp.lock();
         *stamp += 1;
@@ -202,8 +200,7 @@ impl ReplicaFixture {
     ) -> (ProposalOutcome, Vec<Ticket>) {
         self.ledger.hold();
         let first = self.propose(first).unwrap();
-        // Commit `first` on a separate thread, because the commit blocks until the test releases
-        // the state machine.
+        // Use a separate thread, because this commit blocks until the state machine is released.
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || sender.send(block_on(first.commit())));
         self.ledger.wait_until_blocked();
@@ -217,7 +214,6 @@ impl ReplicaFixture {
         block_on(self.propose(payload)?.commit())
     }
 
-    /// Returns the payloads of the log entries that contain data changes.
     pub fn logged(&self) -> Vec<Vec<u8>> {
         let range = self.log.first_index().0..=self.log.last_index().0;
         payloads(&self.log.read(range, usize::MAX).unwrap())

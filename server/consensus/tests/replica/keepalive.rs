@@ -61,7 +61,7 @@ impl Network {
     }
 }
 
-/// Blocks the given test state machines from applying entries until it is dropped.
+/// A guard that blocks test state machines from applying entries.
 struct ApplyBlocker<'a>(Vec<&'a EntryLedger>);
 
 impl ApplyBlocker<'_> {

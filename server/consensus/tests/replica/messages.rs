@@ -15,7 +15,6 @@ use std::time::Duration;
 const OWN: u64 = 7;
 const LEADER: u64 = 9;
 
-/// Records each response and the thread that sent it.
 #[derive(Default)]
 struct Answers(Mutex<Vec<(ConsensusKind, String)>>);
 

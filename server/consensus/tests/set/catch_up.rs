@@ -13,7 +13,6 @@ fn is_offer(message: &Message) -> bool {
     matches!(message, Message::Consensus(consensus) if consensus.kind == ConsensusKind::SnapshotOffer)
 }
 
-/// Creates two voters and a learner that needs a snapshot.
 fn with_lagging_learner(drops: impl Fn(&Message) -> bool + 'static) -> RaftTestCluster {
     let mut set = RaftTestCluster::new(3);
     set.change(1, &members(&[1, 2], &[1], &[]));
@@ -27,7 +26,6 @@ fn with_lagging_learner(drops: impl Fn(&Message) -> bool + 'static) -> RaftTestC
     set
 }
 
-/// Creates three voters, of which the last is partitioned and needs a snapshot.
 fn with_partitioned_voter() -> RaftTestCluster {
     let mut set = RaftTestCluster::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));

@@ -70,8 +70,8 @@ fn unknown_gap_blocks_voting_until_recovered() {
 #[test]
 fn diverged_member_adopts_leader_history() {
     let mut set = with_lagging_voter();
-    // Restore an outdated disk on node 2, which it cannot detect, so that nodes 2 and 3 continue
-    // without the committed entries.
+    // Roll back node 2's disk undetectably, so that nodes 2 and 3 continue without the committed
+    // entries.
     let last = set.nodes[&3].log.last_index();
     let older = set.nodes[&3].log_files.copy();
     set.node(2).replace_disk(older);

@@ -47,8 +47,6 @@ impl RaftTestNode {
         RaftTestNode { member, documents, log, log_files, data_faults, memory }
     }
 
-    /// Crashes the node, corrupts its log files with `corrupt`, and restarts it from its durable
-    /// data.
     pub fn crash_and_corrupt(&mut self, corrupt: impl FnOnce(&MemorySegments)) {
         let (id, files) = (self.member.node(), self.log_files.clone());
         let data = self.memory.after_crash_seeded(1);
@@ -100,7 +98,6 @@ pub fn members(voters: &[u64], outgoing: &[u64], learners: &[u64]) -> Membership
 }
 
 impl RaftTestCluster {
-    /// Creates nodes 1 to `count` and bootstraps node 1 as a single-node replica set.
     pub fn new(count: u64) -> RaftTestCluster {
         let nodes = (1..=count).map(|id| (id, RaftTestNode::new(id))).collect();
         let mut set = RaftTestCluster {

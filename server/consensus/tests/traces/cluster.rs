@@ -99,7 +99,6 @@ struct Node {
     counter: Arc<Counter>,
 }
 
-/// One member's Raft state after a step of a test scenario.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TraceRow {
     pub role: &'static str,
@@ -231,8 +230,7 @@ impl ThreeNodeCluster {
         ticket
     }
 
-    /// Returns each election's term, with the index and term of the candidate's last log entry, in
-    /// order.
+    /// Returns each vote request as (term, last log index, last log term).
     pub fn vote_requests(&self) -> Vec<(u64, u64, u64)> {
         let mut requests = self.rules.vote_requests.clone();
         requests.dedup();
@@ -252,8 +250,6 @@ impl ThreeNodeCluster {
         TraceRow { role, term: member.term().0, last: last.0, last_term, commit: commit..=commit }
     }
 
-    /// Compares each member's Raft state with `expected`, and its count of applied commands with
-    /// `totals`.
     pub fn check(&mut self, section: &str, expected: [TraceRow; 3], totals: [u64; 3]) {
         for (id, expected) in (1..).zip(expected) {
             let row = self.row(id);
@@ -269,7 +265,6 @@ impl ThreeNodeCluster {
     }
 }
 
-/// Returns the proposal's log index or failure cause, or `None` if it is still pending.
 pub fn outcome(ticket: &mut Ticket) -> Option<Result<u64, LostCause>> {
     ticket.outcome().map(|ended| match ended {
         Ok(committed) => Ok(committed.index.0),

@@ -41,8 +41,7 @@ pub(crate) struct Replication {
     pub(crate) set: Arc<ReplicaSet>,
     pub(crate) links: Arc<PeerLinks>,
     points: NodeFailPoints,
-    /// The hosts from which the replica set is initiated automatically. The first host initiates
-    /// it.
+    /// The members for automatic initiation, which the first one performs.
     initiate: Arc<[HostPort]>,
 }
 

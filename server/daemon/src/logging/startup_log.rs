@@ -1,7 +1,7 @@
 //! Logging at startup: opens the server log, installs the panic hook and writes the startup
 //! messages.
 //!
-//! The messages use mongod's log ids, because test harnesses and operators search for them.
+//! Each message has the same numeric `id` as in mongod, because tools and operators search for it.
 
 use crate::logging::{Component, Destination, FileOptions, Logging, Rotation};
 use crate::process::exit::FatalError;

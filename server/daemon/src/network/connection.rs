@@ -86,8 +86,7 @@ impl From<io::Error> for CloseReason {
     }
 }
 
-/// The manager of replication connections, and the first message of a member's connection that is
-/// handed over to that manager.
+/// The replication connection manager, and the first request of a connection to hand over to it.
 type MemberOpening = (Arc<PeerLinks>, Box<Request>);
 
 pub(crate) struct ServedConnection<S> {
@@ -108,7 +107,7 @@ pub(crate) struct ServedConnection<S> {
     idle_timer: Option<Pin<Box<Sleep>>>,
     /// A request that was read while the connection rate limit was still delaying this connection.
     held: Option<Request>,
-    /// How slowly to send the next reply, if a test asked for a delayed reply.
+    /// The rate at which to send the next reply, if a test has throttled it.
     pace: Option<Box<ReplyPace>>,
 }
 
@@ -160,8 +159,8 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Serves a connection that the connection rate limit has delayed until the instant `begins`. A
-    /// connection from another member is served immediately.
+    /// Serves a rate-limited connection after its delay. Connections from other members are not
+    /// delayed.
     pub(crate) async fn serve_when_admitted(
         mut self,
         queue_slot: QueuedConnection,
@@ -431,9 +430,9 @@ impl<S: Socket> ServedConnection<S> {
         next
     }
 
-    /// Runs a request and sends its reply, or several replies if it streams. A request that may run
-    /// JavaScript is also passed as `shared`, so that it can execute on another thread. Returns the
-    /// follow-up request of a legacy exhaust cursor, if any.
+    /// Runs a request and sends its replies. Returns the follow-up request of a legacy exhaust
+    /// cursor, if any. `shared` is set if the request may run JavaScript, which needs another
+    /// thread.
     async fn run(
         &mut self,
         request: &Request,
@@ -601,8 +600,7 @@ impl<S: Socket> ServedConnection<S> {
 }
 
 impl<S: AsyncWrite + Unpin> ServedConnection<S> {
-    /// Sends a large reply, which holds memory until the client has read it. A stalled client is
-    /// disconnected if memory is short.
+    /// Sends a large reply. Disconnects a client that stops reading while memory is short.
     async fn send_long(&mut self, body: &[u8]) -> Result<(), CloseReason> {
         let mut rest = Buf::chain(&*self.out, body);
         loop {

@@ -56,8 +56,7 @@ impl Connections {
 impl ConnectionRegistration {
     /// Completes when the connection must close.
     pub(crate) async fn ended(&mut self) {
-        // The close signal cannot be lost: the registry outlives this connection, and only drops
-        // the sender after sending on it.
+        // The registry always sends before dropping the sender, so the signal cannot be lost.
         let _ = (&mut self.end).await;
     }
 }

@@ -28,8 +28,8 @@ const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a message may take to arrive while memory is short.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The memory of a message this large still counts against the budget for a short time after it is
-/// freed, until the allocator has returned it to the system.
+/// Messages this large stay charged to the budget briefly after they are freed, while the allocator
+/// returns the memory to the system.
 const LONG_BYTES: usize = 4 << 20;
 const RELEASE_DELAY: Duration = Duration::from_secs(1);
 

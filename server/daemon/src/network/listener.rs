@@ -1,8 +1,8 @@
 //! Listening sockets and connection admission.
 //!
-//! Enforces the connection limit. Exempt from it are operators on the Unix socket or at configured
-//! addresses, and replica set members, which are recognised by their first message. Sockets are
-//! bound before the data is opened, so a port conflict changes nothing on disk.
+//! The connection limit exempts the Unix socket, configured addresses, and replica set members
+//! (recognised by their first message). Sockets are bound before the data is opened, so a port
+//! conflict changes nothing on disk.
 
 use crate::cluster::peers::PeerLinks;
 use crate::logging::in_context;
@@ -43,8 +43,8 @@ const BACKLOG: u32 = 1024;
 /// The socket requires the permissions of the server's user.
 const RESERVED_FOR_OPERATORS: u64 = 16;
 
-/// Maximum number of connections over the connection limit that stay open until their first message
-/// shows whether they are from replica set members.
+/// Maximum number of excess connections kept open to see whether they come from replica set
+/// members.
 const UNDECIDED_MAX: u64 = 64;
 
 pub(crate) struct Listeners {
@@ -314,8 +314,8 @@ impl Acceptor {
         });
     }
 
-    /// Allows one more connection to exceed the connection limit until it is known whether it is
-    /// from a replica set member. Returns `None` if too many are pending.
+    /// Admits a connection over the limit while the server checks whether the client is a replica
+    /// set member. Returns `None` if too many checks are pending.
     fn undecided(&self) -> Option<Undecided> {
         self.links.as_ref()?;
         let undecided = Undecided { traffic: self.traffic.clone() };
@@ -381,9 +381,8 @@ impl Acceptor {
         }
     }
 
-    /// Performs the TLS handshake while a rate-limited connection waits in the queue. A client that
-    /// has sent nothing when its wait ends leaves the queue anyway, so that silent clients cannot
-    /// fill it.
+    /// Performs the TLS handshake while a rate-limited connection is queued. Frees the queue slot
+    /// on time even if the handshake is unfinished, so that silent clients cannot fill the queue.
     async fn admit_queued<S: Socket>(
         &self,
         stream: S,
@@ -496,8 +495,7 @@ impl Acceptor {
     }
 }
 
-/// Counts a connection that exceeds an admission limit while the server checks whether it comes
-/// from a replica set member. Dropping the guard decrements the count.
+/// Guard that counts an over-limit connection while the server checks whether it is from a member.
 pub(crate) struct Undecided {
     traffic: Arc<Traffic>,
 }

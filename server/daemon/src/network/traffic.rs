@@ -14,8 +14,8 @@ pub(crate) struct Traffic {
     pub(crate) created: AtomicU64,
     pub(crate) rejected: AtomicU64,
     pub(crate) active: AtomicU64,
-    /// Connections over the connection limit that stay open until the server knows whether they
-    /// come from a replica set member.
+    /// Connections over the limit, kept open while the server checks whether the client is a
+    /// replica set member.
     pub(crate) undecided: AtomicU64,
     requests: AtomicU64,
     received: Bytes,

@@ -26,8 +26,7 @@ pub(crate) fn boot_id() -> Option<String> {
 /// File descriptors reserved for storage and the log.
 const RESERVED_DESCRIPTORS: u64 = 1500;
 
-/// Raises the file descriptor limit to the hard limit. Returns the `wanted` number of connections,
-/// or fewer if the descriptor limit does not allow that many.
+/// Raises the file descriptor limit, and caps the requested number of connections to fit it.
 pub(crate) fn connections_possible(wanted: u64) -> u64 {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);

@@ -70,8 +70,7 @@ impl Shutdown {
         let _ = closed.wait_for(|closed| *closed).await;
     }
 
-    /// Starts the shutdown on SIGTERM or SIGINT. The closure returns the grace period for the first
-    /// signal.
+    /// Starts the shutdown on SIGTERM or SIGINT. A second signal uses a fixed grace period.
     pub(crate) async fn watch(
         &self,
         mut signals: Signals,

@@ -58,7 +58,6 @@ const DISK: [&str; 11] = [
 
 const PAGES: [&str; 4] = ["pgfault", "pgmajfault", "pswpin", "pswpout"];
 
-/// Reads all sections. `data` is the data directory, or `None` for in-memory storage.
 pub(crate) fn read(data: Option<&Path>) -> Document {
     let text = |path| fs::read_to_string(path).unwrap_or_default();
     let ticks_per_second = rustix::param::clock_ticks_per_second().max(1);

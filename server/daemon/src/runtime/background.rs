@@ -94,7 +94,7 @@ pub(crate) fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + S
     });
 }
 
-/// Sleeps for the interval that a parameter sets. A change of the parameter applies to the current sleep.
+/// Sleeps for a configurable interval. Changing the parameter also affects the current sleep.
 async fn sleep_for(parameters: &Parameters, interval: fn(&Parameters) -> Duration) {
     let started = tokio::time::Instant::now();
     loop {
@@ -221,8 +221,8 @@ async fn refresh_sessions(server: Arc<Server>) {
             () = server.sessions().remote_reported.changed_since(seen) => {}
         }
         pause = server.parameters().session_refresh_interval();
-        // Other members report their sessions to this one. Read the report counter before
-        // persisting, so that a report that arrives during this pass triggers another pass.
+        // Read the counter first, so that session reports that other members send during the
+        // refresh trigger another refresh.
         seen = server.sessions().remote_reported.generation();
         if let Err(error) = server.session_upkeep().refresh_sessions().await {
             pause = pause.min(SESSIONS_RETRY_DELAY);

@@ -34,8 +34,8 @@ const TICK: Duration = Duration::from_millis(2);
 /// compute pool. The move takes tens of microseconds.
 const TICKS_SERVING: u32 = 4;
 
-/// Number of timer ticks after which a computation gives up the CPU to a waiting computation. One
-/// that can suspend without blocking its thread gives it up sooner.
+/// Number of ticks after which a computation yields the CPU to a waiting one. Computations that can
+/// suspend without blocking a thread yield sooner.
 const TICKS_PER_PERMIT: u32 = 20;
 
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
@@ -101,8 +101,7 @@ impl ComputeThreads {
         })
     }
 
-    /// Tries to reserve one of the limited number of threads that computations may block. Returns
-    /// whether the current computation has such a reservation.
+    /// Tries to reserve a blocking thread for the current computation. Returns whether it has one.
     fn holds_thread(&self) -> bool {
         COMPUTATION.with_borrow_mut(|own| {
             if own.thread_slot.is_none() {
@@ -218,12 +217,11 @@ impl ComputePool for ComputeThreads {
     }
 }
 
-/// Hands this thread's role as a Tokio worker over to another thread, so that the computation
-/// running here no longer delays other connections.
+/// Moves this thread's Tokio worker to another thread, so that the computation does not delay other
+/// connections.
 fn leave_runtime() {
-    // Wait until a task from this Tokio worker's own queue has run, which proves that another
-    // thread has taken over the worker. Otherwise Tokio would give the worker back to this thread
-    // when `block_in_place` ends.
+    // Wait for a locally queued task to run, which proves that another thread has taken over this
+    // Tokio worker. Otherwise this thread would get the worker back after `block_in_place`.
     let (is_served, served) = sync_channel(1);
     tokio::spawn(async move { is_served.send(()) });
     block_in_place(|| {
@@ -307,8 +305,7 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 
-    /// A `Supervisor` (the callbacks invoked as a computation runs) that never interrupts the
-    /// computation.
+    /// A `Supervisor` that never interrupts the computation.
     struct Endless {
         threads: Arc<ComputeThreads>,
         ticks: AtomicUsize,
@@ -337,7 +334,6 @@ mod tests {
         }
     }
 
-    /// Computes without yielding until `is_over` returns true.
     fn compute(
         threads: &Arc<ComputeThreads>,
         had_turns: &Arc<AtomicUsize>,

@@ -67,8 +67,8 @@ pub(crate) async fn initialise(
 }
 
 impl Initialisation {
-    /// Initialises a server without peers. After an incomplete initialisation the server refuses to
-    /// start, since it would otherwise look healthy.
+    /// Initialises a server without peers. Refuses to start if an earlier initialisation was
+    /// incomplete.
     async fn run_without_peers(&self, data: Option<&Path>) -> Result<(), String> {
         let Some(marker) = data.map(|data| data.join(MARKER_FILE)) else {
             return self.run_once().await;

@@ -102,8 +102,7 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
     Ok(damaged)
 }
 
-/// Removes log entry `first` and all later entries, which may depend on it, after saving them to a
-/// file.
+/// Saves the log entries from index `first` onwards to a file, then removes them from the log.
 fn discard_log(
     log: &dyn LogStore,
     machine: &dyn StateMachine,

@@ -77,8 +77,8 @@ pub(crate) fn decide(configured: &Oplog, data: Option<&Path>) -> Retention {
     Retention::Size { bytes, seconds }
 }
 
-/// Determines the log retention without `--replSet`. No other member needs the log, so it is small
-/// unless configured.
+/// Chooses the log retention of a server without `--replSet`. The default is small, since no other
+/// member needs the log.
 pub(crate) fn decide_single_node(configured: &Oplog, data: Option<&Path>) -> Retention {
     let is_chosen = data.is_some_and(|data| data.join(FILE).exists());
     match *configured == Oplog::default() && !is_chosen {

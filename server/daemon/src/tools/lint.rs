@@ -26,8 +26,8 @@ pub(super) fn run(recordings: &[PathBuf], requested: &[String]) -> Result<(), Fa
     }
 }
 
-/// Prints the replies that differ between version `first` and each of `others`, and returns their
-/// number.
+/// Compares replies under the base version with those under each other version. Prints the
+/// differences and returns their number.
 pub(super) fn compare(path: &Path, first: &str, others: &[String]) -> Result<usize, FatalError> {
     let others: Vec<&str> =
         others.iter().map(String::as_str).filter(|version| *version != first).collect();

@@ -4,8 +4,6 @@ use crate::process::exit::FatalError;
 use quire_compat::emulated_version::EmulatedVersion;
 use quire_config::exit::BAD_OPTIONS;
 
-/// Returns the requested versions without duplicates, or all supported versions if none was
-/// requested.
 pub(super) fn resolve(requested: &[String]) -> Result<Vec<String>, FatalError> {
     let all = EmulatedVersion::names();
     if requested.is_empty() {

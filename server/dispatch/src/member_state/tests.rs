@@ -12,7 +12,6 @@ fn with_preference(mut command: Document) -> Document {
     command
 }
 
-/// Returns the error codes of a `secondaryPreferred` find, a primary find, an insert and a ping.
 fn codes(rig: &Rig) -> [i32; 4] {
     let code = |command: Document| rig.run("db", command).get_i32("code").unwrap_or(0);
     [

@@ -15,7 +15,6 @@ fn find_after(time: Timestamp) -> Document {
     with_cluster_time(time, doc! {"find": "c", "readConcern": {"afterClusterTime": time}})
 }
 
-/// Returns a root connection to a secured replica set, its cluster time, and a future time.
 fn secured_server() -> (Rig, Timestamp, Timestamp) {
     let rig = Rig::secured_primary(KEY);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});

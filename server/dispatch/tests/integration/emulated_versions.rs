@@ -6,8 +6,6 @@ mod older;
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, lsid};
 
-/// Runs `ask` on the versions just before and just after a behaviour change, and returns both
-/// results.
 fn before_and_since(versions: [&str; 2], ask: impl Fn(&Rig) -> Document) -> [Document; 2] {
     versions.map(|version| ask(&Rig::primary_as(version)))
 }
@@ -89,7 +87,6 @@ fn topology_version_exists_since_4_4() {
     assert!(since.get("topologyVersion").is_some(), "{since}");
 }
 
-/// Steps the primary down, sends it a retryable write, and returns the reply.
 fn rejected_write(rig: &Rig) -> Document {
     rig.step_down();
     rig.run("test", doc! {"insert": "c", "documents": [{}], "lsid": lsid(7), "txnNumber": 1_i64})

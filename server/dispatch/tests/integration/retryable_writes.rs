@@ -6,7 +6,6 @@ use quire_rig::{Rig, block_on, first_batch, lsid, request};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-/// Turns a command into a retryable write in session 1.
 fn retryable(command: &Document, number: i64) -> Document {
     let mut command = command.clone();
     command.insert("lsid", lsid(1));
@@ -306,7 +305,6 @@ fn retries_are_counted() {
     assert_eq!(counts(), [2, 3]);
 }
 
-/// Starts a write that checks out its session and then blocks on the fsync lock.
 fn held_back<'s>(
     scope: &'s Scope<'s, '_>,
     rig: &'s Rig,
@@ -456,8 +454,6 @@ fn switch(rig: &Rig, mode: impl Into<Bson>, data: Document) -> i32 {
     rig.ok("admin", command).get_i32("count").unwrap()
 }
 
-/// Returns a primary with fail points enabled, and a retryable insert, update, delete and
-/// `findAndModify`.
 fn faulty_rig() -> (Rig, [Document; 4]) {
     let commands = [
         insert(&[10, 11]),

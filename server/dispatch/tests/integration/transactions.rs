@@ -45,7 +45,6 @@ impl Session {
         self.rig.ok("db", command)
     }
 
-    /// Returns the command's error code, and whether it has the `TransientTransactionError` label.
     #[track_caller]
     fn rejected(&mut self, command: Document) -> (i32, bool) {
         error_of(&self.run(command))
@@ -616,7 +615,6 @@ fn oplog_shows_transaction_as_apply_ops() {
     assert_eq!(outcome, [("u", "db.c"), ("i", "db.d")]);
 }
 
-/// Returns the oplog's `applyOps` entries, without their operations.
 fn applied(rig: &Rig, filter: Document, sort: i32) -> Vec<Document> {
     let all = doc! { "$and": [{ "o.applyOps": { "$exists": true } }, filter] };
     let shape = doc! { "o.partialTxn": 1, "o.count": 1, "ts": 1, "prevOpTime.ts": 1 };

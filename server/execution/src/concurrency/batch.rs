@@ -30,8 +30,8 @@ pub enum RowChange {
         seen: CurrentRow,
         doc: Arc<DocBuf>,
         partial: Vec<IndexId>,
-        /// For updates with operators such as `$set`, the paths whose new values the oplog reports
-        /// in full rather than as a diff.
+        /// The paths that the oplog reports in full rather than as a diff, for operators such as
+        /// `$set`.
         replaced_paths: Option<ReplacedPaths>,
     },
     Replace {
@@ -63,7 +63,7 @@ pub enum BatchMode {
 pub struct PreparedWrites<'a> {
     pub(super) collection: &'a Collection,
     pub(super) changes: Vec<PreparedChange>,
-    /// Number of trailing changes that do not fit into the same log entry.
+    /// Number of trailing changes deferred to a later log entry for lack of space.
     pub(super) deferred: usize,
 }
 
@@ -109,12 +109,10 @@ pub enum ChangeVerdict {
 /// The reason a whole batch was rejected before validation.
 #[derive(Debug)]
 pub enum BatchRejection {
-    /// The batch was planned against an outdated catalog, or against writes that have since been
-    /// lost.
+    /// The batch was planned against an outdated catalog, or against writes that will never commit.
     CatalogChanged,
-    /// The write cannot proceed yet because of a pending catalog change, the fsync lock, or a large
-    /// commit that is being planned or is already in progress. The caller must wait until the log's
-    /// progress counter exceeds `generation`, then retry.
+    /// Blocked by a pending catalog change, the fsync lock or a large commit. Retry once the log's
+    /// progress counter exceeds `generation`.
     CatalogBusy { generation: u64 },
     /// A transaction has locked one of the rows, or has written to the collection being altered.
     /// The caller must wait for it to end.
@@ -160,7 +158,7 @@ pub(super) struct Draft {
 }
 
 impl<'a> PreparedWrites<'a> {
-    /// Prepares row changes for validation. `read` must include all writes up to `read_at`.
+    /// Prepares row changes for validation. The view must include all writes up to `read_at`.
     pub fn new(
         read: &ReadView,
         read_at: Timestamp,
@@ -191,8 +189,7 @@ impl WriteBatch<'_, '_> {
 }
 
 impl StatementRecord {
-    /// Rejects a batch if proposed log entries were lost (as in a leader change) after its session
-    /// record was read. Another primary may have added to the record since then.
+    /// Rejects the batch if its session record may be stale, as after a leader change.
     pub(super) fn check(&self, epoch: u64) -> Result<(), BatchRejection> {
         if self.epoch == epoch {
             return Ok(());

@@ -20,7 +20,7 @@ use quire_query::interruption::supervised;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Maximum rows evicted per batch, in addition to twice the number of rows written.
+/// A batch evicts at most this many rows plus twice the number it writes.
 const ROWS_MAX: usize = 1000;
 
 /// Maximum number of collections whose eviction position is cached.
@@ -96,15 +96,15 @@ struct Oldest {
     is_partial: bool,
 }
 
-/// The excess of a capped collection over its limits, used for background trimming.
+/// The amount by which a capped collection exceeds its limits.
 pub struct Surplus {
     excess: Excess,
     range: Range,
 }
 
 impl Surplus {
-    /// Returns one batch of deletions of the oldest rows; the newest row is never deleted. Also
-    /// returns the row key up to which the collection is empty once all these deletions succeed.
+    /// Returns deletes for the oldest rows, and the last key they cover. Never deletes the newest
+    /// row.
     pub fn read(
         self,
         view: &ReadView,

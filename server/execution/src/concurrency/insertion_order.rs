@@ -20,8 +20,7 @@ use std::ops::ControlFlow;
 const BACKFILL_ROWS_MAX: usize = 1000;
 const BACKFILL_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum number of deleted rows, in thousands, that a scan may skip while it holds the lock
-/// that orders all writes.
+/// Maximum deleted rows, in thousands, that a scan may skip while holding the write lock.
 const SKIPPED_MAX: u32 = 32;
 
 /// The approximate size limit of the cache of each collection's greatest row key. Evicted keys are
@@ -38,15 +37,13 @@ pub(super) struct GreatestKeys {
 enum OrderState {
     /// An upper bound on the collection's row keys.
     Greatest(Vec<u8>),
-    /// Creation of the index that records insertion order was proposed at this timestamp. The
-    /// catalog shows the index once that log entry is applied.
+    /// The insertion-order index was proposed at this timestamp, but may not be in the catalog yet.
     Indexed(Timestamp),
 }
 
 impl GreatestKeys {
-    /// Records an insert of `row_key`, and returns whether natural order is still correct: the key
-    /// is the greatest so far, or insertion order is already indexed. Returns `None` if the
-    /// collection's state is not cached.
+    /// Records an insert. Returns whether the key is the greatest so far or insertion order is
+    /// already indexed; `None` if the collection is not cached.
     fn keeps_order(&mut self, collection: CollectionId, row_key: &[u8]) -> Option<bool> {
         match self.known.get_mut(&collection)? {
             OrderState::Indexed(_) => Some(true),
@@ -73,8 +70,8 @@ impl GreatestKeys {
         self.known.insert(collection, known);
     }
 
-    /// Drops the collection's cached insertion-order state if the state may depend on changes later
-    /// than the timestamp `proposed`. Those changes never reached the log.
+    /// Drops cached insertion-order state that may depend on changes after the given timestamp,
+    /// which never reached the log.
     pub(super) fn discard_above(&mut self, collection: CollectionId, proposed: Timestamp) {
         if !matches!(self.known.get(&collection), Some(OrderState::Indexed(at)) if *at <= proposed)
         {
@@ -83,7 +80,7 @@ impl GreatestKeys {
     }
 }
 
-/// Counts the deleted rows that a scan skips while it holds the lock that orders all writes.
+/// Limits how many deleted rows a scan skips while holding the global write-ordering lock.
 #[derive(Default)]
 struct SkippedRows {
     callbacks: u32,
@@ -160,8 +157,8 @@ impl ConcurrencyControl {
         Ok(pending.filter(|key| *key > greatest.as_slice()).map_or(greatest, <[u8]>::to_vec))
     }
 
-    /// Builds the logged change that starts a collection's insertion order index. The change lists
-    /// the existing rows, or only their key range if there are too many.
+    /// Builds the log record that creates an insertion-order index. It lists the existing rows, or
+    /// only their key range if there are too many.
     fn start_order_index(
         &self,
         read: &ReadView,
@@ -231,7 +228,7 @@ impl ConcurrencyControl {
 }
 
 /// Returns an upper bound on the collection's row keys, or an empty key if there are no rows. The
-/// bound is the greatest key itself, unless many deleted rows follow that key.
+/// bound is exact unless the collection ends in many tombstones.
 pub(super) fn last_key(view: &ReadView, collection: CollectionId) -> Result<Vec<u8>, EngineError> {
     end_of(view, collection, Direction::Backward)
 }

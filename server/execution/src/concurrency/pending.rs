@@ -50,7 +50,7 @@ struct Trace {
 struct Growth {
     documents: i64,
     bytes: i64,
-    /// Number of pending changes. Tracked separately because their sizes can sum to zero.
+    /// Number of pending changes. Needed because the size changes can sum to zero.
     changes: u64,
 }
 
@@ -71,8 +71,7 @@ struct Versions<T> {
     newest: (Timestamp, T),
 }
 
-/// Which pending versions of a row to remove: the oldest once they are applied, or the newest if
-/// the log rejects them.
+/// The outcome of a pending write.
 #[derive(Clone, Copy)]
 enum End {
     Applied,
@@ -84,8 +83,8 @@ impl<T> Versions<T> {
         self.older.push_back(std::mem::replace(&mut self.newest, (version, state)));
     }
 
-    /// Removes the pending version written at `revision`. If that write was applied, also removes
-    /// all older versions; if it was rejected, all newer ones. Returns false if no version remains.
+    /// Removes the version written at `revision`, along with all older versions (if applied) or all
+    /// newer ones (if rejected). Returns whether any version remains.
     fn outlives(&mut self, revision: Timestamp, end: End) -> bool {
         match end {
             End::Applied => {
@@ -120,8 +119,6 @@ impl Growth {
 }
 
 impl Pending {
-    /// Creates an empty set of pending writes. Row writes are tracked from the timestamp `since`
-    /// onwards.
     pub(super) fn over(since: Timestamp) -> Pending {
         Pending {
             rows: HashMap::new(),
@@ -223,7 +220,7 @@ impl Pending {
         self.order.push_back(Trace { revision, row, values, growth });
     }
 
-    /// Removes the versions that have been applied.
+    /// Removes the pending writes that have been applied.
     pub(super) fn discard_through(&mut self, applied: Timestamp) {
         while self.order.front().is_some_and(|oldest| oldest.revision <= applied) {
             if let Some(trace) = self.order.pop_front() {

@@ -7,8 +7,8 @@
 use quire_documents::CollectionId;
 use quire_log::Timestamp;
 
-/// Number of buckets in the hash table of last-write timestamps (512 KiB). With a few hundred
-/// writes between a row's read and its write, about 1% of conflict checks hit a collision.
+/// Number of hash buckets (512 KiB in total). About 1% of conflict checks hit a collision if a few
+/// hundred other writes occur between reading and writing a row.
 const SLOTS: usize = 1 << 16;
 
 #[derive(Debug)]

@@ -14,7 +14,7 @@ pub struct CurrentRow {
     /// The timestamp at which the row was inserted.
     pub inserted_at: Timestamp,
     pub doc: Arc<DocBuf>,
-    /// The read that returned this row saw all writes to it up to this timestamp.
+    /// The row is known to be up to date as of this timestamp.
     pub(super) read_at: Timestamp,
 }
 
@@ -42,8 +42,8 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    /// Looks up a row in storage, once it is known to have no pending write. `read_at` is the last
-    /// applied timestamp at the time of that check.
+    /// Reads a row from storage. The caller must have found no pending write for it as of the
+    /// applied timestamp `read_at`.
     pub fn applied(
         read: &ReadView,
         read_at: Timestamp,

@@ -27,8 +27,6 @@ struct Primary {
 }
 
 impl Primary {
-    /// Creates `db.a`, `db.b` (with a unique index on `u`) and `db.capped` (limited to two
-    /// documents).
     fn new() -> Primary {
         let engine = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
         let documents = Documents::open(engine).unwrap();

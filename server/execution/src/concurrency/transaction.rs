@@ -40,8 +40,8 @@ const CHANGE_BYTES: usize = 512;
 /// linearly.
 const UNREAD_MAX: usize = 64;
 
-/// Limits the approximate total size of the index keys that a transaction adds and removes, because
-/// they are all applied in one batch. An update of a single document has the same limit.
+/// Approximate size limit for the index keys that a transaction adds and removes, since they are
+/// applied in one batch.
 const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
 
 pub struct Transaction {
@@ -57,18 +57,16 @@ pub struct Transaction {
     /// it commits.
     created: Vec<Effect>,
     changes: Vec<UncommittedChange>,
-    /// The number of recent writes not yet added to the in-memory overlay through which the
-    /// transaction reads its own writes. `unread_bytes` is their approximate size.
+    /// Number of recent writes not yet added to the read-your-writes overlay.
     unread: usize,
     unread_bytes: usize,
-    /// The definition of each collection written to, as of the transaction's first write to it or
-    /// its latest index creation on it.
+    /// Each written collection's definition, as of the transaction's first write or latest index
+    /// creation there.
     written: HashMap<CollectionId, Arc<Collection>>,
     /// The greatest `_id` key of each collection that the transaction has inserted into. Used to
     /// detect the first insert that is out of `_id` order.
     greatest: HashMap<CollectionId, Vec<u8>>,
-    /// Number of the transaction's changes, counted from the first, whose write locks have been
-    /// acquired.
+    /// Number of leading changes whose write locks are held.
     locked: usize,
     /// The placeholder timestamp of the transaction's latest write. Real timestamps are assigned at
     /// commit.
@@ -206,8 +204,7 @@ impl Transaction {
         })
     }
 
-    /// Returns the collection ids of the changes whose locks have not been acquired yet, one per
-    /// change.
+    /// Returns the collection id of each change that is not locked yet.
     pub fn unlocked_collections(&self) -> impl Iterator<Item = CollectionId> {
         self.changes.iter().skip(self.locked).map(|change| change.collection.id)
     }
@@ -306,9 +303,8 @@ impl Transaction {
         // transaction's size.
         self.add_bytes(change.pre_image(collection).as_slice());
         change.drop_old_document(collection);
-        // Two kinds of write must be visible to the transaction at once. One is an insert, because
-        // the next insert checks for duplicates. The other is a write that makes an index multikey,
-        // because every statement reads the catalog.
+        // Apply inserts immediately, so that later inserts detect duplicates. Likewise for writes
+        // that make an index multikey, since every statement reads the catalog.
         let may_wait = change.seen.is_some() && !change.marks_multikey;
         self.changes.push(UncommittedChange { collection: collection.clone(), revision, change });
         self.unread += 1;

@@ -28,7 +28,7 @@ pub(super) struct PreparedChange {
     pub(super) unindexable: Option<CommandError>,
     /// True if the change marks an index field as multikey in the catalog.
     pub(super) marks_multikey: bool,
-    /// For an insert, a timestamp at which no row had this key, if known.
+    /// For an insert, a timestamp at which the primary key was known to be unused.
     pub(super) absent_at: Option<Timestamp>,
     /// Approximate size in bytes of the index keys generated for the old and the new document.
     pub(super) key_cost: usize,
@@ -36,8 +36,8 @@ pub(super) struct PreparedChange {
     /// For an update, the diff from the old document.
     difference: Option<RowDifference>,
     partial: Vec<IndexId>,
-    /// The old document's keys in unique indexes, sorted and without the row key. `held` lists the
-    /// same for the new document.
+    /// The old document's unique index keys, sorted and without the row key. `held` has the new
+    /// document's.
     released: Vec<(IndexId, Vec<u8>)>,
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
 }
@@ -162,8 +162,8 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Generates the new document's index keys, to check that it can be indexed and to record their
-    /// size and its unique index values.
+    /// Generates the new document's index keys. Records any indexing error, the key size and the
+    /// unique index values.
     pub(super) fn compute_new_keys(&mut self, collection: &Collection) -> Result<()> {
         let Some(doc) = &self.doc else { return Ok(()) };
         let mut generator = self.key_generator(doc);
@@ -195,15 +195,15 @@ impl PreparedChange {
         Some(Effect::PreImage { collection: collection.id, doc: seen.doc.clone().into() })
     }
 
-    /// Drops the old document except for its `_id`, unless it is needed as a pre-image.
+    /// Reduces the old document to its `_id`, unless a pre-image is needed.
     pub(super) fn drop_old_document(&mut self, collection: &Collection) {
         if let Some(seen) = self.seen.as_mut().filter(|_| !collection.stores_pre_images()) {
             seen.doc = Arc::new(id_document(seen.doc.as_raw()).unwrap_or_default());
         }
     }
 
-    /// Returns the estimated size of this row change in the log, and the size of the new document
-    /// if the log omits it and holds only a diff (otherwise 0).
+    /// Returns two sizes: this row change's estimated size in the log, and the size of the new
+    /// document. The second is 0 unless the log holds a diff instead of the document.
     pub(super) fn effect_bytes(&self) -> (usize, usize) {
         const FIXED: usize = 32;
         let length = |doc: &DocBuf| doc.as_bytes().len();
@@ -219,8 +219,7 @@ impl PreparedChange {
         (FIXED + row_key + documents + 4 * self.partial.len(), left_out)
     }
 
-    /// Converts a validated row change into its in-memory pending write and its record for the log
-    /// entry.
+    /// Converts a validated row change into a pending write and a log record.
     pub(super) fn into_effect(
         self,
         collection: &Collection,
@@ -290,8 +289,8 @@ fn is_unique(index: &Index) -> bool {
     index.spec.unique || index.spec.prepare_unique
 }
 
-/// Returns whether a document belongs in `index`, given the list of partial indexes whose filters
-/// it matches.
+/// Returns whether a document belongs in the index. `partial` lists the partial indexes that the
+/// document matches.
 fn is_member(index: &Index, partial: &[IndexId]) -> bool {
     index.spec.partial_filter.is_none() || partial.contains(&index.id)
 }
@@ -328,8 +327,8 @@ pub fn key_error(error: &KeyError) -> CommandError {
     CommandError::new(code, error.to_string())
 }
 
-/// Checks whether the documents to insert already exist, before taking the lock that orders all
-/// writes. Validation under that lock then only needs to look for writes made after `read_at`.
+/// Looks for duplicate `_id`s before the global write lock is taken. The check under the lock then
+/// covers only writes made after `read_at`.
 pub(super) fn check_rows_absent(
     read: &ReadView,
     read_at: Timestamp,

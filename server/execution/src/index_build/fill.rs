@@ -34,8 +34,7 @@ struct Chunk {
     unindexable: Option<(Vec<u8>, Timestamp, CommandError)>,
     last: Option<Vec<u8>>,
     rows: usize,
-    /// The estimated cost of generating and storing this batch's index entries, including the
-    /// document keys written to the log.
+    /// The estimated cost of generating and storing this batch's index entries.
     key_cost: usize,
     ended: bool,
 }
@@ -143,9 +142,8 @@ impl<'a> FillPhase<'a> {
         }
     }
 
-    /// Fails the index build with `error`, which a document caused, unless that document has
-    /// changed since it was read. In that case the write that changed it has already validated the
-    /// new version.
+    /// Fails the index build because of an unindexable document, unless the document has changed
+    /// since it was read. A new version was already validated when it was written.
     async fn check_unindexable(
         &self,
         row_key: &[u8],

@@ -65,7 +65,7 @@ impl IndexBuildGuard<'_> {
         self.finished = true;
     }
 
-    /// Returns true if the operation was killed or timed out, so its indexes must be dropped.
+    /// Returns whether the build was killed or timed out, so its indexes must be dropped.
     fn is_cancelled(&self) -> bool {
         self.watch
             .check()

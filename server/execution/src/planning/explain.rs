@@ -34,7 +34,6 @@ pub enum StageRole {
 pub struct PlanNode {
     pub stage: &'static str,
     pub role: StageRole,
-    /// Additional `explain` fields, besides the stage's name and inputs.
     pub details: DocBuf,
     pub inputs: Vec<PlanNode>,
 }
@@ -445,8 +444,7 @@ fn append_texts<'t>(to: &mut DocBuilder, name: &str, texts: impl Iterator<Item =
     });
 }
 
-/// Shows a scan of documents by `_id` as an `IXSCAN` of the `_id_` index, since documents are
-/// stored in `_id` order.
+/// Reports a scan by `_id` as an `IXSCAN` of the `_id_` index.
 fn id_scan(bounds: RawDoc<'_>, backwards: bool) -> PlanNode {
     let details = build(|details| {
         details.append_with("keyPattern", |key| {

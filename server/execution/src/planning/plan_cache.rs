@@ -130,7 +130,6 @@ impl PlanCacheEntry {
     }
 }
 
-/// Returns the document, or an empty one if it is too large to retain.
 fn size_limited(document: DocBuf) -> DocBuf {
     if document.as_bytes().len() <= DESCRIPTION_BYTES_MAX { document } else { DocBuf::new() }
 }

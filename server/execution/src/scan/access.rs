@@ -41,7 +41,7 @@ pub enum ScanAccess {
         /// scan.
         pins_snapshot: bool,
     },
-    /// Sort-merge of index ranges whose keys share a sort order after each range's prefix.
+    /// Merges index ranges that are each sorted by the same key suffix.
     Merged {
         parts: Vec<SortedPart>,
         direction: Direction,
@@ -52,13 +52,12 @@ pub enum ScanAccess {
     Intersection(Vec<SortedPart>),
     /// Answers a count from the collection's stored document count, without scanning.
     FastCount,
-    /// Runs each branch in turn, returning a document found by several only once.
+    /// Runs each branch in turn and removes duplicate documents.
     Union(Vec<ScanAccess>),
 }
 
-/// Makes a scan switch from insertion order to key order after `rows` rows, if the collection is
-/// larger than `bytes`. Insertion order needs random reads, which thrash the cache when the data
-/// exceeds memory.
+/// Row count and collection size above which a scan switches from insertion order to key order.
+/// Insertion order needs random reads, which thrash the cache.
 #[derive(Clone, Copy, Debug)]
 pub struct NaturalOrderLimit {
     pub rows: u64,
@@ -139,8 +138,8 @@ impl ScanLeaf {
         }
     }
 
-    /// Returns true if this part of the scan reads a subset of rows by primary key, which counts as
-    /// using the `_id` index.
+    /// Returns true if this scan reads selected rows by primary key, which counts as using the
+    /// `_id` index.
     pub(super) fn is_on_rows_by_id(&self) -> bool {
         match self {
             ScanLeaf::Rows { ranges, .. } => ranges.first() != Some(&Range::ALL),

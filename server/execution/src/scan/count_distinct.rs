@@ -23,9 +23,8 @@ pub enum EntryUse {
     Fields(CoveredFields),
     /// A count scan: each index entry counts as one matching document.
     Count,
-    /// A distinct scan: returns one document for each distinct value of the index's first `fields`
-    /// fields. If `covered` is set, the document is built from the index entry instead of being
-    /// fetched.
+    /// A distinct scan: returns one document per distinct value of the index's leading fields. With
+    /// `covered`, builds it from the index entry instead of fetching it.
     Distinct {
         fields: usize,
         covered: Option<CoveredFields>,
@@ -96,8 +95,8 @@ impl ScanContext<'_> {
         let mut documents = covered.map(|covered| CoveredDocuments::new(index, covered));
         let view = self.view;
         loop {
-            // The key prefix (the first `fields` fields) of the last index entry returned. Entries
-            // with the same prefix are skipped.
+            // The key prefix of the last index entry returned. Entries with the same prefix are
+            // skipped.
             let mut last: Vec<u8> = Vec::new();
             let mut skipped = 0;
             let mut examined = 0;
@@ -148,8 +147,8 @@ impl ScanContext<'_> {
     }
 }
 
-/// Returns the first `fields` fields of an index key. Returns `None` if the last of them is null,
-/// because the index does not distinguish null from a missing field.
+/// Returns a key prefix of the given number of fields, or `None` if it ends in null, which may also
+/// stand for a missing field.
 fn key_prefix(key: &[u8], fields: usize) -> Option<&[u8]> {
     let (mut start, mut end) = (0, 0);
     for _ in 0..fields {

@@ -101,8 +101,8 @@ impl<'w> EntryFilter<'w> {
     }
 }
 
-/// Appends `values` from an index entry to `doc`, which is a covered query's result or a
-/// subdocument of it. `before` is the length in bytes of the field path prefix that leads to `doc`.
+/// Appends index entry values to a result document or subdocument. The first `before` bytes of each
+/// field path are the path to that subdocument.
 fn append(
     doc: &mut DocBuilder,
     (index, entry): (&Index, &IndexEntry<'_>),
@@ -175,8 +175,8 @@ impl ScanContext<'_> {
         outcome
     }
 
-    /// Passes `visit` the document built from an index entry, or the fetched document if the entry
-    /// is not enough. If `is_match` is set, the filter is not evaluated.
+    /// Calls `visit` with a document built from the index entry, or fetched if the entry lacks
+    /// data. `is_match` skips the filter.
     pub(super) fn visit_covered(
         &mut self,
         entry: &IndexEntry<'_>,

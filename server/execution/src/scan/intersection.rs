@@ -133,8 +133,7 @@ fn next_common(
             if end.bytes() != position.as_slice() {
                 position.clear();
                 position.extend_from_slice(end.bytes());
-                // This range has no entry at `position` and moved it forward, so the ranges already
-                // checked must seek again.
+                // `position` has advanced, so the ranges already checked must seek again.
                 is_common = n == 0;
             }
         }

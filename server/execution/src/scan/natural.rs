@@ -34,18 +34,18 @@ pub(super) struct InsertionOrderScan {
 const WALKED_MIN: u64 = 1000;
 const WALKED_PART: u64 = 32;
 
-/// A natural-order scan switches from index lookups to a sequential collection scan only if at most
-/// one in this many documents matches.
+/// Switch from index lookups to a sequential scan only if at most one in this many documents
+/// matches.
 const SWEEP_SELECTIVITY: u64 = 8;
 
-/// The maximum number of matching rows that a sequential collection scan buffers in order to sort
-/// them into insertion order. If more match, the scan keeps the earliest in result order.
+/// Maximum number of matches that a sequential scan buffers to sort into insertion order. If more
+/// match, the earliest are kept.
 const SWEEP_MATCHES_MAX: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct NaturalScanState {
-    /// The number of rows examined through the insertion-time index since the last sequential
-    /// collection scan. `found` counts those that matched.
+    /// The number of rows read through the insertion-time index since the last sequential scan.
+    /// `found` counts the matches among them.
     examined: u64,
     found: u64,
     /// The total number of rows that the scan has examined through the insertion-time index.
@@ -56,8 +56,6 @@ pub(super) struct NaturalScanState {
 }
 
 impl NaturalScanState {
-    /// If the scan no longer follows insertion order, returns the last insertion timestamp that it
-    /// visited in order.
     pub(super) fn left_at(&self) -> Option<Timestamp> {
         self.left_at
     }
@@ -106,9 +104,8 @@ impl NaturalScanState {
         Ok(stopped)
     }
 
-    /// Returns true if a sequential collection scan is likely to be faster than more lookups
-    /// through the insertion-time index. Lookups are tried first, to learn the filter's
-    /// selectivity, for about as long as a sequential scan would take.
+    /// Returns true if a sequential scan is likely to beat further index lookups, judging by the
+    /// filter's selectivity so far.
     fn is_slow(&self, walk: &ScanContext<'_>) -> Result<bool> {
         if self.examined < WALKED_MIN
             || self.found.saturating_mul(SWEEP_SELECTIVITY) > self.examined
@@ -239,8 +236,8 @@ impl Sweep {
         outcome
     }
 
-    /// Returns whether to buffer a matching row with this rank in the output order. Only the
-    /// `SWEEP_MATCHES_MAX` lowest-ranked rows are kept.
+    /// Returns whether to buffer a row with this sort rank. Only the `SWEEP_MATCHES_MAX` lowest
+    /// ranks are kept.
     fn has_capacity(&mut self, rank: u64) -> bool {
         let is_later = self.earliest.peek().is_some_and(|last| last.rank < rank);
         if self.earliest.len() >= SWEEP_MATCHES_MAX && is_later {
@@ -258,8 +255,8 @@ impl Sweep {
         }
     }
 
-    /// Returns the key in the insertion-time index from which the scan continues after its
-    /// sequential pass over the collection.
+    /// Returns the key at which to resume in the insertion-time index after the full collection
+    /// scan.
     fn end(&self, direction: Direction) -> Vec<u8> {
         let last = self.last.filter(|_| self.is_truncated);
         let end = match direction {

@@ -17,7 +17,7 @@ pub(super) fn from_position(
     };
     let passed = ranges.iter().take_while(|range| cut(range).is_empty()).count();
     let mut left = ranges.get(passed..).unwrap_or_default().to_vec();
-    // The position may lie in the gap before the next range.
+    // The resume position may lie between two ranges.
     if let Some(first) = left.first_mut()
         && let Bound::Included(key) | Bound::Excluded(key) = position
         && first.contains(key)

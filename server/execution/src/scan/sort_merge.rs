@@ -204,8 +204,7 @@ impl MergeScan {
         Ok(())
     }
 
-    /// Runs the sort-merge scan until it must stop. Returns the reason, or `None` if it reached the
-    /// last key.
+    /// Runs the scan. Returns why it stopped early, or `None` if it finished.
     pub(super) fn run(
         &mut self,
         parts: &[SortedPart],

@@ -62,25 +62,23 @@ pub(super) struct ScanContext<'w> {
     pub(super) limit: u64,
 }
 
-/// A callback for each index entry scanned. Its flag is true if the key meets the query's
-/// conditions that the key ranges cannot express.
+/// A callback for each index entry. The flag says whether the key passes the checks beyond the key
+/// ranges.
 type VisitScanned<'v, W> = dyn FnMut(&mut W, IndexEntry<'_>, bool) -> ControlFlow<()> + 'v;
 
-/// Restricts a scan to the documents that are, or are not, in the hidden index that provides
-/// natural order.
+/// Filters a scan's documents by whether they are in the hidden insertion-order index.
 #[derive(Clone, Copy)]
 pub(super) enum RowSubset<'w> {
     All,
     Indexed(&'w InsertionOrderState),
     Unindexed(&'w InsertionOrderState),
-    /// Only the documents in the insertion-order index (which provides natural order) that come
-    /// after this insertion time in the scan's direction.
+    /// Documents in the insertion-order index that follow this timestamp in scan order.
     After(&'w InsertionOrderState, Timestamp, Direction),
 }
 
 impl<'w> RowSubset<'w> {
-    /// Returns the subset of documents that the scan phase `leaf` covers. If the scan switched from
-    /// insertion order to key order, `left_at` is the insertion time at which it switched.
+    /// Returns the documents that a scan phase covers. `left_at` is the timestamp at which the scan
+    /// switched from insertion order to key order, if it did.
     pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> RowSubset<'w> {
         match leaf {
             ScanLeaf::Rest { direction, insertion_order: arrivals } => {
@@ -275,8 +273,7 @@ impl ScanContext<'_> {
     }
 
     /// Fetches and visits the documents of the buffered index entries, and records the resume
-    /// position. Yields when its time slice expires, but only if `more_follow` says that more
-    /// entries remain.
+    /// position. Yields if the time slice has expired and more entries remain.
     pub(super) fn visit(
         &mut self,
         ahead: &mut EntryBuffer,
@@ -422,8 +419,8 @@ impl EntryBuffer {
     }
 
     pub(super) fn push(&mut self, entry: IndexEntry<'_>, is_wanted: bool) {
-        // Discard the previous entry if its document need not be fetched. Such an entry is kept
-        // only while it is the newest, as the position to resume the scan from.
+        // Discard the previous entry unless its document must be fetched. It was kept only as the
+        // scan's resume position.
         let kept = self.rows.last().map_or(0, |last| last.end);
         self.bytes.truncate(kept);
         let start = self.bytes.len();

@@ -34,8 +34,8 @@ impl Sequencer {
         self.change_catalog_by_contents(deadline, |catalog, _| plan(catalog)).await
     }
 
-    /// Like [`Sequencer::change_catalog_within`], but `plan` can also test whether a collection is
-    /// certain to stay empty until the change is applied.
+    /// Like [`Sequencer::change_catalog_within`], but the `plan` callback can also check that a
+    /// collection will stay empty until the change is applied.
     pub async fn change_catalog_by_contents<T>(
         &self,
         deadline: &CommitDeadline,
@@ -70,15 +70,14 @@ impl Sequencer {
         let mut state = self.lock_for_writes()?;
         state.control.check_not_busy()?;
         let catalog = state.control.with_reserved_ids(self.documents.catalog());
-        // Document counts exclude writes that are not yet applied, so a count of zero proves that a
-        // collection is empty only when all writes are applied. Writes that arrive later are
-        // planned again with the new catalog.
+        // A count of zero proves that a collection is empty only if all writes are applied. Later
+        // writes are planned again with the new catalog.
         let is_all_applied = state.control.is_all_applied();
         let live = self.documents.live();
         let is_empty = |collection| {
             is_all_applied && live.counts(collection).is_ok_and(|counts| counts.documents == 0)
         };
-        // Run `plan` without yielding, because other writers are waiting for the sequencer's lock.
+        // Do not yield while planning: other writers are waiting for the sequencer's lock.
         let planned = supervised(&mut None, || plan(&catalog, &is_empty));
         let (effects, value) = planned?;
         if effects.is_empty() {

@@ -26,15 +26,14 @@ pub(super) enum ProposalStatus {
 }
 
 impl Sequenced {
-    /// Waits until the accepted changes are committed and readable. Returns `None` if all changes
-    /// were rejected because of conflicting writes that then failed to commit; the caller must plan
-    /// its write again.
+    /// Waits until the accepted changes are readable. Returns `None` if the caller must retry:
+    /// every change conflicted with a write that then failed to commit.
     pub async fn committed(mut self, sequencer: &Sequencer) -> Result<Option<Vec<ChangeVerdict>>> {
         Ok(self.wait_committed(sequencer).await?.then_some(self.verdicts))
     }
 
-    /// Like [`Sequenced::committed`], but returns false where that returns `None`. Cancel-safe: the
-    /// caller may wait again later.
+    /// Cancel-safe form of [`Sequenced::committed`]. Returns false if the caller must plan its
+    /// write again.
     pub(crate) async fn wait_committed(&mut self, sequencer: &Sequencer) -> Result<bool> {
         self.status = match std::mem::replace(&mut self.status, ProposalStatus::NotProposed) {
             ProposalStatus::Submitted(submitted) => ProposalStatus::Awaited(submitted.commit()),
@@ -89,9 +88,8 @@ impl Sequencer {
             // Read the signal's generation counter before checking the log, so that no later
             // notification is missed.
             let generation = self.applied.generation();
-            // Read the applied timestamp before the epoch, which changes whenever proposals are
-            // lost. If the timestamp has moved past a write that never committed, the epoch check
-            // then detects it.
+            // Read the timestamp before the epoch, so that the epoch check catches any proposal
+            // lost before that timestamp.
             let applied = self.documents.applied().timestamp;
             if self.replica.epoch() != epoch {
                 return false;

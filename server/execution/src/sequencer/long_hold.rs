@@ -27,12 +27,11 @@ impl LongHolds {
         LongHoldGuard(self)
     }
 
-    /// Returns the current generation of the lock-release signal if a long operation holds the
-    /// sequencer's lock, and otherwise `None`. The caller waits for the generation to change.
+    /// Returns the notification count to wait on, or `None` if no long operation holds the lock.
     pub(super) fn generation(&self) -> Option<u64> {
         let is_active = || self.is_active.load(Ordering::Acquire);
-        // Check `is_active` again: if the lock was released just before the count was read, the
-        // caller would wait for a notification that has already been sent.
+        // Check again, because a release just before reading the generation would leave the caller
+        // waiting for a notification that was already sent.
         is_active().then(|| self.signal.generation()).filter(|_| is_active())
     }
 

@@ -1,11 +1,8 @@
-//! Backfills the insertion-order index, the hidden index that lets a scan return documents in
-//! natural order.
+//! Backfills the hidden insertion-order index, which provides natural order.
 //!
-//! If a collection was already large when this index was added, its older documents are not
-//! indexed, and a natural-order scan first reads their whole key range. That is efficient while
-//! most documents are older ones. Once the newer documents are as numerous, the older ones are
-//! indexed too, from last to first. Waiting until then means that the backfill writes no more index
-//! keys than the newer inserts did.
+//! Documents that predate the index may be missing from it, so a natural-order scan first reads
+//! their whole key range. Once they are no more than half of the collection, they are indexed, last
+//! to first. The backfill thus writes no more keys than the newer inserts did.
 
 use super::{ProposalPace, Sequencer, lost};
 use crate::concurrency::{BackfillRows, BatchRejection};
@@ -22,8 +19,8 @@ const ROWS_MAX: usize = 500;
 const EXAMINED_MAX: usize = 2000;
 const EXAMINED_BYTES_MAX: usize = 4 << 20;
 
-/// Adds documents that predate the insertion-order index to that index. A collection is backfilled
-/// only once at least half of its documents are already indexed.
+/// Adds older documents to the insertion-order index of each collection that is at least half
+/// indexed.
 pub async fn backfill_insertion_order(sequencer: &Sequencer, watch: &dyn Watch) -> Result<()> {
     let catalog = sequencer.documents().catalog();
     let has_unindexed = |collection: &&std::sync::Arc<Collection>| {

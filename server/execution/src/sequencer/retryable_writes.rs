@@ -12,8 +12,8 @@ use quire_errors::Result;
 
 pub struct RetryableWriteRecord<'a> {
     pub record: StatementRecord,
-    /// The hook to call before proposing the batch; `None` if the batch is part of the same commit
-    /// as the previous batch.
+    /// The hook to call before proposing; `None` if this batch continues the previous batch's
+    /// commit.
     pub gate: Option<&'a dyn CommitGate>,
 }
 
@@ -25,7 +25,7 @@ pub trait CommitGate: Send + Sync {
 
 #[derive(Debug)]
 pub struct SessionStatus {
-    /// The value of the counter of leadership changes (the epoch) when the session record was read.
+    /// The leadership change counter at the time the session record was read.
     pub epoch: u64,
     pub header: Option<SessionHeader>,
 }
@@ -34,9 +34,8 @@ impl Sequencer {
     /// Reads a session's record; fails unless this member is writable. The caller must ensure that
     /// the session has no concurrent or unresolved writes.
     pub fn session_status(&self, session: &SessionKey) -> Result<SessionStatus> {
-        // Read the counter of leadership changes (the epoch) before checking that this member is
-        // writable. The counter changes whenever this member becomes leader, and a writable leader
-        // has applied all earlier commits.
+        // Read the epoch before checking writability: the epoch changes whenever this member
+        // becomes leader, and a writable leader has applied all earlier commits.
         let epoch = self.replica.epoch();
         if !self.replica.is_writable() {
             let rejected = ProposalLost {

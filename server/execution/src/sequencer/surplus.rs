@@ -1,4 +1,4 @@
-//! Sequencer support for trimming capped collections that writes leave over their limits.
+//! Sequencer support for trimming capped collections that exceed their limits.
 
 use super::Sequencer;
 use crate::concurrency::RowChange;
@@ -7,9 +7,8 @@ use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
 
 impl Sequencer {
-    /// Returns a batch of deletes for a capped collection's oldest documents. Also returns the key
-    /// up to which the collection will be empty once they are applied. Scans without holding the
-    /// sequencer's lock, and never deletes the newest document.
+    /// Returns deletes for a capped collection's oldest documents, and the last key they cover.
+    /// Scans without the sequencer's lock, and never deletes the newest document.
     pub(crate) fn surplus_of(
         &self,
         collection: &Collection,

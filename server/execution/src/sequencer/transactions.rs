@@ -16,14 +16,12 @@ const SHORT_BYTES_MAX: usize = 2 << 20;
 
 /// The reason a transaction could not acquire its write locks.
 pub(crate) enum LockRejection {
-    /// A catalog change is in progress. The caller should retry once the log's progress counter
-    /// exceeds `generation`.
+    /// A catalog change is in progress. Retry once the log's progress counter exceeds this value.
     Busy {
         generation: u64,
     },
-    /// A catalog change is waiting for one of the transaction's collections. The caller should
-    /// retry once more log entries have been applied, that is, when the apply signal's counter
-    /// exceeds `generation`.
+    /// A catalog change is waiting for one of the transaction's collections. Retry once the log's
+    /// progress counter exceeds `generation`.
     Closed {
         generation: u64,
     },
@@ -37,8 +35,8 @@ pub(super) struct ClosedCollection<'a> {
 }
 
 impl State {
-    /// Removes and returns the signal on which other writers wait for a transaction, unless the
-    /// transaction still holds locks.
+    /// Takes the signal that wakes a transaction's waiters. Returns `None` while the transaction
+    /// holds locks.
     fn take_waiters(&mut self, id: TransactionId) -> Option<Arc<Signal>> {
         if self.control.has_locks(id) { None } else { self.awaited.remove(&id) }
     }
@@ -70,7 +68,7 @@ impl Sequencer {
         Ok(state.control.acquire_locks(&self.documents.live(), transaction)?)
     }
 
-    /// Reserves ids for a collection and `indexes` indexes that a transaction creates.
+    /// Reserves ids for a transaction's new collection and its indexes.
     pub(crate) fn reserve_ids(&self, indexes: u32) -> Result<NextIds, LockRejection> {
         let mut state = self.lock();
         Ok(state.control.reserve_ids(&self.documents.catalog(), indexes)?)

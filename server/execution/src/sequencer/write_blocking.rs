@@ -34,9 +34,8 @@ impl State {
         if is_held { Err(self.busy()) } else { Ok(()) }
     }
 
-    /// Returns a `CatalogBusy` rejection, which tells the writer to wait for a signal and retry. No
-    /// wakeup can be lost: the signal's notification count is read here under the same lock that
-    /// unblocking writes takes.
+    /// Returns a rejection that tells the writer to wait for a signal and retry. No wakeup can be
+    /// lost, because the code that unblocks writes takes the lock held here.
     pub(super) fn busy(&self) -> BatchRejection {
         BatchRejection::CatalogBusy { generation: self.control.progress().generation }
     }

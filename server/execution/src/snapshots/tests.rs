@@ -67,7 +67,6 @@ impl Log {
         self.machine.history()
     }
 
-    /// Returns the document count at a timestamp, or `None` if no snapshot covers it.
     fn documents_at(&self, time: Timestamp) -> Option<u64> {
         match self.history().at(time) {
             Ok(snapshot) => Some(snapshot.view().unwrap().counts(COLLECTION).unwrap().documents),

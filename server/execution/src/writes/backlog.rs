@@ -19,13 +19,13 @@ const ENTRIES_MAX: usize = 64;
 #[derive(Default)]
 pub struct CommitBacklog {
     waiting: Mutex<VecDeque<Sequenced>>,
-    /// Timestamp of the newest uncommitted write to a row that the command read without modifying.
+    /// Timestamp of the newest uncommitted write that the command's reply depends on.
     seen: Mutex<Timestamp>,
 }
 
 impl CommitBacklog {
-    /// Defers waiting for a batch of changes to commit. If too many waits are already deferred,
-    /// waits for the oldest batches first.
+    /// Defers the wait for a batch to commit. If the backlog is too long, waits for its oldest
+    /// batches.
     pub(super) async fn add(
         &self,
         sequencer: &Sequencer,
@@ -44,8 +44,7 @@ impl CommitBacklog {
         Ok(verdicts)
     }
 
-    /// Defers waiting for a batch of changes to commit, without enforcing the limit on the number
-    /// of deferred waits.
+    /// Adds a batch to the backlog without enforcing the backlog's size limit.
     pub(super) fn keep(&self, mut sequenced: Sequenced) -> Vec<ChangeVerdict> {
         let verdicts = std::mem::take(&mut sequenced.verdicts);
         self.waiting.lock().push_back(sequenced);
@@ -85,9 +84,8 @@ impl CommitBacklog {
         }
     }
 
-    /// Waits for the oldest batch to commit. Returns false if there is no batch or the deadline
-    /// passes. Fails if the batch was validated against uncommitted writes that were later lost,
-    /// because it is too late to retry the statement.
+    /// Waits for the oldest batch to commit. Returns false if there is none or the deadline passes.
+    /// Fails if the batch depended on lost writes, since a retry is no longer possible.
     async fn wait_for_oldest(
         &self,
         sequencer: &Sequencer,

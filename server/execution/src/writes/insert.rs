@@ -85,8 +85,7 @@ async fn insert_all(
             }
         }
         if inserting.batch.is_full() {
-            // Splitting an insert into batches by document count is an internal detail, so fail
-            // points treat such batches as a single commit.
+            // Fail points treat batches that were split by document count as one commit.
             let continues_commit = inserting.batch.bytes < ENTRY_BYTES_TARGET;
             inserting.flush().await?;
             inserting.continues_commit = continues_commit;
@@ -163,8 +162,8 @@ impl InsertState<'_, '_> {
         }
     }
 
-    /// Inserts documents, splitting them over several log entries if they are expensive to index.
-    /// After an error, `rest` holds the documents that were not inserted.
+    /// Inserts documents, using several log entries if indexing is expensive. On error, `rest`
+    /// holds those not inserted.
     async fn put(&mut self, rest: &mut &[(usize, Arc<DocBuf>)]) -> Result<()> {
         loop {
             let documents = *rest;

@@ -76,9 +76,9 @@ impl WriteContext<'_> {
         }
     }
 
-    /// Waits until the write with timestamp `revision` commits, or defers that wait to the end of
-    /// the command. Returns false if the write failed to commit. On a timeout it returns true,
-    /// because the reply then reports the timeout.
+    /// Waits for the write at timestamp `revision` to commit, or defers the wait until the command
+    /// ends. Returns false if the write was lost. A timeout returns true and is reported in the
+    /// reply.
     async fn wait_committed(&self, revision: Timestamp) -> bool {
         match self.backlog {
             Some(backlog) => {

@@ -56,8 +56,7 @@ impl RetryableCommand {
     }
 }
 
-/// Callback that builds the result stored for retries, for a statement that returns the document it
-/// modified.
+/// Builds the result stored for retries of a `findAndModify`.
 pub type RecordResult<'a> = dyn Fn(&FoundAndModified) -> Result<StatementResult> + Send + Sync + 'a;
 
 /// One statement of a retryable write, or the first of a batch of statements.

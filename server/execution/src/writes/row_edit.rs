@@ -149,8 +149,8 @@ async fn edit_first(
         let mut newest = Timestamp::ZERO;
         while let Some(found) = search.next(writer.watch).await? {
             match attempt_found(writer, collection, found, editor).await? {
-                // A newer write made the row stop matching. Remember that write's timestamp: if no
-                // other row matches, the reply must wait for that write to commit.
+                // A newer write made the row stop matching. If no other row matches, the reply must
+                // wait for that write to commit.
                 Attempt::Unmatched(depends_on) => newest = newest.max(depends_on),
                 settled => return Ok(settled),
             }
@@ -163,8 +163,8 @@ async fn edit_first(
     drop(search);
     match attempt_found(writer, collection, first, editor).await? {
         Attempt::Unmatched(_) => {
-            // The first row in sort order no longer matches. Wait so that the next search sees the
-            // write that changed it.
+            // The row no longer matches. Wait until the write that changed it is visible, then
+            // search again.
             writer.sequencer.caught_up().await;
             Ok(Attempt::Replan)
         }
@@ -320,8 +320,8 @@ impl EditAll<'_, '_> {
         }
     }
 
-    /// Edits a chunk's rows in order. A failing edit ends the statement, but the edits before it
-    /// are still written.
+    /// Edits a chunk's rows in order. A failed edit ends the statement, but earlier edits are still
+    /// written.
     async fn edit_chunk(&mut self, mut chunk: VecDeque<Candidate>) -> Result<()> {
         let mut failed = None;
         while !chunk.is_empty() {

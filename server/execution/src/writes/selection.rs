@@ -108,9 +108,8 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Waits until this command's earlier writes are applied, then starts a search. Returns the
-    /// search and the collection, or `None` if the collection does not exist. `limited` is true if
-    /// one row is enough.
+    /// Starts a search once the command's earlier writes are applied. Returns `None` if the
+    /// collection does not exist. `limited` means that one row is enough.
     pub(super) async fn begin(
         writer: &WriteContext<'_>,
         selection: &Selection,

@@ -10,14 +10,13 @@ use std::pin::pin;
 
 pub(super) enum SubmitOutcome {
     Done(Vec<ChangeVerdict>),
-    /// Nothing was written because the collection changed or pending writes were lost. The caller
-    /// must look it up again and replan.
+    /// Nothing was written: the collection changed or pending writes were lost. Look up the
+    /// collection again and replan.
     Replan,
 }
 
-/// Submits changes to the log and waits for the commit, unless the command defers its waits until
-/// the end. A commit that misses the deadline still counts as done; the reply then reports a write
-/// concern error.
+/// Submits changes to the log and waits for the commit, unless the command defers waiting. A missed
+/// deadline is reported as a write concern error, not as a failed write.
 pub(super) async fn put(
     writer: &WriteContext<'_>,
     collection: &Collection,

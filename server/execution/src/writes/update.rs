@@ -71,8 +71,8 @@ impl Editor for UpdateEditor<'_> {
 /// does so unless the diff plus its entry overhead is smaller than the document.
 fn is_logged_as_replacement(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
     const OVERHEAD_BYTES: usize = 15;
-    // The document is identical only if the pipeline did nothing but remove or move `_id`. A diff
-    // would be empty, so such an update is logged as a replacement.
+    // The bytes are equal only if the pipeline merely removed or moved `_id`. The diff would be
+    // empty, so log a replacement.
     before.as_bytes() == after.as_bytes()
         || difference::between(before, after).as_bytes().len() + OVERHEAD_BYTES
             >= after.as_bytes().len()

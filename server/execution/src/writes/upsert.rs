@@ -78,8 +78,8 @@ pub(super) async fn upsert(
     }
 }
 
-/// Returns true if the filter's equalities are exactly the duplicate key, so the conflicting
-/// document is the one that the update targets.
+/// Returns true if the filter's equality conditions match the duplicate key exactly. The
+/// conflicting document is then the update's target.
 fn is_pinned(filter: &Filter, duplicate: &CommandError) -> bool {
     let extra = RawDoc::from_validated(duplicate.extra());
     let Some(RawValue::Document(taken)) = extra.get("keyValue") else { return false };

@@ -44,7 +44,6 @@ impl SeededRng {
             [self.roll(3) as usize]
     }
 
-    /// Returns a fault that fails the write or the sync of the `nth` append.
     fn file_fault(&mut self, nth: u64, error: ErrorKind) -> FileFault {
         let effect = [FileEffect::Nothing, FileEffect::Complete][self.roll(2) as usize];
         FileFault { effect, ..FileFault::once(2 * nth - self.roll(2), error) }
@@ -146,7 +145,6 @@ fn check(node: &SequencingNode, possible: &[DocumentsModel]) -> DocumentsModel {
     found
 }
 
-/// Describes how the recovered state differs from each allowed state.
 fn mismatch(found: &DocumentsModel, possible: &[DocumentsModel]) -> String {
     let mut text = String::from("the recovered state matches no allowed state:");
     for model in possible {
@@ -290,8 +288,7 @@ impl NodeRun<'_> {
             // and waiting for it would hang.
             return;
         }
-        // If the disk fails permanently while a partial log write is being rolled back, the index
-        // change never completes, so stop waiting in that case.
+        // Stop waiting if the disk fails permanently, since the index change would never complete.
         let is_cut = || self.is_cut();
         match collection.index_by_name("b_1").map(|index| index.id) {
             None => {
@@ -372,8 +369,7 @@ impl NodeRun<'_> {
         }
     }
 
-    /// Returns true if no writes have been lost, so that the test's record of writes matches the
-    /// node's state.
+    /// Returns true if no writes have been lost.
     fn all_are_known(&self) -> bool {
         let lost =
             self.history.batches.iter().filter(|(_, fate)| *fate == BatchOutcome::Lost).count();
@@ -419,8 +415,7 @@ impl NodeRun<'_> {
         }
         let waiting = self.node.wait_for(sequenced);
         if accepted < steps.len() && accepted > 0 {
-            // Only part of the batch was accepted, so it must have read a row from an uncommitted
-            // write that was then lost.
+            // A batch is partly accepted only if it read an uncommitted write that was then lost.
             assert_ne!(
                 self.node.replica.epoch(),
                 0,
@@ -439,8 +434,7 @@ impl NodeRun<'_> {
     fn end(mut self) -> (CrashRemains, Vec<DocumentsModel>) {
         let cut = EngineFault::once(EngineCall::Flush, 1, EngineError::Io("cut".to_owned()));
         self.node.data_faults.fail(EngineFault { persistent: true, ..cut });
-        // Poll each pending batch once, so that the one leading the group commit makes progress.
-        // Abandon those that do not complete.
+        // Poll each pending batch once, so that the group commit's leader makes progress.
         for n in (0..self.waiting.len()).rev() {
             let first = poll(&mut self.waiting[n].1);
             if let Some(outcome) = first {

@@ -29,7 +29,6 @@ pub enum BatchOutcome {
     Unknown,
 }
 
-/// The batches written during one run, in log order.
 pub struct BatchHistory {
     pub initial: DocumentsModel,
     pub batches: Vec<(Vec<BatchStep>, BatchOutcome)>,
@@ -57,7 +56,6 @@ impl DocumentsModel {
 }
 
 impl BatchHistory {
-    /// Returns the expected state after applying every batch that was not lost.
     pub fn latest(&self) -> DocumentsModel {
         let mut model = self.initial.clone();
         for (steps, _) in self.batches.iter().filter(|(_, outcome)| *outcome != BatchOutcome::Lost)

@@ -25,7 +25,6 @@ impl Watch for Unwatched {
     fn examined(&self, _: u64, _: u64) {}
 }
 
-/// Returns a collection's `_id`s in natural order, read in small batches like a cursor.
 pub fn natural_order(node: &SequencingNode, name: &str, direction: Direction) -> Vec<i32> {
     matching(node, name, direction, Filter::everything())
 }
@@ -36,7 +35,6 @@ fn matching(node: &SequencingNode, name: &str, direction: Direction, filter: Fil
     scanned(node, collection, ScanAccess::natural(collection, direction), filter, || ())
 }
 
-/// Scans in batches and returns the `_id`s. Calls `between` once, after the first batch.
 fn scanned(
     node: &SequencingNode,
     collection: &Collection,

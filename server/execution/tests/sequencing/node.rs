@@ -29,7 +29,6 @@ const SEGMENT_BYTES: u64 = 16 << 10;
 pub type AwaitedBatch =
     Pin<Box<dyn Future<Output = quire_errors::Result<Option<Vec<ChangeVerdict>>>>>>;
 
-/// The data and log that survive a simulated power cut.
 pub struct CrashRemains {
     pub data: MemoryEngine,
     pub log: MemorySegments,
@@ -92,7 +91,6 @@ impl SequencingNode {
         }
     }
 
-    /// Creates `db.<name>` with the given options, which may make it capped.
     pub fn create(&self, name: &str, options: Document) {
         let capped = options.contains_key("capped");
         let created = self.sequencer.change_catalog(|catalog| {
@@ -140,7 +138,6 @@ impl SequencingNode {
         self.documents.catalog().find_by_name("db", name).unwrap().clone()
     }
 
-    /// Returns a collection's applied documents in key order.
     pub fn rows(&self, name: &str) -> Vec<Document> {
         let mut rows = Vec::new();
         let view = self.documents.view();
@@ -153,7 +150,6 @@ impl SequencingNode {
         rows
     }
 
-    /// Returns the newest version of the row with this `_id`, including pending writes.
     pub fn current(&self, name: &str, id: i32) -> Option<CurrentRow> {
         self.sequencer.current(&self.collection(name), &row_key(id)).unwrap()
     }
@@ -219,7 +215,6 @@ pub fn block_on_unless<F: Future>(is_cut: impl Fn() -> bool, future: F) -> Optio
     }
 }
 
-/// Starts a node with the empty collection `db.c`.
 pub fn node() -> SequencingNode {
     let node = SequencingNode::new();
     node.create("c", doc! {});

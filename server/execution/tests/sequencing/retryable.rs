@@ -37,7 +37,6 @@ fn current_epoch(node: &SequencingNode) -> u64 {
     node.sequencer.session_status(&SESSION).unwrap().epoch
 }
 
-/// Submits inserts to the sequencer as a retryable write, with statement ids starting at `first`.
 fn sequence_retryable(
     node: &SequencingNode,
     first: i32,

@@ -17,7 +17,6 @@ use quire_query::sort::SortPattern;
 use quire_query::{NeededFields, ValueOrder};
 use std::sync::Arc;
 
-/// Returns `field` of each scanned document. Pauses after the second one to call `write`.
 fn scan_with_write(
     node: &SequencingNode,
     mut scan: Scan,

@@ -45,8 +45,6 @@ impl Wake for Called {
     }
 }
 
-/// Starts a transaction. `epoch` is the write path's generation, which changes when a proposed log
-/// entry is lost.
 fn begin(node: &SequencingNode, epoch: u64) -> OpenTransaction {
     let budget = Arc::new(MemoryBudget::default());
     let memory = MemoryCharge::new(&budget, MemoryUser::Transactions);
@@ -175,8 +173,8 @@ fn large_commits_are_queued_one_at_a_time() {
         }
     }
     let [(first, _), (second, _)] = &transactions;
-    // Writing the next group commit is this earlier write's job, so the commits queued behind it do
-    // not reach the log until the test awaits it.
+    // This write leads the next group commit, so later commits cannot reach the log until the test
+    // awaits it.
     let ahead = node.sequence("c", vec![insert(&doc! {"_id": 0})]).unwrap();
     let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::unlimited());
     let mut one = pin!(first.commit(&watches[0], &endless));

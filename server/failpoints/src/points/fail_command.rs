@@ -37,7 +37,7 @@ pub struct FailCommand {
     pub labels: Option<Vec<String>>,
 }
 
-/// What `failCommand` does with a request after any blocking.
+/// What `failCommand` does with a request after the optional delay.
 #[derive(Debug)]
 pub enum CommandOutcome {
     Run,

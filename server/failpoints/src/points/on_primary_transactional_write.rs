@@ -1,14 +1,9 @@
 //! The `onPrimaryTransactionalWrite` fail point: a retryable write fails before or after its
 //! commit.
 //!
-//! Entered once per commit: once for an insert command, or more often if its documents are too
-//! large to commit together, and once for each update or delete statement that changes data.
-//! `appName` in `data` restricts it to one application.
-//!
-//! The retryable writes specification treats an insert command as one commit, but PyMongo's
-//! split-batch test expects one commit per 15 MB document. Both hold if small documents are
-//! committed together and large ones alone. MongoDB splits at 256 KiB; Quire splits at the size of
-//! a log entry.
+//! It triggers once per commit: for each update or delete statement that changes data, and for each
+//! log entry of an insert command. Driver tests rely on small inserts sharing a commit and on 15 MB
+//! documents committing separately.
 
 use crate::fields::PointFields;
 use crate::point::FailPointData;

@@ -34,7 +34,7 @@ pub struct ClientBytes {
 pub struct ClientMessage<'a> {
     pub direction: TrafficDirection,
     pub bytes: usize,
-    /// The name of the command that the message requests or replies to.
+    /// The command that this request or reply belongs to.
     pub command: &'a str,
     pub app_name: Option<&'a str>,
 }

@@ -12,7 +12,6 @@ fn id() -> ObjectId {
     ObjectId::parse_str("65a1b2c3d4e5f60718293a4b").unwrap()
 }
 
-/// Returns sample values of the BSON types that round-trip.
 fn all() -> Vec<Bson> {
     let scope = doc! {"x": 1.5};
     vec![

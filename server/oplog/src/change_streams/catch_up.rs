@@ -18,29 +18,26 @@ use quire_execution::local_failure;
 use quire_log::Timestamp;
 use std::ops::{Bound, ControlFlow};
 
-/// When a change stream rescans its collection because its resume point was truncated, each step
-/// reads at most this many documents and bytes.
+/// Maximum documents and bytes read per step of a change stream's collection rescan.
 const STEP_ROWS: usize = 1000;
 const STEP_BYTES: usize = 256 << 10;
 
-/// Maximum bytes of events per step of a change stream's collection rescan, unless a single event
-/// is larger. Resume tokens contain `_id`s, which can be large.
+/// Maximum bytes of events per rescan step; a single event may exceed it. Events can be large
+/// because their resume tokens contain `_id`s.
 const STEP_EVENT_BYTES: usize = 1 << 20;
 
 /// The progress of a change stream that is rescanning its collection because its resume point was
 /// truncated from the log. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
 pub(super) struct CatchUpPosition {
-    /// The rescan of the collection reports changes made since this timestamp. The timestamp is
-    /// rounded down to the second, because the documents that a transaction writes and its change
-    /// events have different timestamps within that second. Some changes may therefore be reported
-    /// twice.
+    /// The rescan reports changes since this timestamp, possibly with duplicates. It is rounded
+    /// down to the second, because a transaction's documents and change events have different
+    /// timestamps within that second.
     since: Timestamp,
-    /// The key of the last document that the collection rescan has brought up to date on the
-    /// client; `None` before the first.
+    /// The key of the last document that the catch-up scan has covered, if any.
     reported: Option<DocBuf>,
-    /// The upper end of the `_id` range covered by the `remaining` events sent so far. These events
-    /// tell the client which `_id`s still exist. Set only if the range extends past `reported`.
+    /// The key up to which the client has been told which `_id`s still exist. Set only if it is
+    /// beyond the `reported` key.
     listed: Option<DocBuf>,
 }
 
@@ -116,8 +113,8 @@ impl CatchUpPosition {
 }
 
 impl CatchUpStep<'_> {
-    /// Appends events for the next documents after `from`. Returns the new position, or `None` when
-    /// the scan is complete.
+    /// Appends events for the next batch of documents. Returns the new position, or `None` at the
+    /// end.
     pub(super) fn emit_events(
         &self,
         from: &CatchUpPosition,

@@ -22,8 +22,8 @@ impl<'a> DdlEvent<'a> {
     }
 }
 
-/// Returns the DDL event for a logged catalog change, if it produces one. `image` is the state
-/// before the change, which the log records just ahead of it.
+/// Returns the DDL event for a logged catalog change, if any. `image` is the state before the
+/// change.
 pub(super) fn event<'a>(
     content: &'a Effects,
     effect: &'a Effect,

@@ -46,8 +46,8 @@ const CACHED_BATCH_MAX: usize = 64;
 /// Pause between batches of stream wake-ups.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// The number of entries to search for the log's first timestamp. More than one is needed, because
-/// the empty entry that starts a Raft term may have no timestamp.
+/// How many entries to examine for the log's first timestamp. The empty entry that starts a Raft
+/// term may have none.
 const FIRST_ENTRIES: u64 = 8;
 
 /// A decoded log entry, shared by change streams.
@@ -56,8 +56,8 @@ pub(super) struct WatchedEntry {
     pub(super) time: Timestamp,
     pub(super) bytes: usize,
     content: Effects,
-    /// Lazily built change events with default options, one per change in the log entry. Only small
-    /// events are cached.
+    /// A cache of change events built with default options, one slot per change. Large events are
+    /// not cached.
     plain: Box<[OnceLock<DocBuf>]>,
 }
 
@@ -97,8 +97,8 @@ impl WatchedEntry {
     /// Returns the change stream scopes (collection, database, cluster) that the log entry affects,
     /// possibly with duplicates.
     fn scopes(&self) -> impl Iterator<Item = StreamScope> {
-        // If a transaction spans several log entries, the entries before its commit wake no change
-        // stream. The commit entry names the same collections and wakes the streams instead.
+        // In a transaction that spans several log entries, only the commit entry wakes change
+        // streams. It lists all affected collections.
         let content = Some(&self.content).filter(|_| !self.is_part());
         let names = content.into_iter().flat_map(|content| &content.names.collections);
         let known = names.map(|known| &known.namespace);
@@ -135,7 +135,7 @@ impl WatchedEntry {
 pub struct ChangeFeed {
     log: Arc<dyn LogStore>,
     recent: Mutex<RecentEntries>,
-    /// Cache for the parts of large transactions, which are read again after the commit.
+    /// Cache for the log entries of large transactions, which are reread after the commit.
     parts: Mutex<RecentEntries>,
     watchers: Arc<Watchers>,
 }
@@ -296,8 +296,8 @@ impl ChangeFeed {
 }
 
 impl RecentEntries {
-    /// Adds log entries to the cache. If they do not directly follow the cached entries (`follow`
-    /// is false), the cache is cleared first.
+    /// Adds log entries to the cache, clearing it first unless they directly follow the cached
+    /// ones.
     fn extend(&mut self, follow: bool, read: &VecDeque<Arc<WatchedEntry>>) {
         if read.is_empty() {
             return;
@@ -328,7 +328,7 @@ fn log_truncated() -> CommandError {
     )
 }
 
-/// Returns the timestamp from which no changes are missing, given the first retained log entry.
+/// Returns the earliest timestamp with complete history, given the first retained log entry.
 fn complete_since(first: &Entry) -> Result<Timestamp> {
     let entry = WatchedEntry::read(first)?;
     Ok(match entry.content.part() {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// Maximum event size: a 16 MB document plus room for the event's other fields.
 const EVENT_BYTES_MAX: usize = (16 << 20) + (8 << 10);
 
-/// Bytes that each fragment of a split event needs besides its fields and the event's resume token.
+/// Per-fragment overhead of a split event, excluding the event's fields and resume token.
 const HEAD_BYTES: usize = 128;
 
 /// The final stage of a change stream, which splits oversized events if requested.
@@ -188,8 +188,6 @@ mod tests {
         assert!(split(event.as_raw(), &token(), 1000).is_err(), "a single field exceeds the limit");
     }
 
-    /// Pushes `event` into the stage, and returns the `_id` and `splitEvent` of each fragment that
-    /// it emits.
     fn emitted(stage: &mut LargeEvents, event: &DocBuf) -> Result<Vec<Document>> {
         let mut found = Vec::new();
         let mut full = |row: PipelineRow<'_>| {

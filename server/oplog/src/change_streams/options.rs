@@ -55,8 +55,8 @@ pub struct StreamOptions {
     /// `showRawUpdateDescription`: report updates in the oplog's diff format.
     pub raw_differences: bool,
     pub whole_deployment: bool,
-    /// The position of the `catchUp` scan. With that option, a stream scans the collection when the
-    /// log history it needs is gone. Empty if no scan has started; `None` if `catchUp` is off.
+    /// Progress of the collection rescan that replaces truncated log history. Empty before the
+    /// rescan starts; `None` if the `catchUp` option is off.
     pub catch_up: Option<DocBuf>,
     /// How long pre-images and post-images stay available, in seconds. Set by the server, not the
     /// client.
@@ -119,8 +119,8 @@ fn choice<T: Copy + Default>(
     })
 }
 
-/// Parses the `catchUp` option, which may also appear inside the resume token, so this must run
-/// before the token argument is consumed.
+/// Parses the `catchUp` option. The resume token can also carry it, so call this before consuming
+/// the token argument.
 fn catch_up(arguments: &mut FieldReader<'_>) -> Result<Option<DocBuf>> {
     let token = |name| arguments.peek(name)?.as_document();
     let token = ["resumeAfter", "startAfter"].into_iter().find_map(token);

@@ -26,8 +26,8 @@ const EVENT_TYPE: u64 = 128;
 
 const DATA: &str = "_data";
 
-/// The final byte that marks a resume token as containing a `catchUp` scan position. The position
-/// is appended to the token as a document followed by its length.
+/// The last byte of a resume token that ends with a `catchUp` scan position (a document followed by
+/// its length).
 const CATCH_UP_END: u8 = 5;
 
 const KEY_BYTES: usize = 128;

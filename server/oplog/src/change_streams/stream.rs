@@ -60,9 +60,8 @@ pub struct ChangeStream {
     /// The state for skipping events up to the client's resume token; `None` once the stream has
     /// passed the token.
     resumption: Option<Resumption>,
-    /// The position of the collection scan that the `catchUp` option starts when a stream's resume
-    /// point is no longer in the log. The scan reports the current documents in place of the lost
-    /// events.
+    /// The position of the `catchUp` collection scan, which reports current documents in place of
+    /// events that are no longer in the log.
     catch_up: Option<CatchUpPosition>,
     /// The next log position to scan; `None` until the stream's start has been located.
     next: Option<StreamLogPosition>,
@@ -145,9 +144,8 @@ impl ChangeStream {
         view.catalog().find(watched).filter(|found| !found.is_view())
     }
 
-    /// Reports the next batch of the collection's current documents, which the `catchUp` option
-    /// sends in place of events that are no longer in the log. All log entries visible in the
-    /// snapshot `view` must already have been reported.
+    /// Reports the next batch of current documents for the `catchUp` option. All log entries
+    /// visible in the snapshot must already have been reported.
     fn continue_catch_up(
         &mut self,
         (view, applied): (&ReadView, Timestamp),
@@ -248,8 +246,8 @@ impl ChangeStream {
         Ok(())
     }
 
-    /// Appends the change event for a logged change if the stream watches it, followed by
-    /// `invalidate` if the change ends the stream. Returns the position of the last event appended.
+    /// Appends the change's event if it is watched, then `invalidate` if the change ends the
+    /// stream. Returns the last event's position.
     fn emit_events(
         &mut self,
         change: &LoggedChange<'_>,
@@ -332,8 +330,7 @@ impl DocumentGenerator for ChangeStream {
         self.is_behind = false;
         if self.next.is_none() && self.options.catch_up.is_some() {
             if self.token.position() > EventPosition::before(applied.timestamp.next()) {
-                // With `catchUp`, current documents are reported in place of lost events. That must
-                // wait until this member has replicated up to the resume token.
+                // `catchUp` must wait until this member has replicated up to the resume token.
                 return Ok(events);
             }
             self.locate_start(view, applied)?;

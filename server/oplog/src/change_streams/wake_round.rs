@@ -13,8 +13,7 @@ use std::time::{Duration, Instant};
 const AT_ONCE: usize = 16;
 const AT_ONCE_MAX: usize = 128;
 
-/// The delay between waking one change stream and the next, before it is divided by the number of
-/// CPUs. A wake-up uses about a third of this in CPU time, counting a client on the same machine.
+/// The delay between wake-ups on a single CPU: about three times the CPU cost of one wake-up.
 const DELAY_PER_STREAM: Duration = Duration::from_micros(140);
 
 /// Maximum time over which the wake-ups of all change streams on one namespace are spread.

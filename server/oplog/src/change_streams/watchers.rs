@@ -41,8 +41,7 @@ struct WatchersState {
 struct WatchedScope {
     signal: Arc<Signal>,
     streams: usize,
-    /// The log index at which tracking started. `relevant` is complete only from this index
-    /// onwards.
+    /// The log index at which tracking started.
     since: u64,
     /// Indexes of the log entries that affect the watched namespace.
     relevant: VecDeque<u64>,
@@ -65,8 +64,7 @@ impl WatchedScope {
         self.woken < self.touched || self.round.is_some()
     }
 
-    /// Collects the wakers of the change streams that are due to be woken. Returns whether other
-    /// streams are still waiting to be woken.
+    /// Collects the wakers that are due. Returns whether more remain for later.
     fn wake_due(&mut self, (now, processors): (Instant, u32), due: &mut Vec<Waker>) -> bool {
         if let Some(round) = &mut self.round {
             due.extend(round.due(now));
@@ -116,9 +114,8 @@ impl Watchers {
         has_streams
     }
 
-    /// Returns the index of the next log entry that the background task should scan for change
-    /// streams, if there is one. If no stream is open or the task was idle, all entries up to
-    /// `applied` are skipped.
+    /// Returns the next log index to scan for change streams, if any. Skips all applied entries if
+    /// no stream is open or the scanning task was idle.
     pub(super) fn begin(&self, applied: u64) -> Option<u64> {
         let mut state = self.state.lock();
         if !state.is_followed || state.scopes.is_empty() {
@@ -128,8 +125,7 @@ impl Watchers {
         Some(state.next).filter(|next| *next <= applied)
     }
 
-    /// Records that the log was scanned up to index `next`. `touched` pairs the index of each
-    /// scanned entry with a namespace that the entry affects.
+    /// Records which namespaces each scanned log entry affects. The scan resumes at index `next`.
     pub(super) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
         let mut state = self.state.lock();
         let WatchersState { scopes, waking, .. } = &mut *state;
@@ -204,8 +200,8 @@ impl WatchRegistration {
         Some(watched.signal.clone())
     }
 
-    /// Returns whether the namespace's change streams were woken for a log entry with index `next`
-    /// or higher. Always true while the background task that scans the log is idle.
+    /// Returns whether the namespace's change streams were woken for a log index of at least
+    /// `next`. Always true while the background log scan is idle.
     pub(super) fn was_woken(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);

@@ -26,8 +26,8 @@ pub struct OplogOperation {
 
 pub enum OplogEntryContent {
     Operations(Vec<OplogOperation>),
-    /// The log entry commits a transaction whose changes are in the given number of preceding
-    /// entries. [`of_part`] converts those entries to oplog operations.
+    /// The commit of a transaction whose changes are in this many earlier log entries; see
+    /// [`of_part`].
     Parts(u32),
 }
 
@@ -249,8 +249,7 @@ struct RetryableStatements<'a> {
     session: &'a SessionKey,
     number: i64,
     statements: &'a [Statements],
-    /// The number of statement ids in the first range of `statements` that are already assigned to
-    /// oplog operations.
+    /// How many ids of the first range in `statements` have been used.
     assigned: u32,
     /// The optime of the previous write in the same Raft log entry (`prevOpTime`).
     previous: OpTime,
@@ -410,8 +409,8 @@ fn append_time(b: &mut DocBuilder, at: OpTime) {
 fn reconfiguration(payload: &[u8]) -> DocBuf {
     let membership = Membership::decode(payload).unwrap_or_default();
     let detail = BoundConfig::decode(&membership.detail).ok();
-    // Only the entry with a single voter counts as initiation. The other initial members are added
-    // by later entries.
+    // Only the configuration with a single voter counts as initiation. Later entries add the other
+    // initial members.
     let is_first = membership.voters.len() == 1 && !membership.is_joint();
     DocBuf::from(&match detail.map(|detail| detail.config.version) {
         Some(1) if is_first => doc! { "msg": "initiating set" },

@@ -41,8 +41,7 @@ pub struct OplogScan {
     ended: bool,
     /// Number of entries in the next backward read.
     stride: u64,
-    /// The log entries of a multi-entry transaction to report before the scan continues, and the
-    /// index of its commit entry.
+    /// The transaction entries still to report, and the index of their commit entry.
     parts: Option<(Range<u64>, u64)>,
 }
 
@@ -227,7 +226,7 @@ impl DocumentGenerator for OplogScan {
     }
 }
 
-/// Returns the index of the first retained entry at or after `time`, at most `through + 1`.
+/// Returns the index of the first retained entry at or after `time`, capped at `through + 1`.
 fn seek(log: &dyn LogStore, time: Timestamp, through: u64) -> std::result::Result<u64, LogError> {
     let first = log.first_since(time)?.0;
     Ok(first.min(through.saturating_add(1)))

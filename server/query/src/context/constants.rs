@@ -38,9 +38,8 @@ pub struct Constants {
     /// The source of an independent seed for each random operator (`$rand`, `$sampleRate`,
     /// `$sample`).
     pub random: RandomStream,
-    /// Within a `$lookup`, a flag set once a random operator has been parsed, so that the
-    /// sub-pipeline's result is not cached. Clones share the flag, because a view's stages are
-    /// parsed later, when the view is opened.
+    /// Set when a random operator is parsed within a `$lookup`, so that the sub-pipeline's result
+    /// is not cached. Clones share the flag, because a view's stages are parsed later.
     pub uses_randomness: Option<Arc<AtomicBool>>,
     /// Whether an error in a constant expression is raised at evaluation instead of at parse time.
     pub defers_constant_errors: bool,
@@ -101,7 +100,7 @@ impl Constants {
         }
     }
 
-    /// Returns a `let` variable of the command. The inner `None` is a missing value.
+    /// Returns a command-level `let` variable. `Some(None)` means that it evaluated to missing.
     pub(crate) fn variable(&self, name: &str) -> Option<&Option<Bson>> {
         self.variables.get(name)
     }

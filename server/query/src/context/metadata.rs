@@ -20,8 +20,7 @@ pub enum MetadataKind {
     /// The random number by which `$sample` selected the document.
     RandomValue = 1 << 2,
     SortKey = 1 << 3,
-    /// `{$meta: "score"}`. A stage that computes a relevance score sets this flag to mark the score
-    /// as available.
+    /// `{$meta: "score"}`. Set by stages that compute a relevance score.
     Score = 1 << 4,
     /// The `$text` relevance score. A `$text` filter sets this flag to mark the score as available.
     TextScore = 1 << 5,
@@ -55,8 +54,8 @@ impl RequestedMetadata {
         self.0.fetch_and(!(kind as u8), Ordering::Relaxed);
     }
 
-    /// Returns a copy of the requested metadata without the text score and `$near` distance, for
-    /// documents that did not come from the query's `$text` or `$near` filter.
+    /// Returns a copy without the metadata that filters produce: the text score and `$near`
+    /// distance.
     pub(crate) fn without_filter(&self) -> RequestedMetadata {
         let of_filter =
             [MetadataKind::TextScore, MetadataKind::Distance, MetadataKind::FilterMetadata];

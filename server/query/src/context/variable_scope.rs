@@ -1,7 +1,7 @@
-//! Lexical scopes of variables, as a chain of shared hash maps.
+//! Lexical scopes of variables, as a chain of shared hash maps, one per nesting level.
 //!
-//! Cloning a scope takes constant time, so each statement and sub-pipeline can extend the variables of
-//! its command without copying them. The chain is as long as the scopes are nested.
+//! Cloning takes constant time, so statements and sub-pipelines can extend their command's
+//! variables without copying them.
 
 use hashbrown::HashMap;
 use std::sync::Arc;

@@ -72,7 +72,7 @@ impl FieldSet {
             (FieldSet::Of(a), FieldSet::Of(b)) => !a.is_disjoint(b),
             (FieldSet::Of(few), FieldSet::AllBut(excluded))
             | (FieldSet::AllBut(excluded), FieldSet::Of(few)) => !few.is_subset(excluded),
-            // Two exclusion sets always overlap, since there are infinitely many names.
+            // Two sets of the form "all fields except these" always overlap.
             (FieldSet::AllBut(_), FieldSet::AllBut(_)) => true,
         }
     }
@@ -138,8 +138,7 @@ fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
     out.push(0);
 }
 
-/// Copies a document's named fields, or all its other fields if `excludes` is set. Stops examining
-/// fields once every name is found, and copies adjacent fields together.
+/// Copies the named fields, or all other fields if `excludes` is set.
 fn append_picked(names: &mut [PickedName], excludes: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
     if names.len() > LINEAR_MAX {
         return append_picked_of_many(names, excludes, doc, out);
@@ -160,7 +159,6 @@ fn append_picked(names: &mut [PickedName], excludes: bool, doc: RawDoc<'_>, out:
     }
 }
 
-/// Like [`append_picked`], using binary search over sorted names.
 #[cold]
 fn append_picked_of_many(
     names: &[PickedName],
@@ -177,8 +175,7 @@ fn append_picked_of_many(
     }
 }
 
-/// Returns true if the element has one of the first `left` names, and moves that name out of the
-/// search range.
+/// Searches `names[..left]` for the element's name, and removes a match from that range.
 fn is_found(names: &mut [PickedName], left: &mut usize, element: RawElement<'_>) -> bool {
     let found = names.iter().take(*left).position(|name| name.is_of(element));
     let Some(at) = found else { return false };

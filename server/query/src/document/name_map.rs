@@ -11,7 +11,7 @@ const LINEAR_MAX: usize = 8;
 #[derive(Clone, Debug)]
 pub(crate) struct NameMap<T> {
     entries: Vec<(String, T)>,
-    /// Positions in `entries`; empty while there are at most [`LINEAR_MAX`].
+    /// Maps names to positions in `entries`. Empty until the map outgrows [`LINEAR_MAX`].
     index: HashMap<Box<[u8]>, usize>,
 }
 

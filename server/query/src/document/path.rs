@@ -71,14 +71,14 @@ impl FieldPath {
         if let [only] = &*self.parts { doc.find(&only.name) } else { None }
     }
 
-    /// Returns the value that a single-component path names, unless it is an array.
+    /// Returns the field's value, or `None` if it is an array or the path is dotted.
     #[inline]
     pub(crate) fn value_in<'d>(&self, doc: RawDoc<'d>) -> Option<RawValue<'d>> {
         self.field_in(doc).filter(|field| field.tag() != ARRAY).map(RawElement::value)
     }
 
-    /// Returns the subfields of `field` that this path reads. That is the path's second component,
-    /// or all subfields if the path has no second component or it is numeric.
+    /// Returns the subfields of `field` that this path reads: `b` for `field.b`, and all of them
+    /// for `field` or `field.0`.
     pub(crate) fn fields_below(&self, field: &str) -> FieldSet {
         match self.parts.get(1) {
             _ if self.first() != field => FieldSet::NONE,
@@ -123,7 +123,7 @@ impl std::fmt::Display for FieldPath {
     }
 }
 
-/// Visits `value` as [`FieldPath::any`] visits the value at the end of a path.
+/// Like [`FieldPath::any`], for a value already found at the end of a path.
 pub fn any_of_value<'a, E>(
     value: RawValue<'a>,
     leaf: LeafArrays,
@@ -199,8 +199,8 @@ fn walk_array<'a, E>(
     Ok(false)
 }
 
-/// Follows the rest of the path into the array element that a numeric path component selects. The
-/// matched array position `at` stays unchanged, because only implicit array traversal sets it.
+/// Follows the rest of the path into an element selected by a numeric component. Only implicit
+/// array traversal sets the matched position, so `at` is unchanged.
 fn walk_position<'a, E>(
     item: RawElement<'a>,
     after: &[Part],

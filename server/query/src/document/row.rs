@@ -24,8 +24,7 @@ impl<'a> PipelineRow<'a> {
         PipelineRow { doc, ..self }
     }
 
-    /// Returns this row with the metadata fields in `names` removed and the fields written by
-    /// `append` added. The new metadata is built in `scratch`.
+    /// Returns this row with the named metadata fields replaced by the output of `append`.
     pub(crate) fn with_metadata<'s>(
         self,
         names: &[&str],

@@ -11,8 +11,7 @@ pub(super) const TABLE: Family = &[
     ("$not", Syntax::Unary(|value| Ok(boolean(!is_true(value.as_ref()))))),
 ];
 
-/// Short-circuiting `$and` or `$or`: evaluation stops at the first operand whose truth value equals
-/// `decider`.
+/// Short-circuiting `$and` (stops at false) or `$or` (stops at true).
 #[derive(Debug)]
 struct Junction {
     operands: Vec<ExpressionNode>,

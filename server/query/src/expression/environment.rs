@@ -74,8 +74,7 @@ impl<'a> Env<'a> {
         Env { root: doc, overlay: None, meta, variables }
     }
 
-    /// Overrides one field with another document. Only valid for expressions that do not read the
-    /// whole root document.
+    /// Overrides one field of the root document. Invalid for expressions that read the whole root.
     pub(crate) fn with_overlay(self, overlay: &'a FieldOverlay<'a>) -> Env<'a> {
         Env { overlay: Some(overlay), ..self }
     }

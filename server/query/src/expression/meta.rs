@@ -18,8 +18,8 @@ pub(super) const TABLE: Family = &[(
     }),
 )];
 
-/// The `$meta` names that any query may use, each with the kind of metadata that scans and stages
-/// are asked to supply for it. If none supplies the value, it is missing.
+/// The `$meta` names that any query may use, and their kinds of metadata. A value that no scan or
+/// stage supplies is missing.
 const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("indexKey", Some(MetadataKind::IndexKey)),
     ("randVal", Some(MetadataKind::RandomValue)),
@@ -32,9 +32,8 @@ const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("vectorSearchScore", None),
 ];
 
-/// The `$meta` names that are valid only if the query produces the value; for example, `textScore`
-/// requires `$text`. Each entry holds the name, its wording in error messages, and the kind of
-/// metadata.
+/// `$meta` names that the query must provide, as `$text` provides `textScore`. Each entry is (name,
+/// wording in errors, kind).
 const PROVIDED_METADATA: &[(&str, &str, MetadataKind)] = &[
     (DISTANCE, "$geoNear distance", MetadataKind::Distance),
     (NEAREST_POINT, "$geoNear point", MetadataKind::Distance),

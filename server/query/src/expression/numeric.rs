@@ -40,7 +40,7 @@ pub(crate) fn decimal(decimal: Decimal) -> Bson {
     Number::Decimal(decimal).to_bson()
 }
 
-/// Returns `n` as an int32 if it fits and `long` is false, and otherwise as an int64.
+/// Returns an int32 if the value fits and `long` is false; otherwise an int64.
 pub(crate) fn int_or_long(n: i64, long: bool) -> Bson {
     match i32::try_from(n) {
         Ok(n) if !long => Bson::Int32(n),

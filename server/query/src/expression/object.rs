@@ -66,8 +66,7 @@ fn parse_name(
         ));
     }
     let node = parser.operand(field)?;
-    // As a field name argument, an array or object literal counts as non-constant, whatever it
-    // contains.
+    // An array or object literal never counts as a constant field name.
     let is_literal = match field {
         RawValue::Array(_) => false,
         RawValue::Document(doc) => doc.iter().all(|first| first.key().starts_with('$')),
@@ -134,8 +133,7 @@ fn parse_get_field(
     name: &'static str,
     operands: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    // Unless its operand is an object of named arguments, `$getField` reads the named field from
-    // `$$CURRENT`.
+    // The short form `{$getField: "a"}` reads from `$$CURRENT`.
     let named_form = match operands {
         RawValue::Document(doc) => !doc.iter().next().is_some_and(|e| e.key().starts_with('$')),
         _ => false,

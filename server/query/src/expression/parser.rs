@@ -47,9 +47,8 @@ pub(crate) struct Parser<'c> {
     /// Errors from constant folding. They are reported after parsing, so that syntax errors take
     /// precedence, and are discarded for unreachable branches.
     failures: Vec<CommandError>,
-    /// Errors in the constant options (such as a time zone) of the operator being parsed. If all
-    /// its operands are constant, these errors are dropped, and evaluating the operator decides
-    /// whether it fails.
+    /// Errors in the current operator's constant options, such as a time zone. Ignored if the whole
+    /// operator is constant, because evaluating it decides whether it fails.
     setting_errors: Vec<CommandError>,
 }
 
@@ -113,9 +112,8 @@ impl<'c> Parser<'c> {
         node
     }
 
-    /// Counts a constant-folded value against the memory limit, and stops counting the operands
-    /// that it replaces. `bytes_before` is the total size of constants before those operands were
-    /// parsed.
+    /// Charges memory for a folded constant in place of its operands. `bytes_before` is the total
+    /// size of constants before the operands were parsed.
     fn charge_constant(&mut self, bytes_before: usize, value: &Bson) -> Result<()> {
         self.constant_bytes = bytes_before.saturating_add(memory::measure(value)?);
         memory::check(self.constant_bytes, "the expression")?;
@@ -191,8 +189,8 @@ impl<'c> Parser<'c> {
         Ok(self.fold(node))
     }
 
-    /// Parses a collation-aware operator. Separate from [`Parser::operator`] to keep its recursive
-    /// stack frame small.
+    /// Parses a collation-aware operator. Split out to keep the stack frame of the recursive
+    /// [`Parser::operator`] small.
     fn by_order(
         &mut self,
         name: &'static str,

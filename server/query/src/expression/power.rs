@@ -157,7 +157,7 @@ fn power(base: Value, exponent: Value) -> Result<Value> {
     }))
 }
 
-/// Returns an integer power, or `None` if it is fractional or overflows.
+/// Raises an integer to a power. Returns `None` if the result is fractional or overflows.
 fn integer_power(base: i64, exponent: i64, long: bool) -> Option<Bson> {
     let power = match (base, exponent) {
         (1, _) => 1,

@@ -10,8 +10,6 @@ use quire_errors::{CommandError, Result};
 pub(crate) type ReadOperand<T> = fn(&Bson, &str) -> Result<T>;
 
 /// An operator's option, such as a time zone. A constant option is validated once, at parse time.
-/// An invalid option is not an error if all operands are constant and one of them is null; the
-/// result is then null.
 #[derive(Debug)]
 pub(crate) struct OperandSetting<T> {
     operator: &'static str,

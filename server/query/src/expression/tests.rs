@@ -68,7 +68,6 @@ pub(super) fn assert_values(document: Document, cases: impl IntoIterator<Item = 
 
 pub(super) const MISSING: Bson = Bson::MaxKey;
 
-/// Asserts that each expression fails on `document` with the expected error code and message.
 #[track_caller]
 pub(super) fn assert_errors(
     document: Document,

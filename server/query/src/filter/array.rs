@@ -123,8 +123,8 @@ fn all_value(item: RawElement<'_>, context: &FilterContext<'_>) -> Result<Predic
         RawValue::Regex { pattern, options } => {
             Ok(Predicate::Regex(RegexPattern::new(pattern, options)?))
         }
-        // Reject only a document that starts with a query operator. Any other document is a literal
-        // value, even if it starts with a `$` name, as a view's pipeline stage does.
+        // Reject only documents that start with a query operator. Other `$` names are literal
+        // values.
         RawValue::Document(doc)
             if doc.nth(0).is_some_and(|first| parse::is_field_operator(first.key())) =>
         {

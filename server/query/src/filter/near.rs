@@ -77,7 +77,7 @@ impl NearCondition {
         NearCondition { path, query, deferred_point: None, raw_operators: raw_operators.into() }
     }
 
-    /// Sets a centre point that is computed once variables are bound.
+    /// Sets a centre point that depends on variables.
     pub(crate) fn with_deferred_point(self, point: PointInVariables) -> Self {
         NearCondition { deferred_point: Some(Arc::new(point)), ..self }
     }
@@ -106,8 +106,7 @@ impl NearCondition {
         self.path = Some(FieldPath::new(path));
     }
 
-    /// Replaces the proximity query, for example to restrict it to one distance range of an outward
-    /// search.
+    /// Replaces the proximity query, for example to narrow its distance range.
     pub(super) fn set_query(&mut self, query: NearQuery) {
         self.query = query;
     }

@@ -139,8 +139,8 @@ fn field(
     context: &FilterContext<'_>,
     nodes: &mut Vec<FilterNode>,
 ) -> Result<()> {
-    // The limit on path components is one lower in a filter than elsewhere in MongoDB. A short path
-    // cannot exceed the limit, so skip counting its components.
+    // Filters allow one path component fewer than the rest of MongoDB. Short paths need no
+    // counting.
     if element.key_bytes().len() >= COMPONENTS_MAX - 1 && depth_below(1, element.key()).is_err() {
         return Err(CommandError::location(5_729_100, "FieldPath is too long"));
     }

@@ -19,7 +19,7 @@ use quire_bson::RawDoc;
 use quire_errors::Result;
 
 impl FilterNode {
-    /// Returns the index of the array element through which `doc` matched.
+    /// Returns the index of the array element that made `doc` match.
     pub(super) fn position(&self, doc: RawDoc<'_>) -> Result<Option<usize>> {
         match self {
             FilterNode::And(conjunction) => {

@@ -41,7 +41,7 @@ pub(crate) enum PredicateTarget<'a, 'p> {
     Document(RawDoc<'a>, &'p FieldPath),
     /// A top-level element that has already been looked up, and the path that starts with it.
     Field(RawElement<'a>, &'p FieldPath),
-    /// A value that is tested as if a field path had led to it.
+    /// A value to test directly, without a path lookup.
     Value(RawValue<'a>),
 }
 

@@ -19,8 +19,8 @@ impl Filter {
         fields
     }
 
-    /// Returns true if the filter may read the record id or index key through `$meta`. A filter
-    /// that uses `$meta` is always reported as reading all fields, which this check relies on.
+    /// Returns whether the filter may read the record id or index key. Assumes that a filter with
+    /// `$meta` reports reading all fields.
     pub fn may_read_scan_metadata(&self, requested: &RequestedMetadata) -> bool {
         let is_requested =
             requested.has(MetadataKind::RecordId) || requested.has(MetadataKind::IndexKey);

@@ -45,8 +45,7 @@ impl TextCondition {
         self.search = Some(Arc::new(TextSearch::new(&self.query, rules)));
     }
 
-    /// Marks `$text` as needing no recheck against the documents, if the text index's terms alone
-    /// decide whether a document matches.
+    /// Skips rechecking `$text` against documents if the index's terms alone decide the match.
     pub(super) fn trust_index(&mut self) {
         self.satisfied_by_index =
             self.search.as_ref().is_some_and(|search| search.is_covered_by_terms());

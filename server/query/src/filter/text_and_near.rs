@@ -36,7 +36,7 @@ impl Filter {
     #[must_use]
     pub fn after_text_index(&self) -> Filter {
         let mut trusted = self.clone();
-        // Only a top-level `$text` can skip the check. Under `$or`, a document may have come from
+        // Only a top-level `$text` can be assumed to match. Under `$or`, a document may come from
         // another branch's index.
         let nodes = match trusted.root_mut() {
             FilterNode::And(conjunction) => conjunction.others_mut(),

@@ -86,8 +86,8 @@ fn poll_supervisor(epoch: u32) -> Result<()> {
         NOT_STARTED => supervisor.on_start(),
         _ => supervisor.on_tick(),
     };
-    // After an interruption, store an outdated value of the tick counter, so that the next
-    // interruption check also fails even if a caller ignored this error.
+    // After an interruption, store a stale tick, so that the next check also fails even if this
+    // error is ignored.
     LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
     answer
 }

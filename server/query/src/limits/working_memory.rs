@@ -38,8 +38,7 @@ impl WorkingMemory {
         Ok(memory)
     }
 
-    /// Reserves memory for the estimated size of the parse tree of `spec`, down to a depth of
-    /// `levels`.
+    /// Reserves memory for a document's parse tree, estimated down to the given depth.
     #[inline]
     pub(crate) fn for_parsing(spec: RawDoc<'_>, levels: usize) -> Result<WorkingMemory> {
         match spec.as_bytes().len() <= SHORT_SPEC_BYTES {

@@ -105,7 +105,6 @@ impl AssignedFields {
         reads
     }
 
-    /// Writes `doc` to `out` with the assignments applied, evaluating them in `env`.
     pub(super) fn write(&self, env: &Env<'_>, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
         let mut present: SmallVec<[bool; 16]> = smallvec![false; self.entries.len()];
         for element in doc {

@@ -41,8 +41,8 @@ impl Pipeline {
         self.splits_events
     }
 
-    /// Instantiates a change stream's pipeline. It appends a check that the resume token is
-    /// unmodified, and then the optional stage `last`.
+    /// Starts a change stream's pipeline, followed by a check that the resume token is unmodified
+    /// and by an optional final stage.
     pub fn start_for_change_stream(&self, last: Option<Box<dyn Stage>>) -> StageChain {
         let stages = self.stages.iter().map(|stage| stage.start(&self.variables));
         let kept: Box<dyn Stage> = Box::new(ResumeTokenCheck);

@@ -68,7 +68,7 @@ impl StageDefinition for Facet {
 struct Running {
     /// The `$facet` sub-pipelines. Empty once the result document has been emitted.
     branches: Vec<Branch>,
-    /// Number of `$facet` sub-pipelines, counted from the first, that have finished.
+    /// The number of leading sub-pipelines that have finished.
     finished: usize,
     memory: StageMemory,
 }
@@ -238,8 +238,8 @@ fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {
     }
 }
 
-/// Rejects stages that `$facet` cannot contain: those that must be first or last in a pipeline, and
-/// nested `$facet`s. `outer` names the enclosing stage if it is not the `$facet` itself.
+/// Rejects nested `$facet`s and stages that must be first or last. `outer` names the enclosing
+/// stage, if it is not the `$facet`.
 fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>) -> Result<()> {
     for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
         let name = stage.key();

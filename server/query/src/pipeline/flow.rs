@@ -20,8 +20,7 @@ pub enum Stopped {
 pub trait Output {
     fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow>;
 
-    /// Consumes a row from `$lookup` and its matched foreign document, which have not been merged
-    /// into one document yet.
+    /// Consumes a `$lookup` row that is not yet merged with its foreign document.
     fn push_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
         self.push(joined.materialise())
     }

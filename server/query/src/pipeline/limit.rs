@@ -24,8 +24,8 @@ impl Stage for Limit {
             return Ok(StageStep::NoRow(Flow::End));
         }
         self.left = self.left.saturating_sub(1);
-        // When the limit is reached, ask the driver to call `resume`, which ends the scan before it
-        // reads another row.
+        // Request a call to `resume` after the last row, so that the scan ends without reading
+        // another.
         Ok(if self.left == 0 { StageStep::RowThenResume(row) } else { StageStep::Row(row) })
     }
 

@@ -69,7 +69,7 @@ impl StageMemory {
         self.used
     }
 
-    /// Sets the usage to exactly `bytes`, which are already allocated, and drops any extra
+    /// Records `bytes` as the memory in use, even if over the limit, and releases any extra
     /// reservation.
     pub(super) fn set_used(&mut self, bytes: usize) {
         self.used = bytes;

@@ -98,10 +98,10 @@ impl Pipeline {
 
     /// Parses a view's `definition`, followed by the client's `stages`.
     ///
-    /// If `hides_source` is true, the user may not read the view's source collection. The client's
-    /// stages then cannot be moved before the view's, and cannot read index keys or sort keys,
-    /// which might expose fields that the view removes. When views are nested, `starts` gives the
-    /// stage at which each begins, and they are isolated from each other in the same way.
+    /// If `hides_source` is true, the user may not read the view's source collection. Client stages
+    /// then cannot move before the view's stages or read index or sort keys, which could expose
+    /// hidden fields. Nested views are isolated in the same way; `starts` holds each view's first
+    /// stage.
     pub fn parse_on_view(
         definition: RawDoc<'_>,
         starts: &[usize],

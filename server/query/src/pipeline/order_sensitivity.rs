@@ -54,7 +54,6 @@ fn order(stage: &StageSpec) -> Order {
     }
 }
 
-/// Returns the `output` option of a `$bucket`, or `None` if it only counts.
 fn output(bucket: &StageSpec) -> Option<RawDoc<'_>> {
     bucket.operand().as_document()?.get("output")?.as_document()
 }

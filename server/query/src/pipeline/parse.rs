@@ -44,8 +44,7 @@ pub(super) fn pipeline_on_view(
     let view_count = view_stages.count();
     let count = view_count.saturating_add(stages.count());
     let mut view_end = 0;
-    // For each view in a chain of views on views: where its parsed stages end, and the evaluation
-    // context that records which metadata it uses.
+    // For each nested view: the end of its stages, and the context that records its metadata use.
     let mut layers: Vec<(usize, Constants)> = Vec::new();
     if count > STAGES_MAX {
         return Err(CommandError::location(
@@ -53,8 +52,8 @@ pub(super) fn pipeline_on_view(
             format!("Pipeline length must be no longer than {STAGES_MAX} stages"),
         ));
     }
-    // Reserve memory for parsing. Only the outermost pipeline does so recursively, so that
-    // sub-pipelines are not counted twice.
+    // Only the outermost pipeline reserves parsing memory for sub-pipelines, so that they count
+    // once.
     let levels = if constants.inner_stages == 0 { usize::MAX } else { 0 };
     let _memory = WorkingMemory::for_parsing(stages, levels)?;
     // An error about a misplaced stage is reported only if every stage parses.
@@ -82,9 +81,8 @@ pub(super) fn pipeline_on_view(
         misplaced = misplaced.or(position_error);
         match entry.parse {
             table::StageParser::Stages(parse) => {
-                // Parse a `$sample` stage in a view with the command's evaluation context, not the
-                // view's. `$sample` contains no expressions, and it needs to know which `$meta`
-                // values the whole command uses.
+                // A view's `$sample` stage uses the command's evaluation context, because the stage
+                // must know which `$meta` values the whole command uses.
                 let own = view.filter(|_| at < view_count && entry.name != "$sample");
                 let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
                 if let Some(view) = own {
@@ -142,8 +140,8 @@ fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<
     Ok(isolated)
 }
 
-/// Returns whether a pipeline is only `{$match: {}}` or `{$skip: 0}`, which MongoDB removes before
-/// a `$geoNear`.
+/// Returns whether a pipeline is just `{$match: {}}` or `{$skip: 0}`. MongoDB ignores such stages
+/// before `$geoNear`.
 fn is_no_op(pipeline: &Pipeline) -> bool {
     let [only] = pipeline.stages.as_slice() else { return false };
     match only.kind {

@@ -64,8 +64,8 @@ impl Pipeline {
     /// a variable, substitutes the variable's value.
     pub fn resolve_near_point(mut self) -> Result<Pipeline> {
         for stage in &mut self.stages {
-            // Check every leading filter, because `$lookup` may have inserted its join filter
-            // before the proximity query.
+            // Check every leading filter, because `$lookup` may have put its join filter before the
+            // `$near` filter.
             let StageKind::Match(filter) = &mut stage.kind else { break };
             if let Some(resolve_near_point) = filter.resolved(&self.variables)? {
                 *filter = Arc::new(resolve_near_point);

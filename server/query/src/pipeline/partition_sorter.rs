@@ -48,7 +48,7 @@ impl PartitionSorter {
         self.sorter.add(&self.key, row)
     }
 
-    /// Ends the input and passes the sorted rows to `take` until it asks to stop.
+    /// Ends the input and passes the sorted rows to the callback until it asks to stop.
     pub(super) fn finish(
         &mut self,
         take: &mut dyn FnMut(PartitionKeys<'_>, PipelineRow<'_>) -> Result<Flow>,

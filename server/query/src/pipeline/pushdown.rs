@@ -81,8 +81,7 @@ impl PushdownPrefix {
         NeededFields::of(&fields, below, filter)
     }
 
-    /// Returns the stages of this prefix that the scan does not execute. `provided` says which ones
-    /// it does execute.
+    /// Returns the leading stages that were not pushed down into the scan.
     pub fn remaining(&self, provided: PushedDown) -> Pipeline {
         let mut stages = Vec::new();
         if provided < PushedDown::Filter {
@@ -118,8 +117,8 @@ impl Pipeline {
 }
 
 impl Pipeline {
-    /// If the first stage sorts its input internally, returns that order and a variant of the
-    /// pipeline for presorted input.
+    /// If the first stage sorts its input, returns the sort order and a pipeline for presorted
+    /// input.
     pub fn for_sorted_input(&self) -> Option<(SortPattern, Pipeline)> {
         let StageKind::Other(first) = &self.stages.first()?.kind else { return None };
         let (order, sorted) = first.for_sorted_input()?;

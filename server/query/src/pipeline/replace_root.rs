@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 struct Replace {
-    /// The name of the stage's expression in the error message for a result that is not an object.
+    /// How error messages refer to the expression.
     label: &'static str,
     root: Arc<Expression>,
     variables: Variables,

@@ -25,7 +25,6 @@ pub(super) struct WaitingRow<'a> {
 }
 
 pub(super) struct LookupRowBatch {
-    /// The serialised rows; `ends` holds the end offset of each.
     bytes: Vec<u8>,
     ends: Vec<usize>,
     /// The `let` variables of each input document. Empty if all documents use `common_variables`.

@@ -18,12 +18,11 @@ const SMALL_ROW_BYTES: usize = 16 << 10;
 /// Wraps a pipeline stage to enforce the depth, size and memory limits on the documents that it
 /// outputs.
 pub(super) struct LimitedStage {
-    /// The wrapped stage. Dropped once a blocking stage has emitted its last row, to free its
-    /// buffers and files.
+    /// The wrapped stage. A blocking stage is dropped after its last row, to free its buffers and
+    /// files.
     stage: Option<Box<dyn Stage>>,
     is_blocking: bool,
-    /// The memory reserved for the stage's reused output buffer, which stays as large as the
-    /// largest document that it has held.
+    /// Memory reserved for the stage's output buffer, sized to the largest document so far.
     buffer: WorkingMemory,
 }
 

@@ -72,7 +72,7 @@ impl StageChain {
         self.finished = 0;
     }
 
-    /// Returns the minimum number of input rows needed to produce `wanted` output rows.
+    /// Returns the minimum number of input rows needed for the given number of output rows.
     pub fn input_needed(&self, wanted: u64) -> u64 {
         self.stages.iter().rev().fold(wanted, |wanted, stage| stage.input_needed(wanted))
     }
@@ -169,15 +169,14 @@ impl Output for Downstream<'_> {
 }
 
 impl Downstream<'_> {
-    /// Sends one document down the pipeline with `send`, then resumes the stages that have more
-    /// documents to emit, the last one first. If the consumer stops early, [`StageChain::resume`]
-    /// later continues in the same order.
+    /// Sends one document down the pipeline, then resumes stages with pending output, last stage
+    /// first. If the consumer stops early, [`StageChain::resume`] continues later.
     #[inline]
     fn drive(
         &mut self,
         send: impl FnOnce(&mut [Box<dyn Stage>], &mut dyn Output, &mut usize) -> Result<Flow>,
     ) -> Result<Flow> {
-        // Only the first `pending` stages may still have rows to emit.
+        // The number of leading stages that may still have rows to emit.
         let mut pending = 0;
         let mut flow = send(self.stages, self.output, &mut pending)?;
         while flow == Flow::More
@@ -191,9 +190,8 @@ impl Downstream<'_> {
     }
 }
 
-/// Passes the row in `step` through `stages` until a stage consumes it or it reaches `output`.
-/// `passed` is the number of stages before `stages`. When a stage asks to be resumed, `pending` is
-/// set to its 1-based position in the pipeline.
+/// Passes a row through the stages until one consumes it or it reaches the output. `passed` counts
+/// the earlier stages. Sets `pending` to the 1-based position of a stage that asks to be resumed.
 #[inline]
 fn forward<'a>(
     mut step: StageStep<'a>,

@@ -13,7 +13,7 @@ use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Rejects a stage specification with an unnamed error code.
+/// Returns an error with a numeric code that has no name.
 pub(super) fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
     Err(CommandError::location(number, message))
 }
@@ -81,8 +81,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         None
     }
 
-    /// If the stage sorts its input internally, returns that order and a variant for presorted
-    /// input.
+    /// If the stage sorts its input, returns the sort order and a version of the stage that skips
+    /// the sort.
     fn for_sorted_input(&self) -> Option<(&SortPattern, Arc<dyn StageDefinition>)> {
         None
     }
@@ -96,8 +96,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
 
 pub(super) type AbsorbedPredicates = (Option<Arc<dyn StageDefinition>>, Vec<Filter>);
 
-/// The optimiser tracks a field through a rename only if its name is at most this long, because the
-/// name is copied into every rewritten predicate.
+/// Maximum length of a renamed field's name that the optimiser tracks, since the name is copied
+/// into every rewritten predicate.
 const RENAMED_BYTES_MAX: usize = 256;
 
 /// An input field that a stage outputs unchanged under another path.
@@ -108,8 +108,8 @@ pub(super) struct RenamedField {
 }
 
 impl RenamedField {
-    /// Describes a rename of the field `from` to `to`. Returns `None` if `from` is too long or is a
-    /// dotted path. A dotted path may traverse arrays, which would change the value's structure.
+    /// Returns `None` if the source name is too long or is a dotted path, which could traverse
+    /// arrays.
     pub(super) fn of(from: String, to: &str) -> Option<RenamedField> {
         let is_at_top = (1..=RENAMED_BYTES_MAX).contains(&from.len()) && !from.contains('.');
         is_at_top.then(|| RenamedField { from, to: to.to_owned() })

@@ -38,8 +38,8 @@ pub(super) fn not_on_collection(source: &str) -> CommandError {
     ))
 }
 
-/// Parses the sub-pipeline of the stage `name`, with `variables` in scope. `sink` is the error code
-/// to return if the sub-pipeline contains `$out`, `$merge` or `$changeStream`.
+/// Parses a stage's sub-pipeline, with `variables` in scope. Fails with the error code in `sink` if
+/// the sub-pipeline contains `$out`, `$merge` or `$changeStream`.
 pub(super) fn parse(
     name: &str,
     sink: i32,
@@ -74,8 +74,8 @@ pub(super) fn parse(
     Ok(SubPipeline { source, stages, constants })
 }
 
-/// Returns the context for parsing a sub-pipeline of `stages` stages. Fails if the nested pipelines
-/// together exceed the stage limit.
+/// Returns the context for parsing a sub-pipeline. Fails if the nested pipelines together exceed
+/// the stage limit.
 pub fn nested_constants(constants: &Constants, stages: usize) -> Result<Constants> {
     let inner_stages = constants.inner_stages.saturating_add(stages);
     if inner_stages > STAGES_MAX {

@@ -83,7 +83,7 @@ const fn unstable(entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, ..entry }
 }
 
-/// Marks a stage as introduced in version `since` and outside the Stable API.
+/// Declares a stage that was added in the given version and is outside the Stable API.
 const fn added_in(since: Vocabulary, entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, since, ..entry }
 }

@@ -112,7 +112,7 @@ impl Stage for Running {
 }
 
 impl Unwind {
-    /// Returns the row for the first of `elements`, and stores the position of the following one in `next`.
+    /// Emits the row for the next array element, and saves the position to resume from.
     fn element<'a>(
         &self,
         row: PipelineRow<'a>,

@@ -137,7 +137,7 @@ fn of_types(types: TypeSet) -> Option<Intervals> {
     brackets.collect::<Option<Vec<Interval>>>().map(Intervals::of)
 }
 
-/// Returns bounds for the strings that a regex can match, plus the regex itself as a value.
+/// Returns bounds covering the strings that a regex can match, and stored regexes equal to it.
 fn of_pattern(pattern: &RegexPattern, field_info: IndexedFieldInfo<'_>) -> Intervals {
     let source = RawValue::Regex { pattern: pattern.source(), options: pattern.options() };
     // A literal prefix cannot be used with a collated index, whose keys are not the raw text.

@@ -151,8 +151,8 @@ impl<'i> CandidatePlan<'i> {
         }
     }
 
-    /// Returns whether this plan is at least as good as `other`: it has all of its index bounds,
-    /// and provides the sort and covers the query whenever `other` does.
+    /// Returns whether this plan is at least as good as `other` in index bounds, sort order and
+    /// covering.
     pub(super) fn dominates(&self, other: &CandidatePlan<'_>) -> bool {
         let (Some(own), Some(others)) = (self.bounds(), other.bounds()) else { return false };
         (self.provides_sort || !other.provides_sort)
@@ -160,8 +160,8 @@ impl<'i> CandidatePlan<'i> {
             && others.iter().all(|bound| own.contains(bound))
     }
 
-    /// Returns the index bounds of the scan's leading equality fields and of the field after them,
-    /// each with its field path. Returns `None` unless the plan is a single scan.
+    /// Returns the path and index bounds of each leading equality field and of the next field.
+    /// Returns `None` unless the plan is a single scan.
     fn bounds(&self) -> Option<Vec<(&str, &Intervals)>> {
         let (index, scan) = match &self.target {
             PlanTarget::Rows { scan, .. } => (&*ROWS, scan),

@@ -166,8 +166,7 @@ impl<'q> PlannerInput<'q> {
         cost::best(plans, !self.sort.is_empty(), self.wanted, self.numbers)
     }
 
-    /// Enumerates all candidate plans. The first is `rows`, the plan that reads the collection
-    /// without an index.
+    /// Enumerates all candidate plans, starting with the given collection scan.
     fn plans(
         self,
         conditions: &PlannerPredicates<'_>,
@@ -281,8 +280,8 @@ impl<'q> PlannerInput<'q> {
         scan.direction(index, self.sort, ScanOrdering { ends_in_id, ..manner })
     }
 
-    /// Finds how an index scan can provide the sort order. Returns the scan direction, and the
-    /// number of leading equality fields whose values need separate scans that are merge-sorted.
+    /// Finds how an index scan can provide the sort order. Returns the number of leading fields to
+    /// explode into merge-sorted scans, and whether to scan backwards.
     pub(super) fn order(
         self,
         scan: &ScanBounds,
@@ -457,8 +456,8 @@ impl<'q> PlannerInput<'q> {
         }))
     }
 
-    /// Plans one `$or` branch as index scans whose output can be merged, in sort order, with the
-    /// scans of the branch `first`. Also returns the number of scans.
+    /// Plans one `$or` branch as sorted index scans that can be merged with the first branch's
+    /// plan. Also returns the number of scans.
     fn sorted_branch(
         self,
         conditions: &PlannerPredicates<'_>,

@@ -20,8 +20,8 @@ use std::fmt::Debug;
 
 /// Key counts and trial runs on a collection, supplied to the planner by the executor.
 pub trait IndexStatistics: Debug {
-    /// Counts the keys in `ranges` of an index, or of the collection itself if `index` is `None`,
-    /// stopping at `most`. Each seek counts as one key.
+    /// Counts the keys in the ranges, up to a limit. Each seek counts as one key. An `index` of
+    /// `None` means the collection itself.
     fn count(&self, index: Option<usize>, ranges: &[Range], most: u64) -> Result<u64>;
 
     /// Estimates the number of keys in `ranges` without scanning.
@@ -33,7 +33,7 @@ pub trait IndexStatistics: Debug {
     /// Called once per query that has several candidates.
     fn usual_work(&self) -> Option<u64>;
 
-    /// Runs a plan until it has found `target_matches` matches or examined `most` documents.
+    /// Runs a plan until it finds enough matches or reaches the limit on examined documents.
     fn try_plan(&self, plan: &QueryPlan, target_matches: u64, most: u64) -> Result<PlanTrial>;
 }
 
@@ -43,12 +43,11 @@ pub struct PlanTrial {
     pub matching: u64,
 }
 
-/// If the plan that the rules rank first scans fewer keys than this, it is chosen without measuring
-/// the others.
+/// If the top-ranked plan scans fewer keys than this, the others are not measured.
 const FEW: u64 = 64;
 
-/// Maximum number of index keys counted across all candidate plans in the last round of cost
-/// estimation (about 1 ms). Earlier rounds add about a third.
+/// Maximum index keys counted for all candidates in the last estimation round (about 1 ms). Earlier
+/// rounds add about a third.
 const COUNTED_MAX: u64 = 8192;
 
 /// Maximum number of candidates compared, taken in rank order.
@@ -122,7 +121,7 @@ fn cheapest(
     let worth = counting_budget(contenders.len(), documents, wanted, usual_work);
     measure(&mut contenders, documents, worth)?;
     let bounded = contenders.iter().filter(|contender| contender.is_bounded);
-    // The query cannot match more documents than the shortest bounded index scan contains.
+    // The smallest bounded index scan gives an upper bound on the number of matches.
     let matching = bounded.map(|contender| contender.length).min().unwrap_or(documents).max(1);
     for contender in &mut contenders {
         contender.cost = contender.expected_cost(matching, sorts, wanted);
@@ -215,8 +214,8 @@ fn counting_budget(
     each.min(is_enough).max(FEW)
 }
 
-/// Finds how many keys each candidate plan would scan. Counts up to `most` keys, and estimates the
-/// length of longer scans.
+/// Finds how many keys each candidate plan would scan, by counting short scans and estimating long
+/// ones.
 fn measure(contenders: &mut [Contender<'_>], documents: u64, most: u64) -> Result<()> {
     let mut counted = 0_u64;
     while counted < most && !contenders.iter().any(|it| it.is_bounded && it.is_at_end) {
@@ -254,8 +253,8 @@ impl Contender<'_> {
         Ok(sum)
     }
 
-    /// Estimates the plan's cost as the number of index keys scanned, assuming that the `matching`
-    /// documents are spread evenly over the scan. A covered scan counts as cheaper.
+    /// Estimates the number of index keys scanned, assuming that matches are spread evenly. Covered
+    /// scans get a discount.
     fn expected_cost(&self, matching: u64, sorts: bool, wanted: Option<u64>) -> u64 {
         let visited = match wanted {
             Some(wanted) if self.provides_sort => {
@@ -319,7 +318,6 @@ mod tests {
         }
     }
 
-    /// Returns the name of the index chosen among `a`, `b` and `c`, and the number of keys counted.
     fn chosen(
         filter: Document,
         sort: Document,
@@ -356,9 +354,8 @@ mod tests {
         planned(filter, sort, &indexes, &options).chars().take(1).collect()
     }
 
-    /// Returns the index that the planner chooses for a query with a limit of ten, and the number
-    /// of documents examined in trial runs. `before` is the number of non-matching documents that
-    /// precede the matches in each index.
+    /// Returns the index chosen for a query with limit 10, and the number of documents examined in
+    /// trial runs. `before` gives each index's position of the first match.
     fn chosen_by_trial(
         filter: &Document,
         sort: &Document,

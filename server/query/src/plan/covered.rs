@@ -1,9 +1,8 @@
 //! Covered queries: decides whether index keys supply every needed field, so that no document is
 //! fetched.
 //!
-//! Most values can be decoded exactly from an index key, and each index entry records whether that
-//! is true of its values. If it is not, the scan fetches that document, so a covered plan is always
-//! correct.
+//! Each index entry records whether its values can be decoded exactly from the key. If they cannot,
+//! the scan fetches the document.
 
 use super::description::IndexDescription;
 use crate::plan::NeededFields;
@@ -20,7 +19,6 @@ pub struct CoveredFields {
 }
 
 impl CoveredFields {
-    /// Returns whether the `n`-th index field is needed.
     pub fn has(self, n: usize) -> bool {
         let bits = u32::try_from(n).ok().and_then(|n| self.fields.checked_shr(n));
         bits.is_some_and(|bits| bits & 1 == 1)
@@ -33,8 +31,8 @@ impl CoveredFields {
     }
 }
 
-/// Returns the covered fields if `index` supplies all of `needed`. `is_by_id` is true if rows are
-/// keyed by `_id`.
+/// Returns the covered fields if the index supplies every needed field. `is_by_id` is true if rows
+/// are keyed by `_id`.
 pub(super) fn covered_fields(
     index: &IndexDescription,
     needed: &NeededFields,

@@ -26,7 +26,7 @@ impl IndexDescription {
         Ok(IndexDescription { partial: partial.transpose()?, spec, multikey })
     }
 
-    /// Returns whether some document has an array on the path of the `n`-th field.
+    /// Returns whether the index's `n`-th field is multikey.
     pub fn is_multikey(&self, n: usize) -> bool {
         u32::try_from(n).ok().and_then(|n| self.multikey.checked_shr(n)).is_some_and(|m| m & 1 == 1)
     }

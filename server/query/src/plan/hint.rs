@@ -73,7 +73,7 @@ fn natural(value: RawValue<'_>) -> Result<Hint> {
     }
 }
 
-/// Returns 1 or -1 if the value equals it in any numeric type.
+/// Parses 1 or -1, in any numeric type.
 fn sign(value: RawValue<'_>) -> Option<i32> {
     let number = Number::from_raw(value)?;
     [1, -1].into_iter().find(|n| number.compare(Number::Int32(*n)) == Ordering::Equal)

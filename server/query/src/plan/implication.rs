@@ -11,13 +11,12 @@ use quire_collation::ValueOrder;
 /// Maximum number of `$or` branches that are checked one by one against a partial index filter.
 const BRANCHES_MAX: usize = 1000;
 
-/// Returns whether every document that satisfies `conditions` matches `wanted`.
+/// Returns whether `conditions` imply the filter `wanted`.
 pub(crate) fn implies(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) -> bool {
     if is_implied_directly(conditions, wanted) {
         return true;
     }
-    // If the query's top-level predicates do not imply the partial index filter, it is implied only
-    // if every branch of some `$or` implies it.
+    // The filter is also implied if every branch of some `$or` implies it.
     let mut unions = conditions.unions.iter().filter(|branches| branches.len() <= BRANCHES_MAX);
     unions.any(|branches| {
         branches.iter().all(|branch| is_implied_directly(&conditions.with_branch(branch), wanted))
@@ -91,8 +90,7 @@ fn predicate_implies(known: &Predicate, wanted: &Predicate) -> bool {
     }
 }
 
-/// Returns whether the predicate `wanted` gives the same result for any two values that are equal
-/// under the collation `known`.
+/// Returns whether the predicate treats values alike if they are equal under the given collation.
 fn is_by_same_order(known: &ValueOrder, wanted: &Predicate) -> bool {
     known.collation().is_none()
         || match wanted {
@@ -110,11 +108,9 @@ fn is_value_test(predicate: &Predicate) -> bool {
     !matches!(predicate, Predicate::Not(_) | Predicate::All(_) | Predicate::Never)
 }
 
-/// Returns whether every document that matches `{path: value}` also satisfies the predicate
-/// `wanted`.
+/// Returns whether equality with the value implies the predicate.
 fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
-    // A query for null also matches documents that lack the field, so `wanted` must match those
-    // too.
+    // A query for null also matches missing fields, so the predicate `wanted` must too.
     let missing_too = value.tag() == 0x0A;
     let single = matches!(
         wanted,
@@ -129,7 +125,7 @@ fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
         && (!matches!(wanted, Predicate::Type(_)) || !value.value().is_number() || has_numbers(wanted))
 }
 
-/// Returns whether `wanted` is a `$type` test that accepts every numeric type.
+/// Returns whether the predicate is a `$type` test that accepts every numeric type.
 fn has_numbers(wanted: &Predicate) -> bool {
     let Predicate::Type(types) = wanted else { return false };
     [0x01, 0x10, 0x12, 0x13].iter().all(|tag| types.has_tag(*tag))

@@ -17,8 +17,6 @@ pub struct KeyChecks {
     /// The index fields to check, in index order. Each pair holds the field's position and the
     /// sorted ranges that its encoded value may fall in.
     fields: Vec<(usize, Vec<Range>)>,
-    /// Filters for the key fields that hold geospatial cells, each with the field's position in the
-    /// key.
     cells: Vec<(usize, GeoCellFilter)>,
 }
 
@@ -86,8 +84,8 @@ impl KeyChecks {
     }
 }
 
-/// Returns the start of the next range after `value`, or the first key after `prefix` if there is
-/// none.
+/// Returns the key to seek to in a forward scan: `prefix` plus the start of the next range, or the
+/// first key past `prefix` if no range is left.
 fn seek_key_after(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
     let next = ranges.partition_point(|range| ranges::start(range) <= value);
     match ranges.get(next) {

@@ -12,7 +12,7 @@ use crate::plan::NeededFields;
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// A filter to evaluate on index entries, and the covered fields that it reads.
+/// A filter to evaluate on index entries, and the fields that it reads.
 #[derive(Clone, Debug)]
 pub struct KeyFilter {
     pub filter: Arc<Filter>,

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 /// the filter and the projection.
 const FIELDS_MAX: usize = 64;
 
-/// Each needed subpath (`a.b`, `a.c`) repeats its parent field's name. If these repeats exceed this
-/// many bytes, the whole parent field is treated as needed.
+/// Limit on the bytes that subpaths (`a.b`, `a.c`) spend repeating their parent's name. Beyond it,
+/// the whole parent field is treated as needed.
 const REPEATED_BYTES_MAX: usize = 64 << 10;
 
 /// The paths that a query reads: top-level fields, or their direct subfields.
@@ -27,9 +27,8 @@ pub struct NeededFields {
 }
 
 impl NeededFields {
-    /// Returns the paths that a query needs: those that `filter` reads, plus the top-level `fields`
-    /// that its output uses. The callback `below` returns the subfields that the output uses within
-    /// one such field. Returns `None` if the whole document may be needed.
+    /// Returns the paths that a query's filter and output need, or `None` if it may need the whole
+    /// document. `below` maps each top-level output field to its needed subfields.
     pub(crate) fn of(
         fields: &FieldSet,
         below: impl Fn(&str) -> FieldSet,

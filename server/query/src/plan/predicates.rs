@@ -53,7 +53,7 @@ pub(crate) struct PlannerPredicates<'f> {
 }
 
 impl<'f> PlannerPredicates<'f> {
-    /// Extracts the predicates of a filter that uses the collation `order`.
+    /// Extracts a filter's predicates, under the given collation.
     pub(crate) fn of(node: &'f FilterNode, order: &ValueOrder) -> PlannerPredicates<'f> {
         let mut conditions =
             PlannerPredicates { order: order.clone(), ..PlannerPredicates::default() };
@@ -68,7 +68,7 @@ impl<'f> PlannerPredicates<'f> {
         conditions
     }
 
-    /// Returns only the predicates that satisfy `fits`, dropping `$expr` comparisons.
+    /// Keeps the predicates that the callback accepts, and drops all `$expr` comparisons.
     pub(crate) fn only(
         &self,
         fits: impl Fn(&IndexablePredicate<'f>) -> bool,

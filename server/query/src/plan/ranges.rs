@@ -64,7 +64,7 @@ pub(crate) fn ranged_field_count<'a>(bounds: impl IntoIterator<Item = &'a Interv
     kept
 }
 
-/// Encodes the key prefix for these point values of the leading fields.
+/// Encodes a key prefix from one value per leading field.
 pub(crate) fn prefix<'a>(fields: impl Iterator<Item = (FieldOrder, &'a Interval)>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for (order, point) in fields {

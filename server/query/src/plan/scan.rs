@@ -34,8 +34,7 @@ impl SyntheticField {
 #[derive(Clone, Debug)]
 pub(crate) struct ScanBounds {
     pub(crate) bounds: Vec<Intervals>,
-    /// The number of leading index fields that are restricted to one or more single values, as by
-    /// equality or `$in`.
+    /// The number of leading index fields restricted by equality or `$in`.
     pub(crate) equal_fields: usize,
     /// The number of leading index fields that are restricted to exactly one value.
     pub(crate) fixed_fields: usize,
@@ -43,7 +42,7 @@ pub(crate) struct ScanBounds {
     pub(crate) has_range: bool,
     /// True if a document can have several keys within the bounds even without arrays.
     pub(crate) has_several_keys: bool,
-    /// Checks on geospatial cells, by field position.
+    /// Geospatial cell filters, each with the position of its index field.
     pub(crate) cells: Vec<(usize, GeoCellFilter)>,
 }
 
@@ -65,8 +64,7 @@ pub(crate) fn of_index(
     of_index_with(conditions, index, None)
 }
 
-/// Like `of_index`, but the caller can supply the bounds of a key field that holds no document
-/// value, such as a text index's term.
+/// Like `of_index`, with explicit bounds for a synthetic key field, such as a text index's term.
 pub(crate) fn of_index_with(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -162,8 +160,6 @@ fn bounded(
     let fixed_fields = bounds.iter().take_while(|b| b.is_single_point()).count();
     let has_range = bounds.get(equal_fields).is_some_and(|b| !b.is_all())
         && weak.get(equal_fields) == Some(&false);
-    // Geospatial fields are ignored when deciding whether a document can have several keys, because
-    // a geometry that spans several cells already makes the index multikey.
     let has_several_keys = synthetic.is_some_and(|synthetic| {
         !synthetic.intervals.is_single_point()
             && fields.get(synthetic.at).is_some_and(|field| !field.is_geospatial())
@@ -222,8 +218,8 @@ fn intersect_all(choices: Vec<Choice>) -> Vec<Choice> {
     merged.into_iter().collect()
 }
 
-/// For a multikey field, intersects only the bounds of predicates within the same `$elemMatch` on
-/// values, such as `{$elemMatch: {$gt: 1, $lt: 5}}`.
+/// For a multikey field, intersects bounds only within one `$elemMatch`, as in `{$elemMatch: {$gt:
+/// 1, $lt: 5}}`.
 fn intersect_by_element(choices: Vec<Choice>) -> Vec<Choice> {
     let mut merged: Vec<Choice> = Vec::new();
     for choice in choices {
@@ -349,7 +345,7 @@ impl ScanBounds {
         self.points_of(self.equal_fields)
     }
 
-    /// Returns the number of value combinations of the first `fields` fields.
+    /// Returns the number of value combinations of this many leading index fields.
     pub(crate) fn points_of(&self, fields: usize) -> usize {
         let first = self.bounds.iter().take(fields);
         first.fold(1, |product, bounds| product.saturating_mul(bounds.len()))

@@ -42,7 +42,7 @@ pub(super) fn projection(
     Ok(Projection { kind, root, positional: parser.seen.positional })
 }
 
-/// Records at each level whether a descendant is computed or positional.
+/// Marks each level of the projection that contains a computed or positional field.
 fn mark_contents(fields: &mut Fields) {
     for node in fields.entries.values_mut() {
         match node {
@@ -352,8 +352,7 @@ fn level_at<'f>(fields: &'f mut Fields, path: &str) -> Result<&'f mut Fields> {
     descend(fields, path, path)
 }
 
-/// Returns the nested projection at the path prefix `above`, creating it if needed. `path` is the
-/// full path, for error messages.
+/// Returns the nested projection at a prefix of `path`, creating it if needed.
 fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mut Fields> {
     let mut level = fields;
     let mut passed = 0;

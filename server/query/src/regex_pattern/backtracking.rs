@@ -11,7 +11,7 @@ use quire_errors::Result;
 /// Backtracking limit per start position, or for the whole of a short text.
 const STEPS_MAX: usize = 1_000_000;
 
-/// Texts up to this length are searched in a single call.
+/// Texts up to this length are searched without interruption checks.
 const SHORT_BYTES_MAX: usize = 1024;
 
 /// The size limits for each automaton that a pattern compiles to, tried from smallest to largest,
@@ -19,7 +19,7 @@ const SHORT_BYTES_MAX: usize = 1024;
 const AUTOMATON_BYTES: [usize; 4] = [4 << 10, 64 << 10, 512 << 10, PROGRAM_BYTES_MAX];
 const AUTOMATA_BYTES_MAX: usize = 64 << 20;
 
-/// The approximate compiled size per character of a pattern for which [`may_expand`] is false.
+/// Estimated compiled size per pattern character. Applies only if [`may_expand`] is false.
 const BYTES_PER_CHARACTER: usize = 256;
 
 /// Whether a pattern has counted repetitions or Unicode classes, whose compiled size is not proportional

@@ -129,9 +129,9 @@ impl Linear {
 }
 
 impl Stopped {
-    /// Checks that a search that the DFA abandoned may be repeated with the fallback regex engine,
-    /// which cannot be interrupted. Fails if the search was interrupted, or if its worst-case cost
-    /// `steps` exceeds `GROUP_STEPS_MAX`.
+    /// Checks that the fallback regex engine may take over from the DFA. It cannot be interrupted,
+    /// so this fails if its worst-case cost exceeds `GROUP_STEPS_MAX`. Also fails if the search was
+    /// interrupted.
     fn check_fallback(self, steps: usize) -> Result<()> {
         match self {
             Stopped::Interrupted(error) => Err(error),
@@ -170,7 +170,7 @@ impl Automata {
         Ok(Some(self.start(caches, text, from..end)?..end))
     }
 
-    /// Returns the end of the first match at or after `from`. With `any`, returns as soon as a
+    /// Returns the end of the first match at or after `from`. If `any` is true, stops as soon as a
     /// match is certain.
     fn end(
         &self,
@@ -204,7 +204,7 @@ impl Automata {
         Ok(if state.is_match() { Some(text.len()) } else { end })
     }
 
-    /// Returns the start of the match that ends at the end of `range`.
+    /// Searches backwards from the end of a match and returns its start.
     fn start(
         &self,
         caches: &mut lazy::Cache,

@@ -173,7 +173,7 @@ impl Translator {
         matches
     }
 
-    /// Consumes the text up to and including `end`, and returns it without `end`.
+    /// Consumes text through the given delimiter, and returns it without the delimiter.
     fn until(&mut self, end: char) -> Result<String, String> {
         let mut text = String::new();
         loop {
@@ -286,8 +286,8 @@ impl Translator {
         Ok(())
     }
 
-    /// Translates inline flags: `(?i)`, `(?i-s)` or `(?i:`. Only `i` and `s` are passed on to the
-    /// engine.
+    /// Translates inline flags such as `(?i)`, `(?i-s)` or `(?i:`. The regex engine receives only
+    /// `i` and `s`.
     fn inline_flags(&mut self, outside: PatternFlags) -> Result<(), String> {
         let mut on = true;
         let mut shown = [String::new(), String::new()];
@@ -459,7 +459,7 @@ impl Translator {
         }
     }
 
-    /// Parses a code point in braces, or of at most `digits_max` digits.
+    /// Parses a code point: either digits in braces, or up to `digits_max` digits.
     fn code_point(&mut self, radix: u32, digits_max: usize) -> Result<Member, String> {
         let digits = if self.take_if("{") {
             self.until('}')?

@@ -7,8 +7,7 @@ use super::{SortPattern, SortSource};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::leading_number;
 
-/// The cutoff of a top-k sort: the numeric sort value of the worst document that it keeps, rounded
-/// towards zero to a double.
+/// The worst sort value that a top-k sort currently keeps, rounded towards zero to a double.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SortBound(f64);
 

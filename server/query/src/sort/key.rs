@@ -16,8 +16,7 @@ enum Cursor<'a, 'p> {
     Value(RawValue<'a>),
     /// The subdocument reached so far, and the rest of the path, which is not empty.
     Inside(RawDoc<'a>, &'p [String]),
-    /// An array that the path has reached, and the remainder of the path. One of the array's
-    /// elements supplies the sort key.
+    /// The array reached so far, and the rest of the path.
     Array(RawDoc<'a>, &'p [String]),
 }
 
@@ -111,9 +110,8 @@ impl<'b, 'a> Best<'b, 'a> {
     }
 }
 
-/// Generates the sort key of every combination of a document's array elements, and keeps the
-/// smallest in `best`. Each recursive call consumes a path component or enters an array, so the
-/// depth is bounded by the longest path.
+/// Finds the smallest sort key over all combinations of a document's array elements. The longest
+/// sort path bounds the recursion depth.
 fn expand<'a>(cursors: &[Cursor<'a, '_>], best: &mut Best<'_, 'a>) -> Result<()> {
     let mut shared: Option<RawDoc<'a>> = None;
     for cursor in cursors {

@@ -99,8 +99,8 @@ impl Merge {
         self.runs.len().saturating_mul(self.ahead)
     }
 
-    /// Passes the next merged rows to `take` in sorted order, until `take` asks to stop or the
-    /// remaining row count `left` reaches zero.
+    /// Passes merged rows to `take` in sorted order, until it asks to stop or the row limit is
+    /// reached.
     pub(crate) fn produce(
         &mut self,
         left: &mut Option<u64>,

@@ -104,8 +104,7 @@ impl RecordReader {
         }
     }
 
-    /// Loads the current record from the file, with a read-ahead of `ahead` bytes. Returns false if
-    /// no records are left.
+    /// Loads the current record, reading ahead in the file. Returns false if none are left.
     pub(super) fn load(&mut self, file: &dyn SpillFile, ahead: usize) -> Result<bool> {
         if self.current.is_some() {
             return Ok(true);
@@ -127,7 +126,7 @@ impl RecordReader {
         Ok(true)
     }
 
-    /// Returns `wanted` bytes from the start of the current record, reading more if necessary.
+    /// Returns the first bytes of the current record, reading from the file if necessary.
     fn bytes(&mut self, file: &dyn SpillFile, wanted: usize, ahead: usize) -> Result<&[u8]> {
         let buffered = self.buffer.len().saturating_sub(self.start);
         if buffered < wanted {

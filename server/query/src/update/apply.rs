@@ -230,8 +230,7 @@ impl UpdateRun<'_> {
         Ok(OperatorChange::Changed)
     }
 
-    /// Returns the value, if any, that the update plan creates at a path that the document does not
-    /// have.
+    /// Returns the value, if any, that the plan creates at a missing path.
     fn created<'a>(&mut self, plan: &UpdatePlan) -> Result<Option<Tree<'a>>> {
         match plan {
             UpdatePlan::Leaf(UpdateLeaf { operator, .. }) => {

@@ -85,7 +85,6 @@ impl<'a> Argument<'a> {
         self.element.value()
     }
 
-    /// Renders the argument for error messages: `a: 1`.
     pub(super) fn quoted(&self) -> String {
         crate::document::render::element(self.path, self.value())
     }

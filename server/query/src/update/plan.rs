@@ -19,7 +19,6 @@ pub(super) enum UpdatePlan {
     Elements(ElementsPlan),
 }
 
-/// An update operator and the path that it applies to.
 #[derive(Clone, Debug)]
 pub(super) struct UpdateLeaf {
     /// The path as the client wrote it, for error messages.
@@ -73,8 +72,8 @@ impl UpdatePlan {
         }
     }
 
-    /// Creates the plan node that precedes the path component `next`: an empty node of the right
-    /// kind for that component, or `leaf` if there is no next component.
+    /// Creates an empty node that can hold the next path component, or a leaf at the end of the
+    /// path.
     fn node_before(next: Option<&PathComponent<'_>>, leaf: &UpdateLeaf) -> UpdatePlan {
         match next {
             None => UpdatePlan::Leaf(leaf.clone()),
@@ -85,7 +84,7 @@ impl UpdatePlan {
         }
     }
 
-    /// Returns the child for a component, inserting `new` if absent, and whether it was inserted.
+    /// Gets or inserts the child for a path component. The flag is true if the child was inserted.
     fn child(
         &mut self,
         part: &PathComponent<'_>,
@@ -106,7 +105,7 @@ impl UpdatePlan {
         }
     }
 
-    /// Returns whether this node can have a child for the path component `next`.
+    /// Returns whether this node can have a child for the given path component.
     fn continues_with(&self, next: Option<&PathComponent<'_>>) -> bool {
         matches!(
             (self, next),

@@ -48,7 +48,8 @@ pub(super) fn replace(
     Ok(fill_timestamps(after.as_raw(), constants).unwrap_or(after))
 }
 
-/// Returns `after` with `_id` first, taken from `before` if absent. Fails if `_id` changed.
+/// Returns the new document with `_id` first, using the old `_id` if it has none. Fails if `_id`
+/// changed.
 pub(super) fn keep_id(before: RawDoc<'_>, after: RawDoc<'_>) -> Result<DocBuf> {
     let old_id = element(before, "_id");
     let new_id = element(after, "_id");

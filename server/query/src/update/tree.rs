@@ -268,8 +268,8 @@ impl<'a> Tree<'a> {
         if let Tree::Array(items) = self { Some(items) } else { None }
     }
 
-    /// Encodes the tree as a document, reserving `bytes` of capacity. A non-document yields an
-    /// empty document.
+    /// Encodes the tree into a buffer of the given capacity. A non-document yields an empty
+    /// document.
     pub(super) fn into_document(self, bytes: usize) -> DocBuf {
         match self {
             Tree::Document(fields) => document_bytes(&fields, bytes),

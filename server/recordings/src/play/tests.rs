@@ -6,7 +6,6 @@ use quire_bson::{DocBuf, Document, ObjectId, doc};
 use quire_protocol::{DecodeLimits, MessageFlags, MsgRequest, decode};
 use std::io;
 
-/// A fake server that generates its own document id and finds the document only by that id.
 struct FakeServer {
     version: &'static str,
     id: u8,
@@ -65,7 +64,6 @@ fn find(filter: Document) -> Document {
     doc! { "find": "c", "filter": filter }
 }
 
-/// Builds a recording that creates a document, then queries it by its generated id and by null.
 fn sample_recording() -> Vec<u8> {
     let id = FakeServer::new("8.0", 1).id();
     let found = || doc! { "found": [{ "_id": id }], "ok": 1.0 };

@@ -78,7 +78,7 @@ fn parse_constraints(mode: &str, doc: RawDoc<'_>) -> Result<Vec<Constraint>> {
 }
 
 impl Constraint {
-    /// Returns whether these members have enough distinct values of the tag.
+    /// Returns whether these members have enough distinct values for this constraint's tag.
     pub fn is_met_by<'a>(&self, members: impl Iterator<Item = &'a MemberConfig>) -> bool {
         let mut seen: Vec<&str> = Vec::new();
         for tag in members.flat_map(|member| &member.tags) {

@@ -36,8 +36,8 @@ pub struct Reconfig<'a> {
 }
 
 impl Reconfig<'_> {
-    /// Validates the proposed configuration and marks new voters as `newlyAdded`. Returns it with
-    /// this node's member index.
+    /// Validates the proposed configuration and marks new voters as `newlyAdded`. Also returns this
+    /// member's index in it.
     pub fn check(&self, proposed: RawDoc<'_>) -> Result<(ReplicaSetConfig, usize)> {
         let mut next =
             ReplicaSetConfig::parse(proposed).map_err(|error| invalid(error.message()))?;

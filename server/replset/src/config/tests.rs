@@ -11,7 +11,6 @@ pub(crate) fn parsed(doc: Document) -> ReplicaSetConfig {
     ReplicaSetConfig::parse(DocBuf::from(&doc).as_raw()).unwrap()
 }
 
-/// Builds version 1 of `rs0` with hosts `h0:1`, `h1:1`, … and the given member options.
 pub(crate) fn with_members(members: &[Document]) -> Document {
     let members: Vec<Document> = members
         .iter()

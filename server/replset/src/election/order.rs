@@ -14,7 +14,7 @@ impl CandidateOrder {
         CandidateOrder { seed }
     }
 
-    /// Returns the number of live members of equal priority that precede `own`.
+    /// Counts the live members of equal priority that precede this member.
     pub fn rank(
         self,
         config: &ReplicaSetConfig,

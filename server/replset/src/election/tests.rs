@@ -7,8 +7,6 @@ use crate::config::{MemberId, ReplicaSetConfig};
 use crate::state::MemberState;
 use quire_bson::doc;
 
-/// Returns a configuration with priorities 5, 2, 2 and 0, a `newlyAdded` member, an arbiter and a
-/// non-voter.
 fn config() -> ReplicaSetConfig {
     parsed(with_members(&[
         doc! { "priority": 5 },

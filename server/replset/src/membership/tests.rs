@@ -7,7 +7,6 @@ fn set(nodes: &[RaftId]) -> BTreeSet<RaftId> {
     nodes.iter().copied().collect()
 }
 
-/// Builds a configuration with members 0, 1, … bound to nodes 100, 101, …
 fn bound_config(members: &[Document]) -> BoundConfig {
     let config = parsed(with_members(members));
     let nodes = config.members.iter().zip(100..).map(|(m, node)| (m.id, node)).collect();

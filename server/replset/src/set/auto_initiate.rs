@@ -18,9 +18,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const REASONS_MAX: usize = 64;
 
 impl ReplicaSet {
-    /// If this server is the first of `hosts`, initiates a replica set of those hosts once all of
-    /// them respond. Returns once this member has a configuration, or finds that the first host is
-    /// another server.
+    /// Initiates a replica set of `hosts` once all respond. Returns early if this server is not the
+    /// first host or already has a configuration.
     pub async fn auto_initiate(&self, hosts: &[HostPort]) {
         let Some(first) = hosts.first() else { return };
         let config = default_document(self.name(), first, hosts, &|_| false);

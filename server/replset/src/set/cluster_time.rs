@@ -51,9 +51,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Records a cluster time sent by a client that is not authorised to advance the cluster time.
-    /// The time may have come from another member, so reads are allowed to wait until it is
-    /// reached.
+    /// Records a cluster time from a client that may not advance it. The time may come from another
+    /// member, so reads may wait for it.
     pub fn note_unverified_time(&self, time: Timestamp) -> Result<()> {
         self.check_drift(time)?;
         self.unverified_time.fetch_max(from_bson(time), Ordering::AcqRel);

@@ -126,8 +126,8 @@ impl ReplicaSet {
             let interval = detail.config.settings.heartbeat_interval_millis.max(1);
             let interval = Duration::from_millis(u64::try_from(interval).unwrap_or(2_000));
             let regular = inner.last_gossip.is_none_or(|at| at.elapsed() >= interval);
-            // Gossip immediately when this member's eligibility to become primary changes, because
-            // a primary that steps down uses it to choose its successor.
+            // Gossip changes in election eligibility immediately: a primary that steps down needs
+            // them to choose a successor.
             let is_ineligible = self.is_ineligible(&inner);
             inner.gossip_is_due |= is_ineligible != inner.gossiped_ineligible;
             inner.gossiped_ineligible = is_ineligible;
@@ -184,8 +184,7 @@ impl ReplicaSet {
         self.progressed.notify();
     }
 
-    /// Asks the leader for the replica set configuration. The request is an ordinary gossip
-    /// message, which shows that this member has no configuration.
+    /// Asks the leader for the replica set configuration, by gossiping that this member has none.
     pub(super) fn request_configuration(&self, leader: RaftId) {
         if let Some(gossip) = self.gossip_of(false) {
             self.host_env.send_gossip(leader, gossip.encode());

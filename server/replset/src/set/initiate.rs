@@ -97,9 +97,8 @@ impl ReplicaSet {
     async fn default_configuration(&self) -> DocBuf {
         let founding = &self.startup;
         let local = HostPort::new("127.0.0.1", founding.address.port());
-        // For this member's own address, prefer a seed host that resolves to this process, since
-        // peers use that name. The machine's host name may not work if the server listens only on
-        // localhost.
+        // Prefer a seed host as this member's own address, since peers use that name. The machine's
+        // host name may be unreachable.
         let seeds_are_local = founding.seeds.iter().any(HostPort::is_localhost);
         // Choose an address of the same kind as the seed hosts, because either all members or none
         // may use localhost.

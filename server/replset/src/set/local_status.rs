@@ -97,8 +97,8 @@ impl Inner {
         self.bound_config.as_ref().filter(|_| !self.view.membership.detail.is_empty())
     }
 
-    /// Returns whether a member may appear to clients as primary. An unelectable member can become
-    /// Raft leader, but only to hand leadership over, and clients never see that.
+    /// Returns whether a member may appear to clients as primary. An unelectable member becomes
+    /// Raft leader only to hand leadership over.
     pub(super) fn may_lead(&self, position: Option<usize>) -> bool {
         let member = self
             .bound_config
@@ -254,8 +254,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Recomputes whether this member may stand for election and how soon, and passes the result to
-    /// the Raft replica.
+    /// Recomputes this member's election eligibility and delay, and passes both to Raft.
     pub(super) fn refresh_candidacy(&self) {
         let Some(parts) = self.parts.get() else { return };
         let (number, candidacy) = {
@@ -269,13 +268,12 @@ impl ReplicaSet {
             inner.candidacy = (number, Some(candidacy));
             (number, candidacy)
         };
-        // The version number lets the Raft layer ignore this change of election eligibility if a
-        // newer one arrives first.
+        // `number` lets the Raft layer ignore this update if a newer one arrives first.
         parts.replica.set_candidacy(number, candidacy);
     }
 
-    /// Returns whether `replSetFreeze`, a recent step-down or the host process prevents this member
-    /// from standing for election.
+    /// Returns whether this member may not run for election: it is frozen, recently stepped down,
+    /// or the server process forbids it.
     pub(super) fn is_barred_from_election(&self, inner: &Inner) -> bool {
         inner.is_frozen() || !self.host_env.allows_standing()
     }

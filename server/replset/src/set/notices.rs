@@ -12,11 +12,10 @@ use std::time::{Duration, Instant};
 /// snapshot reads.
 const SNAPSHOT_NOTICE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// If no member has announced snapshot reads for this long, other members may have stopped
-/// retaining a snapshot for every timestamp.
+/// How long other members keep a snapshot for every timestamp after snapshot reads were announced.
 const SNAPSHOT_NOTICE_LIFETIME: Duration = Duration::from_secs(5);
 
-/// The time allowed for an announcement of snapshot reads to reach the other members.
+/// Time allowed for a `SnapshotReads` notice to reach the other members.
 const SNAPSHOT_NOTICE_DELAY: Duration = Duration::from_millis(25);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -135,9 +134,8 @@ impl PeerNotice {
 }
 
 impl ReplicaSet {
-    /// Asks the other members to retain their recent snapshots. If this is the first such request
-    /// in a while, waits briefly for it to reach them, so that they do not discard the snapshot
-    /// that the caller is about to read.
+    /// Asks the other members to retain their recent snapshots. If no such request was sent
+    /// recently, waits briefly for delivery, so that the caller's snapshot is not discarded.
     pub async fn announce_snapshot_reads(&self) {
         let previous = {
             let mut inner = self.inner.lock();

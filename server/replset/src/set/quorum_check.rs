@@ -6,7 +6,7 @@ use quire_bson::ObjectId;
 use quire_errors::{Code, CommandError, Result};
 use std::time::Duration;
 
-/// Timeout for an identity probe that blocks another operation.
+/// Timeout for a host probe that another operation is waiting for.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for contacting the hosts of a new configuration when all of them must answer. Equals

@@ -108,9 +108,8 @@ impl ReplicaSet {
         if self.is_standalone() { Err(status::not_replicated()) } else { Ok(()) }
     }
 
-    /// Returns whether the server presents itself as a replica set to a client that connected to
-    /// the local address `reached`. Without `--replSet`, it does not do so for Unix socket clients,
-    /// because they may know the socket by a different path.
+    /// Returns whether a client that connected to this local address sees a replica set. Without
+    /// `--replSet`, Unix socket clients do not, since their socket path may differ.
     pub fn is_advertised_at(&self, reached: Option<SocketAddr>) -> bool {
         match self.advertised {
             None => true,
@@ -121,8 +120,7 @@ impl ReplicaSet {
         }
     }
 
-    /// Returns the configuration to advertise to a client that connected to the local address
-    /// `reached`.
+    /// Returns the configuration to advertise to a client that connected to this local address.
     pub fn advertised_config<'a>(
         &self,
         config: &'a ReplicaSetConfig,

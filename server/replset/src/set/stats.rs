@@ -14,8 +14,8 @@ pub struct MemberStats {
     pub state: MemberState,
     /// The last applied optime, or null if unknown.
     pub op_time: OpTime,
-    /// `durable` is the member's last log index synced to disk, and `applied` its last applied
-    /// index. Only the leader knows them for other members.
+    /// The member's last synced log index. Only the leader knows this and `applied` for other
+    /// members.
     pub durable: Option<u64>,
     pub applied: Option<u64>,
 }
@@ -26,7 +26,6 @@ pub struct ReplicaSetStats {
     pub state: MemberState,
     pub is_writable: bool,
     pub term: i64,
-    /// `last` is this member's last log index, and `committed` its commit index.
     pub last: u64,
     pub committed: u64,
     pub members: Vec<MemberStats>,

@@ -57,9 +57,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Returns the previous and current status to announce when a step-down ends. `resumed` means
-    /// that the step-down failed and the primary accepts writes again; the previous status is then
-    /// marked as not writable.
+    /// Returns the old and new status to announce after a step-down. If the step-down failed
+    /// (`resumed`), the old status is marked as not writable.
     fn status_transition(&self, resumed: bool) -> (super::LocalStatus, super::LocalStatus) {
         let now = self.local_status();
         let mut before = now.clone();
@@ -192,7 +191,7 @@ impl ReplicaSet {
         Ok(seconds == 0)
     }
 
-    /// Enters or leaves maintenance mode. Calls nest, so each entry needs a matching exit.
+    /// Enters or leaves maintenance mode. Calls nest: the member must leave as often as it entered.
     pub fn set_maintenance(&self, on: bool) -> Result<()> {
         let (before, now) = {
             let mut inner = self.inner.lock();

@@ -89,8 +89,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Waits until this member sees a different primary or term than in the status `of`, or has
-    /// known no primary for `NO_PRIMARY_TIMEOUT`.
+    /// Waits until the primary or term changes, or until no primary has been known for
+    /// `NO_PRIMARY_TIMEOUT`.
     pub async fn await_primary_change(&self, of: &LocalStatus) {
         let mut last_seen = Instant::now();
         loop {
@@ -124,9 +124,8 @@ impl ReplicaSet {
             }
             if self.inner.lock().view.role == Role::Leader {
                 if wanted > self.seen() {
-                    // The requested cluster time has been reported only by an unauthenticated or
-                    // unprivileged client, so it may be forged. If it is genuine, this member will
-                    // have reached it after a read barrier.
+                    // The requested time is unverified and may be forged. If it is genuine, this
+                    // member will have reached it after a read barrier.
                     self.read_barrier().await?;
                     let is_there = self.applied_time() >= wanted;
                     return if is_there {
@@ -167,8 +166,8 @@ impl ReplicaSet {
         parts.sequencer.append(vec![quire_documents::Effect::Noop { note }]).await
     }
 
-    /// Waits until `holds` returns true, rechecking on each state change and after each `pause`.
-    /// Returns false on timeout.
+    /// Waits for a condition, rechecking after each state change or `pause`. Returns false on
+    /// timeout.
     pub(super) async fn wait_until(
         &self,
         timeout: Duration,

@@ -134,8 +134,7 @@ fn unsatisfiable_write_concerns_are_rejected() {
 
 #[test]
 fn numeric_and_tag_concerns_count_applied_members() {
-    // Neither the arbiter nor members that have the write on disk but have not applied it count
-    // towards `w: N`.
+    // Arbiters and members that have not yet applied the write do not count towards `w: N`.
     let progress = progress(&[(0, 9, 9), (1, 9, 4), (2, 9, 5), (3, 5, 5), (4, 9, 9)]);
     let table: [(WriteConcern, [bool; 3]); 7] = [
         (concern(1), [true, true, true]),
@@ -154,7 +153,7 @@ fn numeric_and_tag_concerns_count_applied_members() {
 
 #[test]
 fn majority_counts_durable_data_bearing_voters() {
-    // Of four voters one is an arbiter, so `w: "majority"` requires all three data-bearing voters.
+    // One of the four voters is an arbiter, so `w: "majority"` requires the other three.
     let config = config();
     assert_eq!(config.write_majority_count(), 3);
     let table = [

@@ -91,7 +91,6 @@ impl<'a> AccessRequest<'a> {
         self.request.database()
     }
 
-    /// Returns the value of the command's first field.
     pub fn named(&self) -> RawValue<'a> {
         self.body().nth(0).map_or(RawValue::Null, |element| element.value())
     }
@@ -130,8 +129,6 @@ impl<'a> AccessRequest<'a> {
         in_body.chain(self.request.sequence(name).into_iter().flatten()).collect()
     }
 
-    /// Returns whether the user has these privileges, for commands whose requirements depend on
-    /// them.
     pub fn may(&self, target: &AccessTarget, actions: &[PrivilegeAction]) -> bool {
         self.rights.privileges.allow(target, ActionSet::of(actions))
     }

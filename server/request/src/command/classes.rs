@@ -1,6 +1,6 @@
 //! Command classes for operation counters and latency statistics.
 
-/// The classes in which serverStatus counts operations.
+/// The `opcounters` categories of `serverStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperationClass {
     Insert,

@@ -18,9 +18,8 @@ pub enum DataUse {
     Lists,
     /// The command only reads documents.
     Reads(ReadLevels),
-    /// The command reads documents, and also writes if the given function returns true for the
-    /// request. A request that writes is accepted wherever a read would be, and is then forwarded
-    /// to the primary.
+    /// Reads documents, and also writes if the function returns true for the request. Accepted
+    /// wherever reads are; writing requests are forwarded to the primary.
     ReadsOrWrites(ReadLevels, fn(RawDoc<'_>) -> bool),
     /// Explains how another command would read or write.
     Explains,

@@ -1,10 +1,9 @@
 //! Delays the replies to repeated failed logins.
 //!
-//! A correct password is never delayed or rejected. Before its proof is verified, a legitimate
-//! client is indistinguishable from others at its address (NAT, or old instances after a password
-//! rotation), so any limit on attempts would lock it out. Like PostgreSQL's `auth_delay`, this
-//! slows clients that wait for their replies, and keeps misconfigured ones from flooding the log.
-//! It does not stop an attacker who disconnects instead of waiting.
+//! A correct password is never delayed or rejected. Attempts are not limited, since that could lock
+//! out a legitimate client that shares an address with failing ones. Like PostgreSQL's
+//! `auth_delay`, the delay slows clients that wait for replies and keeps misconfigured ones from
+//! flooding the log. It does not stop an attacker who disconnects instead of waiting.
 
 use parking_lot::Mutex;
 use quire_access::{UserName, digest_of};
@@ -12,8 +11,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-/// How many failed logins from one address are answered without delay: for a single user, and for
-/// all users together.
+/// Failed logins per address before replies are delayed: for one user, and for all users.
 const UNDELAYED_PER_USER: u32 = 10;
 const UNDELAYED_PER_ADDRESS: u32 = 100;
 
@@ -94,7 +92,7 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Evicts the failed-login records that have expired or, if none has, the older half of them.
+/// Evicts expired failed-login records. If the table is still full, evicts its older half.
 fn evict(sources: &mut HashMap<Source, Failures>, now: Instant) {
     sources.retain(|_, known| now.saturating_duration_since(known.last) <= FAILURE_TTL);
     if sources.len() < SOURCES_MAX {

@@ -41,8 +41,8 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
         return Err(CommandError::new(Code::Unauthorized, message));
     };
     if rights.is_expected {
-        // The initial user (given at startup) is not stored yet. Decide now whether this member
-        // must store it, before the user has a chance to create other users.
+        // Decide now whether this member must store the initial user (given at startup), before
+        // that user can create others.
         needs_first_user(security)?;
     }
     let login = client.login.current();

@@ -28,25 +28,25 @@ pub struct AccessControl {
 /// The initial user, who may log in before the user document exists; see `first_user`.
 #[derive(Default)]
 pub(super) struct ExpectedUser {
-    /// The initial user's in-memory record. Cleared once it is no longer needed, so that it does
-    /// not become valid again if the stored user is dropped.
+    /// The initial user's in-memory record. Cleared when no longer needed, so that dropping the
+    /// stored user does not revive it.
     pub(super) record: Mutex<Option<UserRecord>>,
-    /// True if this member was primary at a time when no user existed. This member must then store
-    /// the initial user (given at startup), even if other users have been created since.
+    /// True if this member was primary while no user existed. It must then store the initial user,
+    /// even if other users have been created since.
     pub(super) is_created_here: AtomicBool,
 }
 
 impl ExpectedUser {
-    /// Returns whether this member is responsible for storing the initial user that was given at
-    /// startup. Otherwise, a stored user with that name may have a different password.
+    /// Returns whether this member must store the initial user given at startup. If not, a stored
+    /// user of that name may have a different password.
     pub(super) fn is_created_here(&self) -> bool {
         self.is_created_here.load(Ordering::SeqCst)
     }
 }
 
 impl AccessControl {
-    /// Creates the access control state. `members` holds the keys that identify a client as a
-    /// replica set member. During `transitionToAuth`, logins work but `is_enforced` is false.
+    /// `members` holds the keys that authenticate replica set members. During `transitionToAuth`,
+    /// logins work but `is_enforced` is false.
     pub fn new(is_enforced: bool, members: MemberKeys) -> AccessControl {
         AccessControl { is_enforced, members, ..AccessControl::default() }
     }

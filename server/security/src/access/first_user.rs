@@ -57,9 +57,8 @@ pub fn needs_first_user(security: &SecurityState) -> Result<bool> {
     Ok(record.is_some())
 }
 
-/// Returns the in-memory record of the initial user (given at startup), if `name` is that user and
-/// it is not stored yet. Returns `None` during initial sync, when the stored users are not yet
-/// known.
+/// Returns the initial user's in-memory record, if `name` matches and the user is not stored yet.
+/// Returns `None` during initial sync.
 pub(super) fn expected_record(
     security: &SecurityState,
     name: &UserName,

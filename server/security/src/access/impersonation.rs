@@ -31,7 +31,7 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     });
 }
 
-/// A guard that restores the member's own login when the forwarded command ends.
+/// Restores the connection's internal member login when the forwarded command ends.
 pub struct Impersonation<'a> {
     client: &'a Client,
     member: Arc<LoggedIn>,
@@ -63,9 +63,8 @@ pub fn impersonate<'a>(
     if MemberKeys::is_name(&name) {
         return Ok(None);
     }
-    // Prefer the stored user document, because this member may have applied a revocation that the
-    // sender has not. The listed roles are used only for a user whose certificate or token grants
-    // them.
+    // Prefer the stored user document: this member may have applied a revocation that the sender
+    // has not. The forwarded roles apply only when they come from a certificate or token.
     let (id, granted) = match audit.get(USER_ID) {
         Some(RawValue::Binary { bytes, .. }) => (bytes.try_into().ok(), None),
         Some(_) => return Err(malformed()),

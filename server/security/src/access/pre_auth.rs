@@ -1,7 +1,7 @@
 //! Resource limits for unauthenticated clients when access control is enabled.
 //!
-//! Anyone who can reach the port is such a client, so their messages must be small and
-//! uncompressed, and idle connections are closed. Authentication messages may be larger.
+//! Their messages must be small and uncompressed, and their idle connections are closed.
+//! Authentication messages may be larger.
 
 use crate::SecurityState;
 use quire_bson::RawDoc;
@@ -12,8 +12,8 @@ use std::time::Duration;
 /// Time limit for a connection's first request.
 const FIRST_REQUEST_MAX: Duration = Duration::from_secs(30);
 
-/// Multiplier of the size limit on unauthenticated messages, applied to authentication commands.
-/// They need more space because an OIDC token can list many groups.
+/// Authentication messages may be this many times larger than other unauthenticated messages, since
+/// an OIDC token can list many groups.
 const LOGIN_FACTOR: usize = 4;
 
 const AUTH_COMMANDS: [&str; 3] = ["saslStart", "saslContinue", "authenticate"];
@@ -51,9 +51,8 @@ pub fn pre_auth_limits(
     })
 }
 
-/// Returns whether a command is a login, and so may use the larger message size limit for logins. A
-/// `hello` with `speculativeAuthenticate` counts, unless it is awaitable: it could then keep its
-/// large message in memory indefinitely.
+/// Returns whether a command qualifies for the larger message size limit of logins. An awaitable
+/// `hello` never does, because it could hold that memory indefinitely.
 pub fn is_login(command: RawDoc<'_>) -> bool {
     let name = command.nth(0).map(|field| field.key()).unwrap_or_default();
     let is_handshake = command.get("speculativeAuthenticate").is_some();

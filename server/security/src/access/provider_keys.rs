@@ -183,8 +183,7 @@ impl IssuerKeys {
         let mut published = self.published.lock();
         (published.is_fetching, published.attempted_at) = (false, Some(now));
         published.failure = answer.as_ref().err().cloned();
-        // Waiters can be notified before the keys are stored, because they block on the lock that
-        // is still held.
+        // Notifying before storing the keys is safe: waiters need the lock, which is still held.
         self.fetch_finished.notify();
         match answer {
             Ok(keys) => {

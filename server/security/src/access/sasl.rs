@@ -256,8 +256,7 @@ pub(super) fn log_in(
     log_in_with_info((security, client), user, is_speculative, Document::new())
 }
 
-/// Marks the connection as authenticated by `user`, and adds the fields in `more` to the log and
-/// audit records.
+/// Like `log_in`, with extra fields for the log and audit records.
 pub(super) fn log_in_with_info(
     (security, client): (&SecurityState, &Client),
     user: Arc<LoggedIn>,

@@ -60,7 +60,6 @@ pub struct AuditContext<'a> {
 }
 
 impl<'a> AuditContext<'a> {
-    /// Returns the value of the command's first field.
     pub(super) fn target(&self) -> RawValue<'a> {
         self.request.body().nth(0).map_or(RawValue::Null, |first| first.value())
     }

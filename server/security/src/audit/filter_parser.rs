@@ -46,7 +46,6 @@ impl<'a> AuditFilterParser<'a> {
         if self.consume_if(ch) { Ok(()) } else { Err(self.expected(&format!("'{ch}'"))) }
     }
 
-    /// Consumes the longest prefix whose characters satisfy `belongs`.
     fn word(&mut self, belongs: fn(char) -> bool) -> &'a str {
         let end = self.rest.find(|ch| !belongs(ch)).unwrap_or(self.rest.len());
         let (word, rest) = self.rest.split_at(end);

@@ -45,8 +45,7 @@ async fn pin_at(
     set: &ReplicaSet,
     at: Timestamp,
 ) -> Result<Arc<ReadSnapshot>> {
-    // Start retaining snapshots before waiting. If `at` is in the future, its snapshot is then kept
-    // when the log is applied up to it.
+    // Start retaining snapshots before waiting, so that a snapshot at a future timestamp is kept.
     manager.groups.replicated().history.note_read().map_err(local_failure)?;
     set.await_time("atClusterTime", at).await?;
     let wanted = quire_log::Timestamp::new(at.time, at.increment);

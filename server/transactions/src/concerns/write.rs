@@ -14,8 +14,8 @@ use quire_replset::ReplicaSet;
 use quire_replset::write_concern::{WriteConcern, timed_out};
 use std::time::Duration;
 
-/// However short `wtimeout` is, a write may wait at least this long for a prerequisite, such as the
-/// creation of its collection.
+/// Minimum time that a write may wait for a prerequisite, such as collection creation, regardless
+/// of `wtimeout`.
 const START_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The effective write concern and its provenance.
@@ -24,8 +24,8 @@ pub(super) struct EffectiveWriteConcern {
     origin: Provenance,
 }
 
-/// Merges the client's write concern with the default. Returns `None` if the default is needed
-/// before the replica set is initiated.
+/// Fills in the client's write concern from the default. Returns `None` if it lacks `w` and the
+/// replica set is not yet initiated.
 pub(super) fn choose(
     manager: &TransactionManager,
     set: &ReplicaSet,

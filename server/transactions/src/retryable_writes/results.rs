@@ -99,8 +99,8 @@ pub(super) fn became_transaction() -> CommandError {
     )
 }
 
-/// Returns the error for a retried statement whose first execution did not record the data (`what`)
-/// that the reply needs.
+/// Returns the error for a retry whose first execution did not record the data needed for the
+/// reply.
 fn incomplete(what: &str) -> CommandError {
     CommandError::new(
         Code::IncompleteTransactionHistory,

@@ -32,7 +32,7 @@ pub enum SessionListing {
 }
 
 impl SessionListing {
-    /// Parses the stage's options. The default is the current user, whose digest is `own`.
+    /// Parses the stage's options. By default, lists only the current user's sessions.
     pub fn parse(stage: &str, options: RawValue<'_>, own: [u8; 32]) -> Result<SessionListing> {
         let RawValue::Document(options) = options else {
             return Err(CommandError::type_mismatch(format!(

@@ -35,8 +35,8 @@ pub struct SessionUpkeep<'a> {
 }
 
 impl SessionUpkeep<'_> {
-    /// Stores the session changes since the last refresh: a primary writes them, and other members
-    /// send them to it. Called every `logicalSessionRefreshMillis` and when a member reports its
+    /// Stores the session changes since the last refresh. Non-primaries forward their changes to
+    /// the primary. Runs every `logicalSessionRefreshMillis` and when another member reports
     /// sessions.
     pub async fn refresh_sessions(&self) -> Result<()> {
         let _guard = self.sessions.refresh_lock.lock().await;

@@ -146,8 +146,7 @@ impl Catalog {
             | Effect::DeleteRow { .. }
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
-            // Operations on named snapshots depend on stored data, so the state machine applies
-            // them.
+            // The state machine applies snapshot operations, because they depend on stored data.
             | Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. }

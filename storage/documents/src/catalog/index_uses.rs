@@ -40,8 +40,7 @@ impl IndexUses {
         self.shared.count.load(Ordering::Relaxed)
     }
 
-    /// Returns the time in seconds at which this index's uses began to be counted, or `None` if
-    /// that was at server startup.
+    /// Returns when counting began, in seconds, or `None` if it began at server startup.
     pub fn since_seconds(&self) -> Option<u32> {
         self.shared.created_at.get().copied().filter(|seconds| *seconds > 0)
     }

@@ -11,8 +11,7 @@ use crate::layers::KeyLayer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A merge of two adjacent copy-on-write storage layers that no longer receive writes and are never
-/// read separately.
+/// A merge of two adjacent, frozen copy-on-write layers that are always read together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LayerMerge {
     pub(crate) upper: KeyLayer,
@@ -30,9 +29,8 @@ impl Catalog {
         let all = self.collections().chain(saved.map(|saved| &saved.collection));
         let written: BTreeSet<KeyLayer> =
             self.collections().flat_map(|collection| collection.written_layers()).collect();
-        // For each copy-on-write layer, record its depth and whether it can be merged with the
-        // layer above it. A merge is allowed only if every collection that uses the layer has that
-        // same layer above it.
+        // Record each layer's depth and possible merge. Two layers can merge only if every
+        // collection that uses the lower one has the same upper one.
         let mut found: BTreeMap<KeyLayer, (usize, Option<LayerMerge>)> = BTreeMap::new();
         for stack in all.flat_map(|collection| collection.layers.values()) {
             let mut above = None;

@@ -1,7 +1,7 @@
 //! Time series options in the catalog.
 //!
-//! A time series collection stores rows in insertion order. Measurements may share an `_id`, so it
-//! has an internal index on the time field instead, which also drives expiry.
+//! A time series collection stores rows in insertion order. Measurements may share an `_id`, so
+//! there is no `_id` index. An internal index on the time field drives expiry.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 

@@ -81,7 +81,7 @@ impl Column<'_> {
     }
 }
 
-/// Decodes `count` entries of `length` bytes and appends them to `out`. `length` must not be zero.
+/// Decodes fixed-length entries and appends them to `out`. `length` must not be zero.
 pub(super) fn read(
     input: &mut BinaryReader<'_>,
     length: usize,

@@ -60,8 +60,7 @@ impl ColumnBlockReader {
         ColumnBlockReader { stored, block_layers, recent }
     }
 
-    /// Seeks to the first stored key at or after `key`, since a block is stored under its last
-    /// entry's key.
+    /// Looks up `key`. A block is stored under its last entry's key, so this seeks forward.
     fn find(&self, layer: KeyLayer, key: &[u8]) -> EngineResult<Option<Found>> {
         let all = layer.range();
         let following = KeyRange { lower: Bound::Included(key), upper: all.bounds().1 };
@@ -83,7 +82,7 @@ impl ColumnBlockReader {
         found
     }
 
-    /// Decodes a block, unless it lies entirely beyond `upper`.
+    /// Decodes a block, unless it starts beyond the upper bound.
     fn decode_block(
         &self,
         key: &[u8],

@@ -13,8 +13,8 @@ const POWERS: [f64; 5] = [1.0, 10.0, 100.0, 1_000.0, 10_000.0];
 /// 2^52, below which doubles represent every integer exactly.
 const EXACT_INTEGER_MAX: f64 = 4_503_599_627_370_496.0;
 
-/// Converts columns of doubles to scaled integers in equal-length entries. Returns the offset and
-/// decimal places of each converted column.
+/// Converts columns of doubles to scaled integers. All entries must have the same length. Returns
+/// each converted column's offset and decimal places.
 pub(super) fn scale_to_integers(key_bytes: usize, entries: &mut [Vec<u8>]) -> Vec<(usize, u8)> {
     let mut doubles = Vec::new();
     if let [first, _, ..] = &*entries

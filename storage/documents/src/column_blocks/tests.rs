@@ -34,7 +34,6 @@ fn round_trip(entries: &[(Vec<u8>, Vec<u8>)]) -> Entries {
     pack.iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
 }
 
-/// Returns the rows of a sensor that reports these values, one per second.
 fn measurements(values: impl IntoIterator<Item = f64>) -> Entries {
     let measured = values.into_iter().zip(0_u16..).map(|(value, n)| {
         let at = DateTime::from_millis(1_766_000_000_000 + i64::from(n) * 1000);

@@ -22,16 +22,15 @@ const BYTES_MAX: usize = 256 << 10;
 /// A column block that receives a few out-of-order writes is split into blocks of this many
 /// entries. More such writes are likely, and each one rewrites a whole block.
 const HOT_BLOCK_ENTRIES: usize = 128;
-/// A write is small if it changes fewer than one in this many of a column block's entries. A small
-/// write causes the block to be split.
+/// A column block is split by a write that changes less than `1 / SMALL_WRITE_RATIO` of its
+/// entries.
 const SMALL_WRITE_RATIO: usize = 16;
 
 /// Entries larger than this are stored outside column blocks: they compress little and would make a
 /// block expensive to decode.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
 
-/// On average, one in this many new entries triggers a check whether enough adjacent entries exist
-/// to form a column block.
+/// Average number of new entries between checks for enough adjacent entries to form a column block.
 const PROBE_INTERVAL: u32 = 128;
 
 /// New values by key; `None` is a delete.
@@ -68,8 +67,8 @@ pub(crate) fn compress_batch(
                 Some(layer) => _ = changes.entry(layer).or_default().insert(key, None),
                 None => out.delete(space, key),
             },
-            // A range delete always drops a whole collection or index. Its id is never reused, so
-            // this batch's earlier changes to it can be discarded.
+            // A range delete always drops a whole collection or index, whose id is never reused.
+            // Discard the batch's earlier changes to that id.
             BatchOperation::DeleteRange { from, to } => {
                 if let Some(layer) = layer_of(space, from) {
                     changes.remove(&layer);
@@ -87,8 +86,7 @@ pub(crate) fn compress_batch(
 struct BlockWriter<'s> {
     layer: KeyLayer,
     stored: &'s dyn Read,
-    /// The last key that this write batch has already rewritten. The stored data up to that key is
-    /// out of date.
+    /// The last key rewritten by this batch. Stored data up to this key is stale.
     done: Option<Vec<u8>>,
     out: &'s mut Batch,
 }
@@ -96,15 +94,13 @@ struct BlockWriter<'s> {
 enum StoredNext {
     Nothing,
     Single(Vec<u8>),
-    /// The block that spans the given key, and the key it is stored under.
+    /// The storage key and contents of the block that spans the searched key.
     Containing(Vec<u8>, ColumnBlock),
-    /// The next stored item is a block that starts after the given key. Holds the block's first
-    /// key.
+    /// The first key of the next block, which starts after the key being written.
     BlockStart(Vec<u8>),
 }
 
-/// Existing entries that precede a given key and can be packed into a new column block, and the
-/// storage keys under which they are currently stored.
+/// Preceding entries that can be packed into a new column block, and their current storage keys.
 #[derive(Default)]
 struct StoredBefore {
     entries: Vec<(Vec<u8>, Vec<u8>)>,
@@ -180,8 +176,8 @@ impl BlockWriter<'_> {
         self.put(&entries, &[key.to_vec()], most);
     }
 
-    /// Writes changes whose keys are not within any existing column block. `single` is the key of
-    /// the next stored entry at or after the last changed key, if that entry is uncompressed.
+    /// Writes changes whose keys lie outside all column blocks. `single` is the first stored key at
+    /// or after the last changed key, or `None` if that entry is compressed.
     fn add(&mut self, changes: &Changes<'_>, single: Option<Vec<u8>>) -> EngineResult<()> {
         let put = changes.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
         let put: Vec<KeyValue<'_>> = put.collect();
@@ -243,8 +239,8 @@ impl BlockWriter<'_> {
         outcome.map(|()| before)
     }
 
-    /// Writes `entries` in blocks of at most `most` entries, and deletes the keys in `replaced`
-    /// that were not overwritten.
+    /// Writes entries in blocks of limited length, and deletes each `replaced` key that was not
+    /// overwritten.
     fn put(&mut self, entries: &[KeyValue<'_>], replaced: &[Vec<u8>], most: usize) {
         let mut written = Written::new();
         for alike in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {

@@ -8,7 +8,7 @@ use quire_bson::difference::{self, ReplacedPaths};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_log::Timestamp;
 
-/// The size from which an updated document is omitted from the log and only its diff is written.
+/// Updated documents of at least this many bytes are logged only as a diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiffOnlyThreshold(pub usize);
 
@@ -18,9 +18,8 @@ impl DiffOnlyThreshold {
     /// (measured with `tests/bench`).
     pub const REPLICATED: DiffOnlyThreshold = DiffOnlyThreshold(4 << 10);
 
-    /// On a single node, updated documents of 512 bytes or more are logged only as a diff. The
-    /// threshold can be low because a single node applies diffs only during crash recovery. Below
-    /// it, the saving would be smaller than the rest of the log entry.
+    /// A single node logs updated documents of 512 bytes or more only as a diff, which is cheap
+    /// because it applies diffs only in crash recovery. Smaller documents would save little.
     pub const SINGLE_NODE: DiffOnlyThreshold = DiffOnlyThreshold(512);
 }
 
@@ -29,9 +28,9 @@ impl DiffOnlyThreshold {
 pub enum UpdatedRow {
     /// The entry contains the full document and the old row's metadata.
     Full { doc: SharedDoc, before: PriorRow },
-    /// Only a diff is logged. Applying it to the document version written at timestamp `seen`
-    /// yields a document of `bytes` bytes. `id` holds the `_id` for oplog readers. `result` caches
-    /// the updated document, so that the proposing member need not rebuild it. It is not logged.
+    /// Only a diff is logged. `seen` is the timestamp of the version that it applies to, and
+    /// `bytes` is the new document's size. `id` holds the `_id` for oplog readers. `result` caches
+    /// the new document on the proposing member and is not logged.
     Patched { seen: Timestamp, bytes: usize, id: DocBuf, result: Option<(SharedDoc, PriorRow)> },
 }
 
@@ -80,7 +79,6 @@ mod tests {
     use super::{DiffOnlyThreshold, RowDifference};
     use quire_bson::{DocBuf, DocBuilder, RawValue};
 
-    /// Builds a large document with the given fields and an array with the given element keys.
     fn document(fields: &[(&str, i32)], items: &[&str]) -> DocBuf {
         let mut list = DocBuilder::new();
         items.iter().for_each(|name| _ = list.append_i32(name, 0));

@@ -23,9 +23,8 @@ pub const KEY_COST_MAX: usize = 64 << 20;
 /// timestamp and the storage engine's overhead.
 const ENTRY_COST: usize = 20;
 
-/// If a document has several entries in one index, each entry of at least this length counts double
-/// against the document's limit. The reason is that the storage engine also stores long keys with a
-/// common prefix in its block index.
+/// Index entries of at least this size count double if a document has several in one index, because
+/// the storage engine's block index stores long, similar keys again.
 const LONG_ENTRY_BYTES: usize = 4 << 10;
 
 /// Weight of document reads in the key generation budget: reading this many bytes costs as much as
@@ -71,9 +70,8 @@ impl KeyBudget {
         Ok(())
     }
 
-    /// Checks values before they are encoded as an index key, and fails early if they would exceed
-    /// the document's limit on indexing work. With a collation, their full length is charged
-    /// against that limit, since a long string can have a short collation key.
+    /// Fails before encoding values that would exceed the indexing budget. With a collation,
+    /// charges their full length, since a long string can have a short collation key.
     pub(super) fn before_encoding<'v>(
         &mut self,
         order: &ValueOrder,
@@ -105,8 +103,7 @@ impl KeyBudget {
         Ok(found.map(|element| element.value()))
     }
 
-    /// Parses `name` as an array index and returns that element. The scan of the array counts
-    /// against the document's limit on indexing work.
+    /// Parses `name` as an array index and returns that element, charging the scan to the budget.
     pub(super) fn element<'d>(
         &mut self,
         array: RawDoc<'d>,

@@ -29,7 +29,7 @@ pub(super) fn bit(n: usize) -> u32 {
     u32::try_from(n).ok().and_then(|n| 1_u32.checked_shl(n)).unwrap_or(0)
 }
 
-/// Splits a sequence of encoded values after the first `count`.
+/// Splits encoded values into two slices, with `count` values in the first.
 pub(super) fn split_values(values: &[u8], count: usize) -> (&[u8], &[u8]) {
     let end = (0..count).fold(0, |end, _| {
         let next = values.get(end..).and_then(skip_value);

@@ -36,8 +36,7 @@ struct ReachedArray<'d, 'p> {
     is_single_value: bool,
 }
 
-/// An index key to look for among a document's keys. `values` receives the field values that
-/// produce that key.
+/// An index key to search for, and a slot for the field values that produce it.
 struct TargetKey<'k> {
     key: &'k [u8],
     values: &'k mut Option<DocBuf>,
@@ -104,8 +103,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.object(doc, slots, &[], 0)
     }
 
-    /// Continues traversing, inside `object`, each index field path that has not reached its end.
-    /// `missing` is the number of index fields already found to be missing at outer levels.
+    /// Follows each unfinished index path into this subdocument. `missing` counts the fields found
+    /// missing at outer levels.
     fn object(
         &mut self,
         object: RawDoc<'d>,
@@ -207,8 +206,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.within(value, RawDoc::EMPTY, slots, positions, missing)
     }
 
-    /// Generates the keys for one array element: uses `value` for the index fields whose paths end
-    /// at the array, and follows the other paths into the subdocument `inside`.
+    /// Generates the keys for one array element. Index fields whose paths end at the array take the
+    /// element's value; other paths continue into the given subdocument.
     fn within(
         &mut self,
         value: RawValue<'d>,
@@ -284,9 +283,8 @@ impl<'d, 's> Expansion<'s, '_> {
     }
 }
 
-/// Resolves `path` in the array element `object`. If the path starts with an index into the
-/// enclosing array, returns the result in `position` instead. Fails as ambiguous if `object` also
-/// has a field named like that index.
+/// Resolves a path in an array element. If the path starts with an array index, returns the
+/// precomputed `position`, or fails if the element also has a field of that name.
 fn next<'d, 'p>(
     object: RawDoc<'d>,
     path: &'p str,

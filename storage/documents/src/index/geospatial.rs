@@ -14,12 +14,10 @@ use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
 use quire_keys::{IndexField, IndexSpec, encode_field};
 use std::collections::BTreeSet;
 
-/// Computing a geometry's cells is charged to the size limit on a document's index entries: this
-/// many geometry comparisons count as one byte.
+/// This many geometry comparisons count as one byte of a document's key generation budget.
 const COMPARISONS_PER_UNIT: usize = 4;
 
-/// The cost of indexing a document is limited, and measured in bytes. Reading this many bytes of
-/// coordinates adds one byte to that cost.
+/// Bytes of coordinates that count as one byte towards the same limit.
 const COORDINATE_BYTES_PER_UNIT: usize = 4;
 
 /// A function that adds the cells covering a geometry value.

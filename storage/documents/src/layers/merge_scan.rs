@@ -76,9 +76,8 @@ impl<'r> LayerCursor<'r> {
     }
 }
 
-/// Merges the cursors of several copy-on-write layers (newest first) and visits each entry that is
-/// not deleted, with its key prefixed by the id `own`. Calls `pass` periodically while skipping
-/// tombstones.
+/// Merges the layers' cursors (given newest first) and visits each live entry. Visited keys start
+/// with `own`. Calls `pass` periodically while skipping tombstones.
 pub(super) fn merge(
     mut cursors: Vec<LayerCursor<'_>>,
     own: [u8; 4],

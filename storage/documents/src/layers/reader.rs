@@ -103,9 +103,8 @@ impl Read for LayeredReader {
     }
 }
 
-/// Translates a key range bound to one copy-on-write layer, by replacing the collection or index id
-/// `own` at its start with the id of `layer`. Returns `open` if the bound does not start with
-/// `own`.
+/// Replaces a range bound's id prefix `own` with the layer's id. Returns `open` if the bound lacks
+/// that prefix.
 fn translate_bound(
     layer: KeyLayer,
     own: &[u8; 4],

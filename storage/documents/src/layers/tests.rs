@@ -11,7 +11,6 @@ use std::sync::Arc;
 const OWN: KeyLayer = KeyLayer::Rows(3);
 const LAYERS: [KeyLayer; 3] = [KeyLayer::Rows(9), KeyLayer::Rows(7), OWN];
 
-/// A row key and its new value, or `None` for a delete.
 type Change = (u8, Option<u8>);
 
 fn changes() -> impl Strategy<Value = Vec<Change>> {
@@ -134,8 +133,8 @@ fn only_unreferenced_layers_are_deleted() {
         let ranges = routed
             .iter()
             .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }));
-        // With `is_isolated`, the ten-row copy-on-write layer is dropped with point deletes and the
-        // twenty-row layer with one range delete. Otherwise both use range deletes.
+        // If `is_isolated` is true, the ten-row layer is dropped with point deletes. All other
+        // layers use range deletes.
         assert_eq!((routed.len(), ranges.count()), if is_isolated { (11, 1) } else { (2, 2) });
         let copy = memory();
         write(&copy, &filled);

@@ -1,8 +1,7 @@
 //! Estimates of the storage size of collections and indexes.
 //!
-//! The engine measures its files well but only guesses at memtables, which may hold all of a small
-//! collection. Estimates are therefore capped at the uncompressed size computed from the row
-//! counts.
+//! The engine's size estimate for memtables is rough, so results are capped at the uncompressed
+//! size computed from row counts.
 
 use super::Documents;
 use crate::engine_keys::key_range;
@@ -63,8 +62,8 @@ impl Documents {
             indexes.push(match index.storage {
                 IndexStorage::Rows => {
                     rows = rows.saturating_sub(keys);
-                    // The internal index that provides `$natural` order shares the `_id` index's
-                    // id, and counts towards its size.
+                    // The `_id` index's size includes the internal index that provides `$natural`
+                    // order.
                     let extra = collection.insertion_order.is_some();
                     let order = extra.then(|| entries(index));
                     keys.saturating_add(order.unwrap_or(0))
@@ -130,8 +129,7 @@ impl Documents {
         layers.map(bytes).fold(0, u64::saturating_add)
     }
 
-    /// Returns the average length of the first `sampled` keys. For an index, each entry's value
-    /// counts towards its length.
+    /// Returns the average key length in a sample. Index entries include their values.
     fn key_length(&self, own: KeyLayer, sampled: u64) -> u64 {
         let (mut count, mut bytes) = (0_u64, 0_u64);
         let mut look = |key: &[u8], value: &[u8]| {

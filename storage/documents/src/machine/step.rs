@@ -295,7 +295,7 @@ impl<'a> Step<'a> {
         change(counts.get_or_insert_default())
     }
 
-    /// Removes a document of `bytes` bytes from the counts of its collection.
+    /// Subtracts one document of the given size from its collection's counts.
     fn subtract_count(&mut self, id: CollectionId, bytes: usize) -> Result<(), EngineError> {
         let subtracted = self.count(id, |counts| counts.subtract(bytes));
         subtracted

@@ -77,7 +77,6 @@ fn replace(revision: u64, doc: Document) -> Effect {
     }
 }
 
-/// Builds a diff-only update from `before` to `after`.
 fn patch((seen, before): (u64, Document), revision: u64, after: Document) -> Effect {
     let (before, after) = (buf(before), buf(after));
     let id = crate::id_document(after.as_raw()).unwrap();
@@ -376,7 +375,6 @@ fn drop_removes_all_collection_keys() {
     }
 }
 
-/// Returns the number of range deletes that dropping the collection would issue.
 fn ranges_to_drop(engine: &MemoryEngine, documents: &Documents) -> usize {
     let counts = documents.counts.lock();
     let mut step = Step::new(engine, documents.catalog(), &counts, 0);

@@ -20,7 +20,7 @@ pub struct SessionRecord {
 }
 
 impl SessionRecord {
-    /// Returns a statement's result, if it executed and changed something.
+    /// Returns the recorded result of a statement. Only statements that changed data have one.
     pub fn result(&self, id: i32) -> Option<&StatementResult> {
         let end = self.statements.partition_point(|range| range.first <= id);
         let range = self.statements.get(end.checked_sub(1)?)?;
@@ -85,8 +85,7 @@ impl ReadView {
     ) -> Result<Option<SessionKey>, EngineError> {
         let lower = match after {
             None => Bound::Unbounded,
-            // Resume after the previously visited session, by starting past the highest storage key
-            // that its record can have.
+            // Start after the last possible key of the previous session.
             Some(session) => {
                 let part = Key::SessionPart { session: &session.to_bytes(), part: u32::MAX };
                 Bound::Excluded(part.encode())
@@ -114,8 +113,8 @@ impl ReadView {
                         }
                     }
                 }
-                // It is safe to stop in the middle of a session's record, since its header has been
-                // visited and the next call resumes after that session.
+                // Stopping partway through a session's keys is safe: only the header is needed, and
+                // the next call starts at the next session.
                 if seen >= keys_max {
                     flow = ControlFlow::Break(());
                 }

@@ -50,7 +50,6 @@ fn open(engine: &Arc<MemoryEngine>) -> Documents {
     Documents::open(Arc::clone(engine) as _).unwrap()
 }
 
-/// Applies the entries both singly and in one batch, asserts equal states, and returns the store.
 fn applied(effects: Vec<Vec<Effect>>) -> Documents {
     let entries = entries(effects);
     let one_by_one = open(&Arc::new(MemoryEngine::new(KeySpace::ALL.len())));
@@ -72,7 +71,6 @@ fn upserted() -> StatementResult {
     StatementResult::Upserted(DocBuf::from(&doc! { "_id": "new" }))
 }
 
-/// Returns a `findAndModify` result too large to be inlined in the header.
 fn large_result() -> StatementResult {
     let reply = DocBuf::from(&doc! { "value": { "_id": 1, "text": "x".repeat(5000) } });
     StatementResult::FindAndModify { change: FindAndModifyChange::Updated, after: true, reply }

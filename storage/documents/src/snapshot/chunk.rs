@@ -47,7 +47,7 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    /// Returns the totals after adding `pairs` key-value pairs, whose encoding is `body`.
+    /// Returns the totals after adding a chunk of encoded key-value pairs.
     pub(super) fn with(self, pairs: u64, body: &[u8]) -> Totals {
         Totals {
             pairs: self.pairs.saturating_add(pairs),

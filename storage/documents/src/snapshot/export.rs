@@ -20,8 +20,8 @@ use std::sync::Arc;
 impl Documents {
     pub(crate) fn start_export(&self) -> Result<SnapshotExporter, Fatal> {
         let reader = self.engine().snapshot();
-        // Check for an ongoing snapshot installation in the engine snapshot being exported, not in
-        // the live store, since an installation can start at any time.
+        // Check the snapshot being exported, not the live store: an installation can start at any
+        // time.
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
             return Err(retryable_error(
                 "cannot export a Raft snapshot while this member is installing another snapshot"
@@ -113,7 +113,6 @@ struct Body {
     out: BinaryWriter,
     bytes: usize,
     pairs: u64,
-    /// The last key added from the current key space.
     last: Option<Vec<u8>>,
 }
 

@@ -142,8 +142,8 @@ impl Documents {
         })?;
         stored.store_state.applied = applied;
         let mut batch = Batch::new();
-        // A store that has applied no log entries has no key for its log position, so a store
-        // installed from its snapshot must not have one either.
+        // A store with no applied entries has no log position key. Installing its snapshot must not
+        // add one.
         if applied != AppliedPosition::default() {
             put_applied(&mut batch, applied);
         }
@@ -195,7 +195,6 @@ fn drop_everything(engine: &dyn Engine) -> Result<Batch, EngineError> {
     Ok(batch)
 }
 
-/// Returns the smallest key greater than `key`.
 fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

@@ -55,8 +55,6 @@ fn recorded(id: i32, result: StatementResult) -> Effect {
     Effect::RecordStatements { session, txn_number: 7, revision: Timestamp(300), statements }
 }
 
-/// Returns entries that populate every key space: an indexed collection with `rows` rows, a session
-/// and a configuration.
 fn history(name: &str, rows: u64) -> Vec<Entry> {
     let mut all = vec![
         entry(1, EntryKind::TermStart, Vec::new()),

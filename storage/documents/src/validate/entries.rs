@@ -37,9 +37,8 @@ impl ExpectedEntries {
         self.order.as_ref().is_some_and(|order| order.id == entry.index)
     }
 
-    /// Adds the entry that a document should have in the hidden index that lists documents in
-    /// insertion (natural) order. Returns false if that index exists but does not cover the
-    /// document.
+    /// Adds the row's expected entry for the hidden insertion-order index. Returns false if that
+    /// index exists but does not cover the row.
     pub(super) fn add_insertion_entry(
         &mut self,
         collection: &Collection,

@@ -3,7 +3,6 @@
 use super::{Durability, Engine, EngineFixture, FIRST, SECOND, SPACES, everything, put};
 use crate::Batch;
 
-/// Writes `number` to every key space in one batch.
 fn step(engine: &dyn Engine, number: u32, durability: Durability) {
     let mut batch = Batch::new();
     for space in SPACES {

@@ -90,8 +90,8 @@ impl RocksEngine {
     }
 }
 
-/// Returns one column family descriptor per key space, plus the mandatory `default` family, which
-/// stays empty but would otherwise get RocksDB's default options.
+/// Returns one column family descriptor per key space, plus one for the mandatory `default` family,
+/// so that it too gets tuned options.
 fn families(options: &RocksOptions, cache: &Cache) -> EngineResult<Vec<ColumnFamilyDescriptor>> {
     std::iter::once(&rocksdb::DEFAULT_COLUMN_FAMILY_NAME)
         .chain(options.spaces)

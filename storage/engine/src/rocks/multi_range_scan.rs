@@ -36,8 +36,8 @@ enum RangeEnd {
 }
 
 impl Store {
-    /// Scans disjoint ranges ordered in `direction`. `reads` and `scan_single` must use the same
-    /// snapshot.
+    /// Scans disjoint ranges, given in scan order. The read options and the `scan_single` callback
+    /// must use the same snapshot.
     pub(super) fn scan_ranges(
         &self,
         mut reads: ReadOptions,

@@ -10,8 +10,7 @@ const MIN_MEMTABLE_BYTES: usize = 64 << 20;
 const MAX_MEMTABLE_BYTES: usize = 256 << 20;
 /// Memtables get one eighth of the memory setting; the rest is read cache.
 const MEMTABLE_DIVISOR: usize = 8;
-/// The size of a page in the scan cache, which holds copies of recently scanned key ranges. A page
-/// holds a few hundred documents: enough to amortise the page lookup, and few enough to copy again
+/// The size of a scan cache page: large enough to amortise the lookup, small enough to rebuild
 /// cheaply after a write.
 const PAGE_BYTES: usize = 64 << 10;
 

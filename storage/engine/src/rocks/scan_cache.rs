@@ -70,8 +70,8 @@ pub(super) struct ScanCache {
 #[derive(Default)]
 pub(super) struct ScanCacheWrite {
     number: u64,
-    /// The affected scan cache shards that have cached pages, and so record each key that the batch
-    /// writes. `others` holds the affected shards that have no pages.
+    /// The shards with cached pages, which record each written key. `others` holds the shards
+    /// without pages.
     tracked: AreaSet,
     others: AreaSet,
 }

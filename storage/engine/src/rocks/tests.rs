@@ -48,7 +48,6 @@ fn name(path: &Path) -> &str {
     path.file_name().unwrap().to_str().unwrap()
 }
 
-/// Creates a store with a single SST file of several blocks.
 fn with_one_table(directory: &TempDir) -> (RocksOptions, PathBuf) {
     let options = data(directory);
     let engine = RocksEngine::open(options.clone()).unwrap();

@@ -75,7 +75,7 @@ pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
 pub(super) fn inspection(options: &RocksOptions) -> Options {
     let mut inspection = base(options);
     inspection.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| {}));
-    // Iterate over shadowed entries instead of seeking past them, so that their blocks are verified
+    // Iterate over overwritten versions instead of seeking past them, so their blocks are verified
     // too.
     inspection.set_max_sequential_skip_in_iterations(u64::MAX);
     inspection

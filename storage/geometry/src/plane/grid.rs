@@ -287,8 +287,7 @@ mod tests {
         assert!(!has_corner(grid.ranges_of(&FlatArea::Circle { center, radius: 100.0 })));
     }
 
-    /// Testing each cell against the query region must give far fewer false positives than the
-    /// index key ranges alone.
+    /// The cell filter must have far fewer false positives than the index key ranges.
     #[test]
     fn cell_filter_is_nearly_exact() {
         let grid = PlaneGrid::of_index(RawDoc::EMPTY);

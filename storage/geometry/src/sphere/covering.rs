@@ -59,17 +59,17 @@ impl SphereShape {
         Ok(merge_ranges(ranges, LEAF_ID_STEP))
     }
 
-    /// If the shape is a circle, returns it enlarged to contain the S2 leaf cells of all its
-    /// points. Returns `None` if it is larger than a hemisphere, since distances are then less
-    /// precise and filtering gains little.
+    /// If the shape is a circle, enlarges it to contain the S2 leaf cell of each of its points.
+    /// Returns `None` for circles larger than a hemisphere, where distances are imprecise and
+    /// filtering gains little.
     pub(crate) fn widened_circle(&self) -> Option<Cap> {
         let [SpherePart::Cap(cap)] = self.parts.as_slice() else { return None };
         (cap.height() <= 1.0).then(|| cap.expanded(Angle::from_radians(MARGIN)))
     }
 
-    /// Returns a circle around `center` that is slightly smaller than `radius` (in radians). The
-    /// margin ensures that a point at distance `radius` or more has its S2 leaf cell outside the
-    /// circle. Returns `None` if the circle cannot be computed precisely.
+    /// Returns a circle slightly smaller than the given radius (in radians), so that it excludes
+    /// the S2 leaf cells of all points at or beyond that radius. Returns `None` if precision is
+    /// insufficient.
     pub(crate) fn narrowed_circle(center: SpherePoint, radius: f64) -> Option<Cap> {
         let is_exact = MARGIN < radius && radius <= std::f64::consts::FRAC_PI_2;
         is_exact.then(|| Cap::from_center_angle(center.at, Angle::from_radians(radius - MARGIN)))

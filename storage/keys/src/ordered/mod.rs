@@ -83,8 +83,7 @@ pub struct Bracket {
 }
 
 impl Bracket {
-    /// Returns the range of leading key bytes for values of the same canonical BSON type as
-    /// `value`, in a field sorted in `order`.
+    /// Returns the bracket of the value's type, for the given sort order.
     pub fn of(value: RawValue<'_>, order: Order) -> Bracket {
         let (first, last) = classes(canonical_type(value));
         match order {

@@ -25,7 +25,7 @@ pub(super) const GROUPS: u32 = 9;
 pub(super) const WIDE_INTEGERS: std::ops::Range<f64> =
     9_007_199_254_740_992.0..18_446_744_073_709_551_616.0;
 
-/// The remainder of a magnitude after truncation to a double.
+/// The part of a number that is lost when it is truncated to a double.
 struct Remainder {
     /// The low part of an integer, which is lost when the integer is truncated to a double. Used
     /// only for numbers that a double cannot hold exactly ([`WIDE_INTEGERS`]).

@@ -137,8 +137,7 @@ fn common_values_round_trip() {
             assert_eq!(read_back(&value, &key), Some(DocBuf::of_value(&value)), "{value:?}");
         }
     }
-    // -0.0 and the decimal 1.00 have the same key as other values, so they cannot be recovered from
-    // it.
+    // -0.0 and the decimal 1.00 share their keys with other values, so they cannot be decoded.
     for value in [Bson::Double(-0.0), decimal("1.00")] {
         assert_eq!(read_back(&value, &ascending(&value)), None, "{value:?}");
     }
@@ -177,7 +176,6 @@ fn skip_rejects_malformed_keys() {
     }
 }
 
-/// Generates nearly equal numbers of different numeric types.
 fn number() -> impl Strategy<Value = Bson> {
     let seed = prop_oneof![
         any::<i64>(),
@@ -209,7 +207,6 @@ fn number() -> impl Strategy<Value = Bson> {
         text,
         any::<f64>().prop_map(Bson::Double),
         special.clone().prop_map(Bson::Double),
-        // The decimal nearest to a double, which may be above, below or equal to it.
         prop_oneof![any::<f64>(), special, (-1e6f64..1e6)].prop_map(|x| match x.is_finite() {
             true => decimal(&format!("{x:.33e}")),
             false => decimal(if x.is_nan() { "NaN" } else { "-Infinity" }),
@@ -265,7 +262,6 @@ fn value() -> impl Strategy<Value = Bson> {
     })
 }
 
-/// Generates pairs of values that often share a prefix and differ only in a nested element.
 fn neighbours() -> impl Strategy<Value = (Bson, Bson)> {
     let around = |a: Bson, b: Bson, form: u8| match form {
         0 => (a, b),

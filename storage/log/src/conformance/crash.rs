@@ -91,9 +91,8 @@ impl LogModel {
         self.hard_state.commit = index;
     }
 
-    /// Returns the log indexes that `first_since(time)` may validly return: the index after the
-    /// last entry older than `time`, or any later index reached by skipping only entries without a
-    /// timestamp.
+    /// Returns the valid results of `first_since(time)`. There can be several, because entries
+    /// without a timestamp may count as older or newer.
     fn valid_positions_of(&self, time: Timestamp) -> RangeInclusive<LogIndex> {
         let undated = |entry: &&Entry| entry.timestamp == Timestamp::ZERO;
         let older = |entry: &&Entry| !undated(entry) && entry.timestamp < time;
@@ -104,7 +103,6 @@ impl LogModel {
         first..=LogIndex(first.0 + unclear as u64)
     }
 
-    /// Returns `count` new entries that replace up to `back` uncommitted tail entries.
     pub(crate) fn new_entries(&self, count: u64, back: u64, term: u64) -> Vec<Entry> {
         let kept = LogIndex(self.last().0.saturating_sub(if count == 0 { 0 } else { back }));
         let kept = kept.max(self.compacted.0).max(self.hard_state.commit);

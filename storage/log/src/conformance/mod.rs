@@ -21,8 +21,6 @@ trait LogFixture {
     fn crash(&mut self, log: Arc<dyn LogStore>, seed: u64) -> Arc<dyn LogStore>;
 }
 
-/// Returns an entry whose payload identifies its index and term. Every fifth entry has a zero
-/// timestamp.
 fn entry(index: u64, term: u64) -> Entry {
     Entry {
         index: LogIndex(index),

@@ -48,9 +48,8 @@ impl AckFile {
         Ok(matches!(self.read()?, AckFileContents::All(all) if all.identity != 0))
     }
 
-    /// Records the last acknowledged log position. If acknowledged entries were lost (`gap`),
-    /// records the position of the last lost one. Returns false on failure, which is tolerable
-    /// because the previous record remains a valid lower bound.
+    /// Records the last acknowledged log position, even if that entry was lost (`gap`). Returns
+    /// false on failure; the previous record then remains a valid lower bound.
     pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
         let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
         let HardState { term, vote, .. } = log_end.mark.hard_state;
@@ -63,9 +62,8 @@ impl AckFile {
     }
 }
 
-/// Compares the recovered log with the file that records its last acknowledged position. Returns
-/// the log's end state, with its term, vote and node id restored from that file, and the range of
-/// lost entries, if any.
+/// Restores the recovered log's term, vote and node id from the acknowledgement file. Also returns
+/// the range of acknowledged entries that the log has lost, if any.
 pub(super) fn reconcile(
     recorded: &AckFileContents,
     mut found: SegmentEnd,
@@ -100,9 +98,9 @@ pub(super) fn reconcile(
 }
 
 impl SegmentLog {
-    /// Opens the log of a replica set member. A corrupt log is moved aside and replaced by an empty
-    /// one that records which entries were lost, and the corruption message is returned. Fails if
-    /// the acknowledgement file cannot show how far the log reached.
+    /// Opens a member's log. If it is corrupt, moves it aside, opens an empty log that records the
+    /// lost entries, and also returns the corruption message. Fails if the acknowledgement file
+    /// cannot identify the lost entries.
     pub fn open_or_quarantine(
         files: &Arc<dyn SegmentFiles>,
         segment_bytes: u64,
@@ -118,8 +116,8 @@ impl SegmentLog {
         Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
     }
 
-    /// Persists in the log any term, vote or node id that was recovered from the acknowledgement
-    /// file, and starts recording log positions in that file.
+    /// Logs any term, vote or node id recovered from the acknowledgement file, then resumes
+    /// updating the file.
     pub(super) fn persist_reconciled_state(
         &self,
         mut reconciled: SegmentEnd,
@@ -148,10 +146,9 @@ impl SegmentLog {
             writer.last_recorded = log_end.last;
         }
         if !recorded.is_closed_by(log_end.last) {
-            // The log was truncated, so sync the file that records the last acknowledged position.
-            // After a crash, its older contents would make the truncated entries look lost. A
-            // failed sync is tolerable, because that false alarm ends once a leader overwrites
-            // those entries.
+            // Sync after a truncation, or a crash could restore the old acknowledged position and
+            // make the truncated entries look lost. If the sync fails, that false alarm lasts only
+            // until a leader overwrites them.
             let _ = self.ack_file.sync();
         }
     }

@@ -20,7 +20,7 @@ impl<'a> ChunkReader<'a> {
         ChunkReader { file, length, start: 0, buffer: Vec::new() }
     }
 
-    /// Returns `bytes` bytes at `offset`, or `None` if the file is too short.
+    /// Returns the requested bytes, or `None` if the file is too short.
     pub(super) fn get(&mut self, offset: usize, bytes: usize) -> io::Result<Option<&[u8]>> {
         let offset = offset as u64;
         let left = self.length.saturating_sub(offset);
@@ -45,13 +45,11 @@ impl<'a> ChunkReader<'a> {
 pub(super) struct TrailingBytes {
     /// Offset just past the last non-zero byte, if any.
     pub(super) end: Option<usize>,
-    /// The sequence numbers of the valid append headers (frame headers) found after the end of the
-    /// log.
+    /// Sequence numbers of the valid frame headers found after the end of the log.
     pub(super) frames: Vec<u64>,
 }
 
-/// Maximum number of frames reported after the end of the log; finding more would not change the
-/// diagnosis of corruption.
+/// Maximum number of trailing frames to report. A few are enough to diagnose corruption.
 const FRAMES_MAX: usize = 4;
 
 /// Scans a file from `offset` to its end for non-zero data.

@@ -24,11 +24,11 @@ pub(super) struct SegmentIndex {
 /// The result of a timestamp search in one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeBoundary {
-    /// The log index that follows the last entry older than the target timestamp. This segment also
-    /// has an entry at or after that timestamp, so no later segment needs to be searched.
+    /// The index after the last entry older than the searched timestamp. The boundary is in this
+    /// segment, so the search can stop.
     At(u64),
-    /// The index after the last entry older than the searched timestamp. This segment has no entry
-    /// at or after that timestamp.
+    /// All entries in this segment are older than the target. Holds the log index after the last of
+    /// them.
     NotBefore(u64),
 }
 

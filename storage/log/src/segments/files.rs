@@ -217,8 +217,8 @@ fn creation_time(file: &File) -> Option<u64> {
     u64::try_from(created.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_nanos()).ok()
 }
 
-/// Reserves disk space, so that a full disk fails early. The file length is unchanged, since it
-/// tracks how far the file is zero-filled.
+/// Reserves disk space, so that a full disk is detected early. Leaves the file length unchanged,
+/// since the length tracks how much is zero-filled.
 fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     use rustix::fs::{FallocateFlags, fallocate};
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, bytes) {
@@ -228,8 +228,8 @@ fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Fills the file with zeros. This makes later syncs cheaper than they are after a first write into
-/// space that was only reserved.
+/// Fills the file with zeros, which makes later syncs cheaper than merely reserving the space
+/// would.
 fn fill(file: &File, bytes: u64) -> io::Result<()> {
     let zeros = vec![0; FILL_CHUNK_BYTES];
     let mut offset = 0;

@@ -10,8 +10,7 @@ type OpenedFile = io::Result<Arc<dyn SegmentFile>>;
 ///
 /// The acknowledgement file ([`SegmentFiles::apart`]) is not intercepted.
 pub trait FileInterceptor: Send + Sync + 'static {
-    /// Opens a segment by calling `open`. `existing` is the segment's number, or `None` for a new
-    /// segment.
+    /// Opens a segment, given its number, or `None` for a new segment.
     fn open(&self, _existing: Option<u64>, open: impl FnOnce() -> OpenedFile) -> OpenedFile {
         open()
     }

@@ -44,7 +44,7 @@ struct Names {
 /// A fault to inject into a file write or sync.
 #[derive(Clone, Copy, Debug)]
 pub struct FileFault {
-    /// Which of the coming write or sync calls fails first; 1 means the next call.
+    /// The first write or sync call to fail; 1 means the next call.
     pub nth: u64,
     /// Number of consecutive calls that fail.
     pub times: u64,
@@ -52,7 +52,7 @@ pub struct FileFault {
     pub effect: FileEffect,
 }
 
-/// The effect that a write or sync has despite returning an error.
+/// What a failed write or sync does to the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileEffect {
     /// A write changes nothing; a sync marks its dirty sectors clean without persisting them.
@@ -167,7 +167,7 @@ impl MemorySegments {
 
 #[cfg(test)]
 impl MemorySegments {
-    /// Makes every write and sync fail after `calls` more, until healed.
+    /// Lets `calls` more writes and syncs succeed, then fails all later ones.
     pub(crate) fn fail_after(&self, calls: u64) {
         let error = io::ErrorKind::Other;
         let nth = calls.saturating_add(1);
@@ -314,7 +314,6 @@ fn one_in(random: &mut u64, among: u64) -> bool {
     next(random).is_multiple_of(among)
 }
 
-/// Returns the next number of a `SplitMix64` generator.
 pub(crate) fn next(random: &mut u64) -> u64 {
     *random = random.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mut z = *random;

@@ -39,8 +39,8 @@ struct State {
 }
 
 impl Preallocator {
-    /// Starts the thread. New files are numbered from `next`; `spare` is an existing preallocated
-    /// file, if any.
+    /// Starts the thread. `next` is the number of the first new file; `spare` is an already
+    /// preallocated file.
     pub(super) fn start(
         files: Arc<dyn SegmentFiles>,
         spare: Option<PreallocatedFile>,

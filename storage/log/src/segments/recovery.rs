@@ -89,9 +89,8 @@ fn chain(
     Ok(segments)
 }
 
-/// Among the files without a segment header, returns the last one that is fully preallocated and
-/// unused, and deletes the rest. A crash can leave such a file partly zero-filled, or with its
-/// first frame on disk but not its header.
+/// Keeps the last unused, fully preallocated file and deletes the other files without a segment
+/// header. A crash can leave one partly zero-filled, or with a first frame but no header.
 fn select_spare(
     files: &dyn SegmentFiles,
     blank: BTreeSet<u64>,

@@ -27,8 +27,7 @@ pub(super) struct SegmentEnd {
 pub(super) struct SegmentScan {
     pub(super) contents: SegmentIndex,
     pub(super) last_frame: Option<usize>,
-    /// `end` is the file offset at which the next frame (one append) will be written, and `frame`
-    /// is that frame's sequence number.
+    /// The file offset and sequence number of the next frame to append.
     pub(super) end: usize,
     pub(super) frame: u64,
     pub(super) log_end: SegmentEnd,
@@ -40,8 +39,8 @@ pub(super) struct SegmentScan {
 #[derive(Clone, Copy)]
 pub(super) struct Segment {
     pub(super) head: SegmentHeader,
-    /// The log indexes `first..end` are this segment's entries that are still in the log. Entries
-    /// from `end` on were overwritten by later segments.
+    /// The segment's live entries are `first..end`. Later segments overwrote any entries beyond
+    /// that.
     pub(super) first: u64,
     pub(super) end: u64,
     /// One past the sequence number of the segment's last frame. A frame holds one append.
@@ -64,7 +63,6 @@ pub(super) struct ActiveSegment {
 }
 
 impl Segment {
-    /// Returns a segment that contains only its header.
     pub(super) fn header_only(head: SegmentHeader) -> Segment {
         Segment { head, first: u64::MAX, end: u64::MAX, end_frame: head.frame }
     }
@@ -276,8 +274,7 @@ fn missing(frame: u64, head: &SegmentHeader) -> LogError {
     corruption(format!("frame {frame} in {} is missing or truncated", file_name(head.number)))
 }
 
-/// Verifies the frame (one append) at `offset` after undoing the masking of its bytes, and returns
-/// the locations of its entries.
+/// Unmasks and verifies a frame (one append), and returns the locations of its entries.
 fn read_body(
     frame: &FrameHeader,
     (offset, salt): (usize, u64),
@@ -308,7 +305,6 @@ fn read_body(
     }
 }
 
-/// Returns whether a frame of `stride` bytes fits at offset `end` in a segment of `bytes` bytes.
 pub(super) fn has_capacity(end: usize, stride: usize, bytes: u64) -> bool {
     debug_assert!(stride.is_multiple_of(ALIGN), "frame size must be aligned");
     (end + stride) as u64 <= bytes

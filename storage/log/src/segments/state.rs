@@ -34,8 +34,7 @@ pub(super) enum SegmentQueryResult<Found> {
     NeedsIndex(Segment),
 }
 
-/// The entry offset tables of the segments that one reader has loaded. A reader may need more at
-/// once than the shared cache holds.
+/// The entry offset tables loaded by one reader, which may need more than the shared cache holds.
 #[derive(Default)]
 pub(super) struct LoadedIndexes(BTreeMap<u64, Arc<SegmentIndex>>);
 
@@ -98,8 +97,7 @@ impl SegmentsState {
         self.segments().any(|segment| segment.head.number == number)
     }
 
-    /// Closes the active segment and replaces it with `begun`. Returns the closed segment's number
-    /// and file.
+    /// Replaces the active segment. Returns the old segment's number and file.
     pub(super) fn roll_over(&mut self, begun: ActiveSegment) -> (u64, Arc<dyn SegmentFile>) {
         let ActiveSegment { segment, file, contents } = std::mem::replace(&mut self.newest, begun);
         let number = segment.head.number;

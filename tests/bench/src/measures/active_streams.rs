@@ -100,7 +100,6 @@ enum BackgroundClients {
 
 struct ReceivedReplies {
     replies: u64,
-    /// The delivery latency of each event on each stream.
     latencies: Histogram,
 }
 
@@ -125,11 +124,9 @@ impl ReceivedReplies {
 }
 
 struct BackgroundRun {
-    /// The throughput of the workload that runs alongside the background clients, summed over all
-    /// measurement intervals.
+    /// The foreground workload's throughput, summed over all measurement intervals.
     per_second: f64,
     received: ReceivedReplies,
-    /// The latencies of the inserts into the watched collection.
     written: Histogram,
     writing: Duration,
 }
@@ -153,7 +150,6 @@ impl BackgroundRun {
         self.writing += other.writing;
     }
 
-    /// Returns the rate of inserts into the watched collection, per second.
     fn pace(&self) -> f64 {
         self.written.total() as f64 / self.writing.as_secs_f64()
     }
@@ -239,8 +235,7 @@ struct BackgroundClient {
     stream: TcpStream,
     frames: FrameBuffer,
     request: Vec<u8>,
-    /// Two pauses: the one before the first request, which staggers the clients, and the one before
-    /// each later request.
+    /// The pauses before the first request (to stagger clients) and before each later one.
     pauses: (Duration, Duration),
 }
 

@@ -71,7 +71,6 @@ fn open(quired: &Quired) -> TestResult<Vec<BenchClient>> {
     (0..IDLE).map(one).collect()
 }
 
-/// Runs a workload for one measurement interval and returns its operations per second.
 pub(super) fn per_second(
     options: &BenchOptions,
     target: &BenchTarget,

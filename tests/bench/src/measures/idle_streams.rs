@@ -90,7 +90,6 @@ impl ServerWork {
         Ok(())
     }
 
-    /// Returns a value proportional to the CPU time per operation.
     fn cost(&self) -> f64 {
         self.cpu.as_secs_f64() / self.per_second
     }
@@ -102,7 +101,6 @@ pub(super) fn start(options: &BenchOptions, name: &str) -> TestResult<(Quired, B
     Ok((quired, target))
 }
 
-/// Opens a change stream and leaves a `getMore` waiting on it.
 fn open_waiting_stream(address: SocketAddr) -> TestResult<BenchClient> {
     let mut client = BenchClient::connect(address)?;
     let stages = vec![doc! { "$changeStream": {} }];

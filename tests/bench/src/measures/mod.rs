@@ -17,7 +17,6 @@ mod transactions;
 
 pub(crate) use crate::measure::{GoalBound, Measure, MeasuredValue};
 
-/// All measurements, in the order in which they run.
 pub(crate) static ALL: &[&Measure] = &[
     &idle::IDLE_CONNECTIONS,
     &idle_streams::IDLE_STREAMS,

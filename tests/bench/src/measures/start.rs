@@ -39,7 +39,6 @@ fn start_time(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     ])
 }
 
-/// Returns the median startup times in milliseconds after a clean shutdown and after a kill.
 fn starts(options: &BenchOptions, records: u64) -> TestResult<(f64, f64)> {
     let launch = ServerLaunch::new(&options.quired);
     let mut quired = Quired::start(&launch, &options.directory, "starts")?;

@@ -99,7 +99,6 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
     Ok(begun.elapsed())
 }
 
-/// Returns the total memory of 50 servers, counting shared pages once.
 fn memory_of_many(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<u64> {
     let servers = start_many(launch, options, "many", MANY)?;
     std::thread::sleep(SETTLE_TIME);

@@ -66,7 +66,6 @@ fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {
     directory_size(&quired.data().join("data"))
 }
 
-/// Generates a temperature reading: a slow drift with noise.
 fn measurement(second: u32) -> Document {
     let noise = second.wrapping_mul(2_654_435_761) >> 26;
     let hundredths = 2000 + second / 1000 * 7 + noise;

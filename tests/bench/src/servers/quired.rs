@@ -72,7 +72,6 @@ impl Quired {
         self.child.id()
     }
 
-    /// Returns an OP_MSG target for this server, whose collections hold `records` documents.
     pub(crate) fn target(&self, records: u64) -> BenchTarget {
         BenchTarget {
             address: self.address,

@@ -66,7 +66,6 @@ impl Members {
         Ok(())
     }
 
-    /// Returns whether there is one primary, all other members are secondaries, and all are voters.
     fn is_healthy(&self) -> TestResult<bool> {
         let mut primaries = 0;
         for member in &self.members {

@@ -96,8 +96,7 @@ impl Chaos {
         let begun = Instant::now();
         let mut deck = FaultSchedule::new(random.branch());
         let mut drawn = Vec::new();
-        // A short run keeps each fault active only briefly, so that every kind of fault fits into
-        // it; a long run keeps faults active longer.
+        // Shorter runs use shorter faults, so that every kind of fault fits.
         let hold_max = (self.time / 30).clamp(Duration::from_secs(2), Duration::from_secs(8));
         tokio::time::sleep(Duration::from_secs(1)).await;
         while begun.elapsed() < self.time || !report.every_kind_was_seen() {
@@ -194,7 +193,6 @@ fn log_progress(line: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// Prepares the workloads' initial data and starts all workers.
 async fn start_workloads(
     cluster: &Cluster,
     workloads: &[WorkloadSpec],

@@ -16,7 +16,6 @@ impl OutageSamples {
         self.times.push(time);
     }
 
-    /// Returns a percentile by the nearest-rank method.
     fn percentile(&self, percent: usize) -> Duration {
         let mut sorted = self.times.clone();
         sorted.sort_unstable();

@@ -86,7 +86,6 @@ impl FailoverWriter {
         }
     }
 
-    /// Stops the writer and returns the errors that it received, with their counts.
     pub(super) async fn stop(self) -> TestResult<BTreeMap<String, u64>> {
         self.shared.stopping.store(true, Ordering::Relaxed);
         self.task.await.map_err(TestFailure::during("the writer"))?;
@@ -102,8 +101,8 @@ async fn wait(event: Instant, timeout: Duration) -> TestResult<()> {
     Ok(())
 }
 
-/// Returns the longest gap between consecutive acknowledged writes, among the gaps that end after
-/// `event`. Returns `None` until writes have succeeded for at least `SETTLED` since that gap.
+/// Returns the longest pause in acknowledged writes that ends after `event`, or `None` until writes
+/// have resumed for `SETTLED`.
 fn gap(writes: &[Acknowledged], event: Instant) -> Option<Duration> {
     let last_before = writes.partition_point(|write| write.ended < event);
     let around = writes.get(last_before.saturating_sub(1)..)?;

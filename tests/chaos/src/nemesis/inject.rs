@@ -75,7 +75,7 @@ pub(crate) async fn inject(
         ChaosFault::Remove => drop(cluster.remove_member(secondary).await),
         ChaosFault::Prefer => drop(cluster.prefer_member(secondary).await),
         ChaosFault::Terminate(target) => {
-            // Clients keep running during the shutdown. Healing restarts the node.
+            // Clients keep running during the shutdown. `Cluster::heal` restarts the node.
             cluster.nodes[node_of(target)].terminate()?;
             cluster.nodes[node_of(target)].wait_for_exit().await?;
         }

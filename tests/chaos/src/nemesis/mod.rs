@@ -112,8 +112,7 @@ const FAULTS: &[(FaultKind, ChaosFault)] = &[
 /// Draws faults in random order, cycling through all kinds.
 pub(crate) struct FaultSchedule {
     random: Random,
-    /// For each fault kind, the faults that must still be drawn before any fault of that kind
-    /// repeats.
+    /// For each kind, the faults not yet drawn in this cycle.
     left: Vec<(FaultKind, Vec<ChaosFault>)>,
     kinds: Vec<FaultKind>,
 }

@@ -67,7 +67,6 @@ impl ProxyLinks {
     }
 }
 
-/// A handle for observing one directed link.
 #[derive(Clone)]
 pub(crate) struct DirectedLink {
     table: watch::Receiver<Table>,

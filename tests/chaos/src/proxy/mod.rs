@@ -1,8 +1,7 @@
-//! A TCP proxy in front of each node, through which clients and other members connect, for
-//! simulating network faults.
+//! A TCP proxy in front of each node, for simulating network faults.
 //!
-//! A link that is cut in [`ProxyLinks`] stalls data, closes and new connections until it heals,
-//! like a network that drops all packets. Neither side receives an error.
+//! A link that is cut in [`ProxyLinks`] behaves like a network that drops all packets: traffic
+//! stalls until the link heals, and neither side receives an error.
 
 mod links;
 mod origin;
@@ -64,7 +63,6 @@ mod tests {
     /// Long enough for data to cross the proxy if the link were open.
     const SOON: Duration = Duration::from_millis(200);
 
-    /// Starts an echo server behind a proxy, and returns the links and a client connection.
     async fn echo() -> (ProxyLinks, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let node_port = listener.local_addr().unwrap().port();

@@ -22,7 +22,7 @@ impl NodeProcesses {
         ids[node] = process;
     }
 
-    /// Returns the node that owns the socket with local address `own` and remote address `other`.
+    /// Returns the node that owns the socket with these local and remote addresses.
     pub(super) fn owner_of(&self, own: SocketAddr, other: SocketAddr) -> Option<usize> {
         let socket = inode(&fs::read_to_string("/proc/net/tcp").ok()?, own, other)?;
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner).clone();

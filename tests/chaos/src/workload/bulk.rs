@@ -136,8 +136,7 @@ fn traces(documents: &[&Document]) -> [bool; 8] {
 mod tests {
     use super::*;
 
-    /// Returns the documents that should exist after the first `statements` statements of the
-    /// `bulkWrite` have been executed.
+    /// Returns the documents expected after executing this many statements.
     fn after(statements: usize) -> Vec<Document> {
         let document = |role: &str, fields: &[(&str, usize)]| {
             let mut document = doc! { "bulk": 1_i64, "role": role };

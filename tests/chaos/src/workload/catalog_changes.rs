@@ -19,9 +19,8 @@ const NAMESPACE_EXISTS: i32 = 48;
 /// `None` if the name is unused.
 type Pair = [Option<i64>; 2];
 
-/// A catalog operation on one of two collection names, selected by `at`. `took_effect` is `None` if
-/// the outcome is unknown. An operation fails if its source does not exist or its target already
-/// exists.
+/// A catalog operation on one of two collection names. `took_effect` is `None` if the outcome is
+/// unknown. An operation fails if its source is missing or its target exists.
 #[derive(Clone, Debug)]
 pub(crate) enum NameChange {
     Create {
@@ -38,7 +37,6 @@ pub(crate) enum NameChange {
         at: usize,
         took_effect: Option<bool>,
     },
-    /// Renames the collection to the other name.
     Rename {
         at: usize,
         took_effect: Option<bool>,
@@ -127,8 +125,7 @@ impl NameChange {
         }
     }
 
-    /// Returns the name under which the catalog operation is counted in statistics, the database to
-    /// send it to, and its command.
+    /// Returns the operation's statistics label, database and command.
     fn command(&self, pair: u64) -> (&'static str, &'static str, Document) {
         let validator = |mark: i64| doc! { "mark": { "$ne": mark } };
         match *self {
@@ -241,7 +238,6 @@ async fn make(
     }
 }
 
-/// Returns the number that identifies a collection, which the workload stores in its validator.
 fn mark_of(listed: &Document) -> Option<i64> {
     let validator = listed.get_document("options").ok()?.get_document("validator").ok()?;
     validator.get_document("mark").ok()?.get_i64("$ne").ok()

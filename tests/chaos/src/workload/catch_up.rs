@@ -218,7 +218,6 @@ impl CollectionCopy {
         !batch.is_empty()
     }
 
-    /// Returns the `$changeStream` options: resume from the token, or start from the beginning.
     fn stream_options(&self) -> Document {
         match &self.position {
             Some(position) => doc! { "resumeAfter": position.clone(), "catchUp": true },

@@ -32,7 +32,6 @@ impl Clients {
         Ok(Clients { replica_set, direct })
     }
 
-    /// Returns the clients from which a worker picks at random.
     pub(super) fn of(&self, routing: ClientRouting, worker: u32) -> Vec<Client> {
         match routing {
             ClientRouting::SetOrOneNode if !worker.is_multiple_of(3) => self.direct.clone(),
@@ -41,7 +40,6 @@ impl Clients {
     }
 }
 
-/// Creates a replica set client with majority write concern.
 pub(crate) fn replica_set_client(cluster: &Cluster) -> TestResult<Client> {
     let ports = cluster.public_ports();
     let options = ClientOptions::builder()
@@ -57,7 +55,6 @@ pub(crate) fn replica_set_client(cluster: &Cluster) -> TestResult<Client> {
     connect(cluster, options)
 }
 
-/// Creates a direct client for one node, whether or not it is primary.
 fn direct_client(cluster: &Cluster, port: u16) -> TestResult<Client> {
     let options = ClientOptions::builder()
         .hosts(vec![member::address(port)])

@@ -234,7 +234,7 @@ mod tests {
         let history = [put(1, 1), put(2, 2), put(3, 3), took(4, 1), took(5, 2)];
         assert_eq!(findings(&history, &[3]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), took(2, 1), nothing], &[]), [""; 0]);
-        // If the outcome of a take is unknown, the job may or may not still be in the queue.
+        // A dequeue with an unknown outcome may or may not have removed the job.
         let lost = event(4, Step::Take(None));
         assert_eq!(findings(&[put(1, 1), lost.clone()], &[]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), lost], &[1]), [""; 0]);

@@ -82,7 +82,6 @@ fn values_in(list: &Document) -> Vec<i64> {
     values.iter().filter_map(Bson::as_i64).collect()
 }
 
-/// Returns the appended value that an event reports.
 fn value_in(event: &ChangeStreamEvent<Document>) -> i64 {
     let updated = event.update_description.as_ref().map(|description| &description.updated_fields);
     let fields = updated.or(event.full_document.as_ref());

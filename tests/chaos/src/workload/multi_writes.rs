@@ -14,16 +14,14 @@ pub(crate) struct Sweeps;
 
 const SIZE: u64 = 8;
 
-/// In each inserted group of documents, those at this position or later are deleted. The others get
-/// an `owner` value from competing updates.
+/// The position in each inserted group from which documents are deleted.
 const CUT: u64 = 5;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SweepRound {
     round: i64,
     inserted: ClientWriteStatus,
-    /// One entry per update that competed to set the documents' owner: the owner it tried to set,
-    /// and its result.
+    /// For each competing update, the `owner` value it tried to set and its result.
     claims: Vec<(i64, Changed)>,
     push: (i64, Changed),
     deleted: Changed,
@@ -179,8 +177,8 @@ impl SweepRound {
         }
     }
 
-    /// Checks that each of the competing updates set the owner on as many documents as it reported,
-    /// and that no document is left without an owner.
+    /// Checks that each competing update claimed as many documents as it reported, and that every
+    /// document has an owner.
     fn check_claims(&self, documents: &[&Document], finding: &mut dyn FnMut(String)) {
         let claimed = documents.iter().filter(|document| position_of(document) < position(CUT));
         let owners: Vec<Option<i64>> =

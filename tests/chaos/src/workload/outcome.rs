@@ -29,7 +29,7 @@ const NOT_PRIMARY: &[i32] = &[10107, 13435, 13436];
 /// The duplicate key error code, which the loser gets when two upserts insert the same document.
 const DUPLICATE_KEY: i32 = 11000;
 
-/// The prefix that marks an error that no injected fault can explain.
+/// Prefix for errors that no injected fault explains.
 const UNEXPECTED: &str = "unexpected: ";
 
 /// Error codes that injected faults can cause in any workload: not primary, stepping down, shutting
@@ -113,7 +113,7 @@ pub(crate) fn rejected_with(error: &Error, code: i32) -> bool {
     }
 }
 
-/// Converts a rejection with this code to `Ok(None)`.
+/// Converts an error with this code to `Ok(None)`.
 pub(crate) fn unless_rejected<T>(
     result: mongodb::error::Result<T>,
     code: i32,
@@ -163,8 +163,7 @@ fn error_label(workload: &str, error: &Error) -> String {
     }
 }
 
-/// Returns a label for the first of several write errors or, if there are none, for the underlying
-/// cause of the error.
+/// Returns a label for the first write error or, if there is none, for the error's cause.
 fn coded_first<'e>(
     workload: &str,
     what: &str,

@@ -182,7 +182,6 @@ fn findings(
     findings
 }
 
-/// Formats the operations around the one that could not be linearized.
 pub(super) fn history_excerpt<A: std::fmt::Debug>(
     history: &[ObservedOperation<A>],
     stuck: usize,

@@ -10,8 +10,7 @@ pub(crate) struct RenameWorkload;
 
 const NAMESPACE_NOT_FOUND: i32 = 26;
 
-/// The range of the pause between renames, long enough to limit the number of collections in a long
-/// run.
+/// Minimum and maximum pause between renames, which limits the number of collections created.
 const REST_MILLIS: (u64, u64) = (500, 3000);
 
 #[derive(Clone, Copy, Debug)]

@@ -64,7 +64,6 @@ impl SharedRunState {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Returns the nanoseconds since the start of the run.
     pub(crate) fn now(&self) -> u64 {
         u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
@@ -75,7 +74,6 @@ impl SharedRunState {
         self.now() / PERIOD_NANOS
     }
 
-    /// Returns a value larger than all earlier ones.
     pub(super) fn new_value(&self) -> i64 {
         self.next_value.fetch_add(1, Ordering::Relaxed)
     }
@@ -125,8 +123,8 @@ impl Worker {
         self.database().collection(name)
     }
 
-    /// Returns a second worker for concurrent operations. The caller must merge the second worker's
-    /// operation counts back into this one.
+    /// Returns a second worker for concurrent operations. The caller must merge its counts back
+    /// afterwards.
     pub(super) fn helper(&mut self) -> Worker {
         Worker {
             shared: self.shared.clone(),
@@ -182,8 +180,7 @@ impl Worker {
         (Span { called, returned: self.shared.now() }, outcome)
     }
 
-    /// Counts one occurrence of a named event. A test run has exercised the workload only if each
-    /// of its required events occurred.
+    /// Counts an event, so that the run can check that all required events occurred.
     pub(super) fn saw(&mut self, what: &'static str) {
         self.counts.saw(self.workload, what);
     }

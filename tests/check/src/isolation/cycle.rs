@@ -4,7 +4,6 @@ use super::anomaly::{Anomaly, AnomalyKind};
 use super::digraph::LabelledEdge;
 use super::order::Reason;
 
-/// Returns the anomaly that a cycle of transactions represents.
 pub(super) fn anomaly_of(cycle: &[LabelledEdge<Reason>]) -> Anomaly {
     let sentences: Vec<String> = cycle.iter().map(sentence).collect();
     Anomaly {

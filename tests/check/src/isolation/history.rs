@@ -17,8 +17,8 @@ pub struct ObservedTransaction {
     pub actions: Vec<ListAction>,
 }
 
-/// How recent a transaction's snapshot must be. A transaction whose writes take effect must always
-/// see everything acknowledged before it began.
+/// How recent a transaction's snapshot must be. Committed write transactions always require
+/// `Newest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recency {
     /// The transaction must see every write that was acknowledged before it began.

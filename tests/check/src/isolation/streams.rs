@@ -59,8 +59,8 @@ fn anomaly(description: String, writer: Option<usize>) -> Anomaly {
     }
 }
 
-/// Checks that the change stream's next events are all the values that one transaction appended,
-/// and returns their number. `progress` tracks how much of each list has been reported.
+/// Checks that the next events report every value that the transaction appended, and returns their
+/// count. `progress` holds the next expected position in each list.
 fn check_transaction(
     left: &[i64],
     transaction: &ObservedTransaction,

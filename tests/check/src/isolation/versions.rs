@@ -140,8 +140,8 @@ impl<'e> Versions<'e> {
         })
     }
 
-    /// Finds the list as `transaction` read it, and returns the transaction that appended the next
-    /// value. That append may have overwritten the one made by `transaction`.
+    /// Returns the transaction that appended the first value after those that `transaction` read.
+    /// This append may have overwritten the append by `transaction`.
     fn overwriter(&self, key: i64, transaction: &ObservedTransaction) -> Option<usize> {
         let seen = transaction.actions.iter().find_map(|action| match action {
             ListAction::Read { key: read, found } if *read == key => Some(found.len()),

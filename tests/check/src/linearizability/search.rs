@@ -35,8 +35,7 @@ pub enum SearchVerdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
     pub explained: Vec<usize>,
-    /// The operation at which the search got stuck: it cannot be linearized after those in
-    /// `explained`.
+    /// The operation that cannot be linearized after the `explained` ones.
     pub stuck: usize,
 }
 

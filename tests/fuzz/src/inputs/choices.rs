@@ -47,7 +47,6 @@ impl<'a> Choices<'a> {
         u64::from_be_bytes(std::array::from_fn(|_| self.byte()))
     }
 
-    /// Calls `make` a random number of times, fewer than `bound`, and returns the results.
     pub fn some<T>(&mut self, bound: usize, mut make: impl FnMut(&mut Self) -> T) -> Vec<T> {
         (0..self.below(bound)).map(|_| make(self)).collect()
     }

@@ -171,7 +171,6 @@ fn before(choices: &mut Choices<'_>) -> Option<PriorRow> {
     })
 }
 
-/// Generates a diff of two documents, or occasionally a malformed diff.
 fn difference(choices: &mut Choices<'_>) -> DocBuf {
     let (one, other) = (document(choices), document(choices));
     if choices.one_in(4) { one } else { difference::between(one.as_raw(), other.as_raw()) }

@@ -39,7 +39,6 @@ fn tree_operand(operator: &str, choices: &mut Choices<'_>, depth: usize) -> Bson
     }
 }
 
-/// Generates a field predicate: a literal value or an operator document.
 fn condition(choices: &mut Choices<'_>, depth: usize) -> Bson {
     match choices.below(4) {
         0 => value(choices, depth.min(2)),

@@ -21,8 +21,7 @@ const KINDS: &[ConsensusKind] = &[
     ConsensusKind::TimeoutNow,
 ];
 
-/// Generates a message for a member whose current term is `term` and whose last log index is
-/// `last`.
+/// Generates a message based on the receiver's current term and last log index.
 pub fn message(
     choices: &mut Choices<'_>,
     from: u64,
@@ -90,7 +89,6 @@ fn consensus(
     }
 }
 
-/// Returns a number near `about`, or an extreme value.
 fn number(choices: &mut Choices<'_>, about: u64) -> u64 {
     match choices.below(12) {
         0..6 => about,

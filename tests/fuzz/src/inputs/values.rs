@@ -177,7 +177,6 @@ fn without_nul(choices: &mut Choices<'_>) -> String {
     text(choices).replace('\0', "")
 }
 
-/// Generates a value nested at most `depth` levels deep.
 pub fn value(choices: &mut Choices<'_>, depth: usize) -> Bson {
     match choices.below(8) {
         6 if depth > 0 => Bson::Array(choices.some(5, |choices| value(choices, depth - 1))),

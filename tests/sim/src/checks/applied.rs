@@ -16,8 +16,7 @@ pub struct StateMachineSafety {
 }
 
 impl StateMachineSafety {
-    /// Resets the expected log after a forced reconfiguration. The surviving member's log, both
-    /// applied and unapplied entries, becomes the expected one.
+    /// After a forced reconfiguration, the surviving member's whole log becomes the expected log.
     pub fn forced(&mut self, applied: LogIndex, tail: impl Iterator<Item = (LogIndex, u64)>) {
         let mut kept: BTreeMap<LogIndex, u64> = BTreeMap::new();
         for known in [&self.entries, &self.forced] {
@@ -29,8 +28,8 @@ impl StateMachineSafety {
 
     pub fn entry(&mut self, node: u64, index: LogIndex, digest: u64, forced: bool) -> RuleVerdict {
         if self.forced.get(&index) == Some(&digest) {
-            // Accept any entry that was in a member's log when a reconfiguration was forced on it,
-            // even if other members never received that entry.
+            // Accept an entry that a forced reconfiguration kept, even if other members never
+            // received it.
             return Ok(());
         }
         let entries = if forced { &mut self.forced } else { &mut self.entries };

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct CommitRule {
-    /// The index and term of the last committed entry: element 0 before any forced reconfiguration,
-    /// and element 1 after it.
+    /// The last committed entry's index and term, before (`[0]`) and after (`[1]`) a forced
+    /// reconfiguration.
     last: [(LogIndex, Term); 2],
     known: BTreeMap<u64, LogIndex>,
     leaders: BTreeSet<Term>,

@@ -56,8 +56,7 @@ impl Durable {
         promise.term = hard.term;
     }
 
-    /// Exempts the node's log entries at and after `from` from the check that synced entries
-    /// survive a crash.
+    /// Exempts the node's log entries from the given index onwards from the durability check.
     pub fn mark_uncertain(&mut self, node: u64, from: Option<LogIndex>) {
         if let (Some(promise), Some(from)) = (self.synced.get_mut(&node), from) {
             promise.entries.split_off(&from);

@@ -36,8 +36,7 @@ struct Append {
     acknowledged: Option<u64>,
     /// Whether the append was acknowledged after a forced reconfiguration.
     forced: bool,
-    /// The contents of the test's append-only lists as this append's transaction read them, if the
-    /// append was part of a transaction.
+    /// The lists that this append's transaction read, if any.
     seen: SeenLists,
 }
 
@@ -51,7 +50,6 @@ struct Read {
 
 #[derive(Default)]
 pub struct ClientHistory {
-    /// The operations that survived the forced reconfiguration, if there was one.
     surviving: Option<BTreeSet<i64>>,
     clock: u64,
     appends: BTreeMap<i64, Append>,
@@ -74,8 +72,8 @@ impl ClientHistory {
         started
     }
 
-    /// Records the operations that survive a forced reconfiguration. Any other write acknowledged
-    /// by the old configuration may be lost.
+    /// Records which operations survived a forced reconfiguration. Other acknowledged writes may be
+    /// lost.
     pub fn forced(&mut self, surviving: BTreeSet<i64>) {
         self.surviving = Some(surviving);
     }

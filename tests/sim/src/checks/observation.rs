@@ -12,15 +12,13 @@ pub struct MemberObservation<'a> {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The term in which the member was leader, if it was leader just before or just after
-    /// processing its input.
+    /// The term in which the member was leader just before or after processing its input, if any.
     pub led: Option<Term>,
     pub commit: LogIndex,
     /// The replica set membership before and after the member processed its input.
     pub memberships: [&'a Membership; 2],
 }
 
-/// Returns a digest for comparing entries cheaply.
 pub(super) fn digest_of(entry: &Entry) -> u64 {
     let kind = match entry.kind {
         EntryKind::TermStart => 0_u8,

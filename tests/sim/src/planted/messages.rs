@@ -26,7 +26,7 @@ impl MessageRewriter {
         }
     }
 
-    /// Rewrites a message sent by a member of a replica set with `voters` voters.
+    /// Rewrites an outgoing message to emulate the planted bug.
     pub fn on_send(&mut self, rule: Planted, message: &mut Message, voters: usize, last: LogIndex) {
         match rule {
             Planted::CountOldTerms => self.old_terms.rewrite(message, voters, last),
@@ -45,7 +45,7 @@ impl MessageRewriter {
     }
 }
 
-/// Grants votes that were rejected because the candidate's log is behind.
+/// A planted bug: a member votes for a candidate whose log is behind its own.
 #[derive(Default)]
 struct StaleLogVotes {
     requested: BTreeSet<(u64, u64, Term)>,
@@ -91,8 +91,7 @@ impl StaleLogVotes {
 struct DoubleVotes(BTreeSet<(u64, u64, Term)>);
 
 impl DoubleVotes {
-    /// Records a vote request that the member can only reject because it has already voted in that
-    /// term.
+    /// Records a vote request that is valid unless the member has already voted in that term.
     fn requested(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
         let Message::Consensus(message) = message else { return };
         let last = log.last_index();
@@ -135,8 +134,8 @@ impl OldTerms {
         if message.kind != ConsensusKind::Append {
             return;
         }
-        // If the message has entries of earlier terms, remove those of the current term. The old
-        // entries are then committed just by counting replicas, which Raft forbids.
+        // Send only the entries of earlier terms, if any, so that they commit by counting replicas,
+        // which Raft forbids.
         if message.entries.first().is_some_and(|first| first.term < message.term) {
             message.entries.retain(|entry| entry.term < message.term);
         }

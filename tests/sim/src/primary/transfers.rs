@@ -187,7 +187,6 @@ impl Primary {
         Ok(())
     }
 
-    /// Edits a row within the transaction and locks it.
     fn edit(
         &mut self,
         open: &mut OpenTransfer,
@@ -226,8 +225,7 @@ impl Primary {
         Ok(TransferStep::Committing(ticket, open.seen))
     }
 
-    /// Restarts the transaction on a fresh snapshot. Returns the row at `row_key` as the
-    /// transaction saw it before the restart.
+    /// Restarts the transaction on a fresh snapshot. Returns the row as it was in the old snapshot.
     fn restart(
         &mut self,
         open: &mut OpenTransfer,
@@ -245,7 +243,6 @@ impl Primary {
     }
 }
 
-/// Returns the two (account, amount) changes of an operation's transfer.
 fn transfer_of(OperationId(session, number): OperationId) -> [(i32, i64); 2] {
     let from = session % ACCOUNTS;
     let to = (from + 1 + number % (ACCOUNTS - 1)) % ACCOUNTS;

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 /// The number of 64-bit limbs needed to compare a 34-digit decimal with its nearest double, for any
 /// value from 2^-1075 to 2^1024.
 const LIMBS: usize = 24;
-/// The largest exponent of five whose power fits one limb.
+/// The largest `n` for which `5^n` fits in a `u64`.
 const FIVES_MAX: u32 = 27;
 
 /// An unsigned integer, least significant limb first.

@@ -110,7 +110,7 @@ impl Decimal {
         // squared without rounding.
         let exact = 2 * digit_count(digits) <= DIGITS_MAX + 1 && root * root == self;
         let wanted = if exact { preferred } else { EXPONENT_MIN };
-        // Append trailing zeros to bring the exponent down to `wanted`, as far as 34 digits allow.
+        // Append trailing zeros to approach the target exponent, up to 34 digits.
         let spare_digits = (DIGITS_MAX - digit_count(digits)) as i32;
         let exponent = wanted.max(from - spare_digits);
         root.quantize(exponent, Rounding::HalfEven).unwrap_or(root)

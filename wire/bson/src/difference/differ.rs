@@ -19,8 +19,8 @@ pub fn between(before: RawDoc<'_>, after: RawDoc<'_>) -> DocBuf {
     encode_diff(before, after, DiffMode::Minimal)
 }
 
-/// Returns the diff of an operator update in the shape of MongoDB's oplog. Assigned values are
-/// recorded in full, because oplog consumers look for them and not all support array truncation.
+/// Returns an update's diff in MongoDB's oplog format. Assigned values are recorded in full: oplog
+/// consumers expect them, and some do not support array truncation.
 pub fn by_operators(before: RawDoc<'_>, after: RawDoc<'_>, whole: &ReplacedPaths) -> DocBuf {
     encode_diff(before, after, DiffMode::Replaced(whole))
 }
@@ -34,8 +34,7 @@ fn encode_diff(before: RawDoc<'_>, after: RawDoc<'_>, mode: DiffMode<'_>) -> Doc
 /// Selects which nested values are recorded in full instead of as nested diffs.
 #[derive(Clone, Copy)]
 enum DiffMode<'w> {
-    /// Use a nested diff wherever possible. Record a value in full only if it keeps nothing of the
-    /// old value.
+    /// Use nested diffs, unless the new value shares nothing with the old one.
     Minimal,
     /// Record the values at these paths in full, and all other changes as nested diffs.
     Replaced(&'w ReplacedPaths),

@@ -72,8 +72,7 @@ fn apply_to_document(
 }
 
 struct Sections<'a> {
-    /// Maps each field name to the diff's change for it, and to whether the field has been found in
-    /// the document.
+    /// By field name: the change to apply, and whether the field was found in the document.
     changes: BTreeMap<&'a [u8], (Change<'a>, bool)>,
     updated: RawDoc<'a>,
     inserted: RawDoc<'a>,
@@ -232,8 +231,7 @@ fn parse_array_diff(
 
 /// A run of consecutive unchanged elements, copied in bulk.
 struct Run<'a> {
-    /// The remaining bytes of the document, starting at the first unchanged element that has not
-    /// been copied yet.
+    /// The rest of the document, from the first element not yet copied.
     bytes: &'a [u8],
     /// The remaining bytes of the document, starting at the most recently read element.
     last: &'a [u8],

@@ -16,7 +16,6 @@ pub struct ReplacedPaths {
     names: usize,
 }
 
-/// The empty subtree, returned for a field under which nothing was replaced.
 static EMPTY: ReplacedPaths = ReplacedPaths { below: BTreeMap::new(), names: 0 };
 
 impl ReplacedPaths {

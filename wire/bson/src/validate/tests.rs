@@ -7,7 +7,6 @@ fn check(bytes: &[u8]) -> Result<(), InvalidReason> {
     validate(bytes, DocumentLimits::default()).map(|_| ()).map_err(|invalid| invalid.reason)
 }
 
-/// Wraps encoded elements in a document with the correct length.
 fn wrap_elements(elements: &[u8]) -> Vec<u8> {
     let mut bytes = i32::try_from(elements.len() + 5).unwrap().to_le_bytes().to_vec();
     bytes.extend_from_slice(elements);

@@ -13,7 +13,6 @@ pub(crate) fn hex(text: &str) -> Vec<u8> {
     digits.chunks(2).map(byte).collect()
 }
 
-/// Builds a message from hex digits, prepending its length.
 fn framed(rest: &str) -> Vec<u8> {
     let rest = hex(rest);
     let mut message = i32::try_from(rest.len() + 4).unwrap().to_le_bytes().to_vec();
@@ -21,7 +20,6 @@ fn framed(rest: &str) -> Vec<u8> {
     message
 }
 
-/// Builds an OP_MSG with request id 7 from hex flags and sections.
 fn op_msg(flags: &str, sections: &str) -> Vec<u8> {
     framed(&format!("07000000 00000000 dd070000 {flags} {sections}"))
 }
@@ -274,7 +272,6 @@ fn oversized_document_error_reports_size() {
     );
 }
 
-/// Builds an OP_QUERY with request id 7.
 fn op_query(
     namespace: &str,
     number_to_return: i32,

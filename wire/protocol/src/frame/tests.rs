@@ -4,7 +4,6 @@ use super::*;
 use crate::header::MESSAGE_BYTES_MAX;
 use proptest::prelude::*;
 
-/// Builds a message of `length` bytes, filled with `fill` after the length prefix.
 fn message(length: usize, fill: u8) -> Vec<u8> {
     let mut message = i32::try_from(length).unwrap().to_le_bytes().to_vec();
     message.resize(length, fill);

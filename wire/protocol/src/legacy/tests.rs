@@ -170,7 +170,6 @@ fn legacy_op_codes_are_disabled_by_default() {
     assert_eq!(rejected, Err(Rejected::Closed(Violation::LegacyOpCode("OP_INSERT"))));
 }
 
-/// Encodes a reply and returns its flags, cursor id, `startingFrom` and documents.
 fn reply(request: &Request, answer: &Document) -> (i32, i64, i32, Vec<Document>) {
     let mut out = vec![9; 3];
     write_reply(&mut out, request.reply_to(), 8, MESSAGE_BYTES_MAX, |reply| {

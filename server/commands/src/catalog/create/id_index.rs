@@ -1,5 +1,4 @@
-//! The `idIndex` option of `create`, with which restores specify the `_id` index. It must match the
-//! default `_id` index.
+//! The `idIndex` option of `create`, sent by restore tools. It must match the default `_id` index.
 
 use super::super::index_spec;
 use super::options::invalid;

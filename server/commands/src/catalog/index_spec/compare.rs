@@ -94,8 +94,7 @@ fn describe_both(wanted: &IndexSpec, existing: &IndexSpec) -> String {
     )
 }
 
-/// Classifies two indexes as different, equivalent or identical. They have the same entries if key
-/// pattern, collation, uniqueness, sparseness and partial filter all match.
+/// Classifies two indexes as different, equivalent (same entries, different options) or identical.
 fn relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
     if are_text_indexes(a, b) {
         return text_index_relation(a, b);

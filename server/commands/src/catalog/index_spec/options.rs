@@ -235,8 +235,8 @@ pub fn version(spec: RawDoc<'_>) -> Result<i32> {
     }
 }
 
-/// Appends the index options to store, in the client's order. Skips the options listed in `own`,
-/// which are specific to the index type and normalised separately.
+/// Appends the index options to store, in the client's order. `own` lists type-specific options,
+/// which are handled elsewhere.
 pub fn append(spec: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
     for element in spec.iter().filter(|element| !own.contains(&element.key())) {
         match (element.key(), find(element.key())) {

@@ -133,8 +133,7 @@ fn check_no_overlap(projection: RawDoc<'_>, regular_fields: &[&str]) -> Result<(
     }
     let left = regular_fields.iter().filter(|name| included.is_empty() && !is_in(name, &excluded));
     let Some(name) = left.min_by(|a, b| a.split('.').cmp(b.split('.'))) else { return Ok(()) };
-    // MongoDB compares the sorted key fields with the sorted excluded paths, and its error code
-    // depends on which list ends first.
+    // MongoDB's error code depends on whether any excluded path sorts after this field.
     let has_more = excluded.iter().any(|path| path.split('.').gt(name.split('.')));
     Err(CommandError::location(
         if has_more { 7_246_209 } else { 7_246_210 },

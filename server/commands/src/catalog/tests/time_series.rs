@@ -180,7 +180,6 @@ fn coll_mod_changes_granularity_and_expiry() {
     );
 }
 
-/// A generated write to a time series. `of` is the value of the meta field.
 #[derive(Clone, Debug)]
 enum Change {
     Insert { of: i32, from: i64, count: i32 },
@@ -197,7 +196,6 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Returns the command that applies a change. Inserted measurements get ids starting at `next`.
 fn command(change: &Change, collection: &str, next: i32) -> Document {
     match *change {
         Change::Insert { of, from, count } => {

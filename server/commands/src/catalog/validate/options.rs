@@ -12,8 +12,7 @@ use quire_request::arguments::is_true;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SetMembership {
     Standalone,
-    /// The server is a single node that presents itself to this client as a replica set. It accepts
-    /// both the standalone and the replica set options of `validate`.
+    /// A standalone that appears to this client as a replica set. The options of both are allowed.
     Advertised,
     Member,
 }

@@ -58,8 +58,8 @@ fn step_down_error(host: &str) -> CommandError {
     )
 }
 
-/// Fields that are rewritten or dropped when a command is forwarded, because the primary trusts
-/// them more from a member than from a client.
+/// Fields that are rewritten or dropped on forwarding, because the primary trusts members more than
+/// clients.
 const REWRITTEN_FIELDS: &[&str] =
     &[IMPERSONATION_ARGUMENT, "$clusterTime", "$readPreference", "lsid", "maxTimeMS"];
 

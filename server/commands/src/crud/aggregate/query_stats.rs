@@ -38,7 +38,6 @@ mod tests {
     use quire_bson::{Binary, BinarySubtype, Document, doc};
     use quire_rig::{Rig, first_batch};
 
-    /// Returns the `$queryStats` entries for all commands except `aggregate`.
     fn query_stats(rig: &Rig, options: Document) -> Vec<Document> {
         let stage = doc! {"$queryStats": options};
         let all = rig.ok("admin", doc! {"aggregate": 1, "pipeline": [stage], "cursor": {}});

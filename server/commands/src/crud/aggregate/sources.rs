@@ -133,8 +133,8 @@ pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
         return Err(change_stream_in_view_error(server));
     }
     let known = SOURCES.iter().find(|(name, ..)| *name == source.name());
-    // `$listSessions` is also rejected in a view, because it runs only on the sessions collection,
-    // on which no view can be defined.
+    // The default rejects `$listSessions`: it runs only on the sessions collection, which cannot
+    // have views.
     let scope = known.map_or(SourceScope::Database, |(_, scope, _)| *scope);
     check_target(source.name(), scope, true)
 }
@@ -189,8 +189,8 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
     }
 }
 
-/// Rejects what an aggregation may not use in a transaction: explain, `$out`, `$merge`,
-/// `$unionWith`, `$changeStream`, and document-generating stages other than `$documents`.
+/// Rejects aggregation features that transactions do not allow: explain, `$out`, `$merge`,
+/// `$unionWith`, `$changeStream`, and source stages other than `$documents`.
 pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()> {
     let is_rejected = |name: &&str| {
         *name == STAGE || *name != "$documents" && SOURCES.iter().any(|(known, ..)| known == name)

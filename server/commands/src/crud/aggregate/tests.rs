@@ -214,8 +214,7 @@ fn long_query_yields_without_losing_documents() {
     );
     assert_eq!(sorted, [doc! {"_id": 6}, doc! {"_id": 13}, doc! {"_id": 20}]);
 
-    // This filter is slow enough that no machine finishes the count before the query has to yield
-    // its thread.
+    // A filter slow enough that the query must yield its thread on any machine.
     let slow = doc! {"$expr": {"$gte": [{"$sum": {"$range": ["$k", 200]}}, 0]}};
     let body = doc! {"count": "c", "query": slow};
     let request = quire_rig::request("db", body, &[]);

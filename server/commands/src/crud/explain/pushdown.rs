@@ -12,7 +12,7 @@ use quire_request::arguments::is_true;
 /// stages fail.
 pub(super) const MEMORY_LIMIT: i32 = 104_857_600;
 
-/// Moves the pipeline's stages into the plan tree, if all of them can be moved.
+/// Merges the pipeline into the plan tree if the whole pipeline is equivalent to a `find`.
 pub fn push_down_pipeline(plan: &mut ExplainData) {
     if plan.is_from_source() {
         return;

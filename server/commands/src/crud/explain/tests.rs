@@ -454,7 +454,6 @@ fn count_and_distinct_avoid_fetches() {
     );
 }
 
-/// Returns the numbers of keys and documents that a command examines, and its plan's stages.
 fn examined_counts(rig: &Rig, command: &Document) -> (i32, i32, Vec<String>) {
     let reply = rig.ok("db", doc! {"explain": command, "verbosity": "executionStats"});
     let shown = match reply.get_array("stages") {

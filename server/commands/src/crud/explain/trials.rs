@@ -19,8 +19,7 @@ use std::time::Instant;
 /// first batch.
 const FOUND_MAX: u64 = 101;
 
-/// The trial run of a rejected plan ends at its first yield after examining this many keys and
-/// documents.
+/// A rejected plan's trial run examines about this many keys and documents at most.
 const EXAMINED_MAX: u64 = 10_000;
 
 pub struct TriedPlan {

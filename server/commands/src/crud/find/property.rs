@@ -94,7 +94,6 @@ fn indexes() -> impl Strategy<Value = Vec<Document>> {
     prop::sample::subsequence(all, 0..=4)
 }
 
-/// Returns all matching documents in sort order, or `None` if parallel arrays prevent sorting.
 fn expected(documents: &[Document], filter: &Document, sort: &Document) -> Option<Vec<Document>> {
     let constants = Arc::new(Constants::default());
     let filter = Filter::parse(DocBuf::from(filter).as_raw(), &constants).unwrap();
@@ -116,7 +115,6 @@ fn keys(documents: &[Document], sort: &Document) -> Vec<Vec<u8>> {
     documents.iter().map(|doc| sort.key(DocBuf::from(doc).as_raw()).unwrap()).collect()
 }
 
-/// Runs a cursor command and returns the documents of all batches.
 fn found(rig: &Rig, find: Document) -> Vec<Document> {
     let mut reply = rig.ok("db", find);
     let mut all = Vec::new();
@@ -142,8 +140,7 @@ fn values(rig: &Rig, path: &str, filter: &Document, options: Document) -> Vec<Ve
     keys(&values.map(|value| doc! {"v": value}).collect::<Vec<_>>(), &doc! {"v": 1})
 }
 
-/// Normalises documents so that document and field order do not matter. `bytes` encodes values for
-/// comparison.
+/// Normalises documents so that document and field order do not matter.
 fn unordered(
     documents: &[Document],
     bytes: fn(RawValue<'_>) -> Vec<u8>,
@@ -172,7 +169,6 @@ fn as_key(value: RawValue<'_>) -> Vec<u8> {
     key
 }
 
-/// Returns the results of a command with indexes allowed, and with a forced collection scan.
 fn with_and_without_indexes(rig: &Rig, command: &Document) -> [Vec<Document>; 2] {
     [doc! {}, doc! {"hint": {"$natural": 1}}].map(|options| {
         let mut command = command.clone();

@@ -1,8 +1,6 @@
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Returns a test server with orders that reference customers; every tenth order has no matching
-/// customer.
 fn rig() -> Rig {
     let rig = Rig::new();
     let orders: Vec<Document> = (0..300).map(|n| doc! {"_id": n, "customer": n % 10}).collect();
@@ -21,7 +19,6 @@ fn aggregate(from: &str, stages: Vec<Document>) -> Document {
     doc! {"aggregate": from, "pipeline": stages, "cursor": {}}
 }
 
-/// Returns the number of documents examined since startup.
 fn examined(rig: &Rig) -> i64 {
     let status = rig.ok("admin", doc! {"serverStatus": 1});
     let metrics = status.get_document("metrics").unwrap();

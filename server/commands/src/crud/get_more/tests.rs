@@ -98,7 +98,6 @@ fn index_drop_kills_cursor() {
     assert_eq!(refused, (175, "index 'a_1' dropped".to_owned()));
 }
 
-/// Returns a test server with a capped collection that holds two documents and has a limit of five.
 fn capped() -> Rig {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 100_000, "max": 5});

@@ -34,7 +34,6 @@ impl SpillFile for File {
     }
 }
 
-/// Returns a test server with enough memory for only a few sorts of all its documents.
 fn rig(disk: DiskUse) -> Rig {
     let rig = Rig::with(Workspace { memory: Arc::new(MemoryBudget::new(1 << 20)), disk });
     let document = |n: i32| doc! {"_id": n, "n": n * 37 % 100, "text": "x".repeat(1000)};
@@ -48,7 +47,6 @@ fn open(rig: &Rig, stages: &[Document]) -> Document {
     rig.run("db", doc! {"aggregate": "c", "pipeline": stages.to_vec(), "cursor": cursor})
 }
 
-/// Drains a cursor and returns all values of a field, with the final error code (0 for success).
 fn rest(rig: &Rig, first: &Document, field: &str) -> (Vec<Bson>, i32) {
     let value = |document: &Document| document.get(field).cloned().unwrap_or(Bson::Null);
     let mut found: Vec<Bson> = first_batch(first).iter().map(value).collect();

@@ -1,7 +1,6 @@
 use quire_bson::{Bson, Document, ObjectId, RawValue, Timestamp, doc};
 use quire_rig::Rig;
 
-/// Returns the index and code of each write error.
 fn errors(reply: &Document) -> Vec<(i32, i32)> {
     let Ok(list) = reply.get_array("writeErrors") else { return Vec::new() };
     let error = |error: &Bson| {

@@ -20,7 +20,6 @@ fn command(more: Document) -> Document {
     command
 }
 
-/// Returns the (key, value) pairs of the results, sorted by key.
 fn values(results: &[Bson]) -> Vec<(String, f64)> {
     let one = |result: &Bson| {
         let result = result.as_document().unwrap();

@@ -16,8 +16,7 @@ const SHAPES_MAX: usize = 200;
 /// Maximum size of a representative query plus its settings.
 const BYTES_MAX: usize = 64 << 10;
 
-// The example query that defines a query shape, and its settings, are stored as binary data,
-// because they can contain `$`-prefixed field names.
+// Both fields are stored as binary data, because they can contain `$`-prefixed names.
 const QUERY: &str = "query";
 const SETTINGS: &str = "settings";
 
@@ -45,8 +44,7 @@ impl StoredQuerySettings {
         output.append_doc("representativeQuery", self.query.as_raw());
     }
 
-    /// Returns the query shape of the stored example query, in the database named by that query's
-    /// `$db` field.
+    /// Returns the shape of the representative query.
     fn shape(&self) -> Option<QueryShape> {
         let query = self.query.as_raw();
         QueryShape::of(query, query.get("$db")?.as_str()?)

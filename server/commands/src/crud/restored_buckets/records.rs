@@ -25,8 +25,7 @@ const LIMITS: DocumentLimits = DocumentLimits { bytes_max: USER_BYTES_MAX, depth
 pub(super) struct BucketRecord {
     /// The version of the bucket that was last unpacked into the time series collection.
     pub(super) applied: DocBuf,
-    /// A later version of the restored bucket, produced by oplog replay, that cannot be unpacked
-    /// into measurements yet.
+    /// A newer version of the bucket from oplog replay, which cannot be unpacked yet.
     pub(super) pending: Option<DocBuf>,
 }
 
@@ -144,9 +143,8 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         }))
     }
 
-    /// Fails if the time series has measurements but no records of restored buckets. In that case
-    /// it is unsafe to skip an oplog entry for an unknown bucket, because the entry might refer to
-    /// those measurements.
+    /// Fails if the time series has measurements but no bucket records, because skipping an oplog
+    /// entry for an unknown bucket would then be unsafe.
     pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
         let view = self.context.server.groups().replicated().documents.view();
         let first_row =

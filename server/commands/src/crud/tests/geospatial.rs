@@ -18,8 +18,6 @@ fn point(x: impl Into<Bson>, y: impl Into<Bson>) -> Document {
     doc! {"type": "Point", "coordinates": [x, y]}
 }
 
-/// Returns a test server with one document per geometry, with ids from 1, and a geospatial index of
-/// type `kind`.
 fn with_geometries(kind: &str, with_geometries: impl IntoIterator<Item = impl Into<Bson>>) -> Rig {
     let rig = Rig::new();
     index(&rig, doc! {"loc": kind});

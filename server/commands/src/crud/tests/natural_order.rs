@@ -3,7 +3,7 @@
 use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
 
-/// The insertion order, which is neither ascending nor descending by `_id`.
+/// Deliberately unsorted `_id`s, in insertion order.
 const FRUIT: [&str; 5] = ["pear", "apple", "quince", "fig", "cherry"];
 
 fn fruit() -> Rig {

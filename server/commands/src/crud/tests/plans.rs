@@ -4,8 +4,6 @@
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Returns a test server with skewed data: few documents are open, very few have failed, and some
-/// owners dominate.
 fn rig() -> Rig {
     let rig = Rig::new();
     let documents = (0..4000_i64).map(|n| {
@@ -35,7 +33,6 @@ fn rig() -> Rig {
     rig
 }
 
-/// Returns the total number of keys and documents that a query examines.
 fn work(rig: &Rig, find: &Document, hint: Option<String>) -> i32 {
     let mut find = find.clone();
     find.extend(hint.map(|hint| ("hint".to_owned(), hint.into())));

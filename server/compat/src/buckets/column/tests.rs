@@ -5,7 +5,6 @@ use quire_bson::{Bson, DateTime, Document, ObjectId, bson, doc};
 /// The Simple-8b marker for a missing 20-bit value.
 const MISSING: u64 = 0xF_FFFF;
 
-/// Builds a Simple-8b word that packs three 20-bit values.
 fn word(numbers: [u64; 3]) -> Vec<u8> {
     let [first, second, third] = numbers;
     (12 | first << 4 | second << 24 | third << 44).to_le_bytes().to_vec()

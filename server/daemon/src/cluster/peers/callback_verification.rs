@@ -66,9 +66,8 @@ impl Drop for LinkNonceGuard {
 }
 
 impl LinksShared {
-    /// Answers another member's verification request. The reply says whether this process opened
-    /// the connection identified by the request's nonce, and whether the node named in the request
-    /// is in this member's replica set configuration.
+    /// Tells a peer whether this process opened the connection with the given nonce, and whether
+    /// the given node is in this member's configuration.
     pub(super) fn attest(&self, opening: &Opening) -> PeerAttestation {
         PeerAttestation {
             opened_link: self.openings.contains(&opening.nonce),

@@ -106,8 +106,8 @@ pub(super) async fn connect(
     connect_any(resolved, timing).await
 }
 
-/// Connects back to a peer at the host name that it claims. Uses only the resolved addresses that
-/// match `caller`, the source address of the peer's connection, and fails if there are none.
+/// Connects back to a peer at the host name that it claims. Fails unless that name resolves to the
+/// peer's source address.
 pub(super) async fn connect_back(
     name: &mut HostResolver,
     caller: Option<IpAddr>,

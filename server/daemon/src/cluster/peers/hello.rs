@@ -55,8 +55,7 @@ pub(crate) struct PeerHello {
     pub(super) attestation: PeerAttestation,
 }
 
-/// A member's reply to a request that verifies a connecting peer's identity or its membership of
-/// the replica set.
+/// A member's answers when asked to vouch for a connecting peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAttestation {
     /// Whether the replying member opened a peer connection with the nonce given in the request.

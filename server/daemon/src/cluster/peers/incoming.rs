@@ -28,8 +28,8 @@ use tokio::time::timeout;
 /// probe usually still connects.
 const LIVENESS_PROBES_MAX: u32 = 10;
 
-/// How long a probe connection must stay open to show that the peer is alive. A live process keeps
-/// it open while waiting for a request; a dying one resets it.
+/// A peer counts as alive if a probe connection stays open this long. A dying process resets the
+/// connection.
 const LIVENESS_PROBE_WAIT: Duration = Duration::from_millis(20);
 
 /// Why an incoming link ended.
@@ -59,9 +59,9 @@ impl fmt::Display for LinkEndReason {
 }
 
 impl PeerLinks {
-    /// Serves a connection from another member, whose first request has started the peer handshake.
-    /// Returns when the connection should be closed. `frames` holds the bytes read after that
-    /// request, `caller` is the peer's IP address, and `remote` is its name in logs.
+    /// Serves a connection from another member until it should be closed. `first` is the request
+    /// that opened the handshake, and `frames` holds the bytes read after it. `remote` names the
+    /// peer in logs.
     pub(crate) async fn accept<S: Socket>(
         &self,
         mut stream: S,
@@ -149,9 +149,8 @@ impl LinksShared {
         }
     }
 
-    /// Serves a peer's separate connection for heartbeats and votes on the dedicated heartbeat
-    /// thread. The loss of this connection does not mark the peer as dead; only the peer's main
-    /// connection is used to detect that.
+    /// Serves a peer's connection for heartbeats and votes on the heartbeat thread. Losing this
+    /// connection does not mark the peer as dead.
     async fn serve_heartbeat_link<S: Socket>(
         self: &Arc<Self>,
         mut stream: S,

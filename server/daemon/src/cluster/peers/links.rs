@@ -72,9 +72,8 @@ pub(super) struct LinksShared {
 }
 
 impl PeerLinks {
-    /// Creates the transport between members. `host` is the `host:port` at which peers reach this
-    /// process. Nothing is sent or accepted before [`PeerLinks::attach`]. `points` holds the fail
-    /// points, if test commands are enabled.
+    /// Creates the transport, which is inactive until [`PeerLinks::attach`]. `host` is the
+    /// `host:port` at which peers reach this process.
     pub(crate) fn new(
         identity: Identity,
         host: String,

@@ -25,9 +25,9 @@ use tokio::time::timeout;
 /// Maximum capacity of the write buffer that is retained between writes.
 const RETAINED_BUFFER_BYTES_MAX: usize = 1 << 20;
 
-/// How many times to reconnect quickly to a peer that is suspected dead, while attempts end in a
-/// connection reset. Linux closes a killed process's connections before its listening socket, so
-/// the first attempt is usually reset rather than refused.
+/// Maximum quick reconnects to a possibly dead peer after connection resets. Linux closes a killed
+/// process's connections before its listening socket, so the first attempt is usually reset rather
+/// than refused.
 const QUICK_RETRIES_MAX: u32 = 10;
 const QUICK_RETRY_DELAY: Duration = Duration::from_millis(1);
 
@@ -35,7 +35,7 @@ const QUICK_RETRY_DELAY: Duration = Duration::from_millis(1);
 pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let timing = shared.timing;
     let mut backoff = timing.backoff_min;
-    // Remaining quick reconnects for deciding whether the peer is dead.
+    // Fast reconnect attempts left. A refused attempt shows that the peer is dead.
     let mut quick_retries = 0;
     let mut name = HostResolver::of(&peer.host);
     let _heartbeat_task =

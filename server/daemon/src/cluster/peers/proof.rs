@@ -25,8 +25,8 @@ pub(crate) struct Keys {
     is_optional: bool,
 }
 
-/// The side of the handshake that proves knowledge of the key. A proof is valid only for the side
-/// that made it, which prevents reflection attacks.
+/// Which side of the handshake made a proof. Binding a proof to its side prevents reflection
+/// attacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Opener,

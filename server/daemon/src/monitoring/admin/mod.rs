@@ -180,9 +180,8 @@ async fn detect_tls_and_serve(
     }
 }
 
-/// Returns whether the client is on this machine: its address is loopback or equals the address it
-/// connected to. A remote host cannot spoof the latter, since the replies would never leave this
-/// machine.
+/// Returns whether the client's address is loopback or the server's own address. A remote host
+/// cannot spoof these, since it would receive no replies.
 fn is_local_client(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> bool {
     let address = |end: Option<SocketAddr>| end.map(|end| end.ip().to_canonical());
     address(remote).is_some_and(|remote| remote.is_loopback() || address(reached) == Some(remote))

@@ -74,7 +74,6 @@ impl Port {
         TcpStream::connect(self.address).await.expect("connected")
     }
 
-    /// Sends a request and returns the status line, headers and body.
     async fn request(&self, head: &str) -> (String, String, String) {
         self.request_as("nobody", head).await
     }

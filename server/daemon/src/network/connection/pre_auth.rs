@@ -30,8 +30,8 @@ impl<S: Socket> ServedConnection<S> {
             ..self.limits()
         };
         let next = self.request_within(limits).await;
-        // The size limit is checked on the message header, before the body is consumed. A message
-        // that exceeds it can therefore still be read under the larger limit for logins.
+        // An oversized message is rejected before its body is read, so it can be retried under the
+        // larger limit for logins.
         let Err(CloseReason::ProtocolBroken(Violation::Length { length, .. })) = next else {
             return next;
         };

@@ -13,7 +13,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 
-/// Serves a connection over a socket pair. Returns the client's socket and the serving task.
 fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
     let (near, far) = UnixStream::pair().expect("a pair of sockets");
     let connection = ServedConnection::new(

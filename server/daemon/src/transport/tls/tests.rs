@@ -57,14 +57,12 @@ impl Files {
     }
 }
 
-/// Returns a TLS context whose certificate is issued by `authority`.
 pub(crate) fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
     Files::of(authority, &TestSubject::default()).open()
 }
 
 const CALLER: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// Connects `client` to `server` under the name `host`, and returns the result on each side.
 async fn connect_pair(
     client: &Arc<TlsContext>,
     server: &Arc<TlsContext>,

@@ -6,7 +6,6 @@ use quire_rig::{Rig, block_on, first_batch};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Starts a primary with three documents in `db.c` and an indexed collection `db.e`.
 fn primary() -> Rig {
     let rig = Rig::primary().with_documents((1..=3).map(|n| doc! {"_id": n}));
     rig.ok("db", doc! {"create": "e"});

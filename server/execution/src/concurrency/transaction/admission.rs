@@ -1,5 +1,4 @@
-//! Transaction locking and commit: write conflict detection against other writers, and planning of
-//! the commit's log entry.
+//! Write conflict detection for transactions, and building of their commit log entries.
 
 use super::{PROVISIONAL_BASE, Transaction, UncommittedChange};
 use crate::concurrency::batch::Draft;
@@ -76,8 +75,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Returns true if no other writer has modified or locked the row since the transaction read
-    /// it. The same must hold for the row's new unique index values.
+    /// Returns true if no other writer has modified or locked the row, or its new unique index
+    /// values, since the transaction read the row.
     fn may_write(
         &self,
         read: &ReadView,
@@ -226,9 +225,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Called at commit for a change to a row that the same transaction wrote earlier. Replaces the
-    /// row's placeholder timestamp with the real one, also in the row key if the key is a
-    /// timestamp.
+    /// At commit, replaces the placeholder timestamp of a row that the transaction wrote earlier.
+    /// Also updates the row key if that is a timestamp.
     fn resolve_provisional(
         &self,
         collection: &Collection,

@@ -115,7 +115,7 @@ impl<'a> OplogTransaction<'a> {
     }
 }
 
-/// The position of an `applyOps` command in its transaction's chain.
+/// The position of an `applyOps` command within its transaction.
 enum CommandEnd {
     Unsplit,
     /// More `applyOps` commands of the same transaction follow (`partialTxn`).

@@ -35,8 +35,7 @@ impl Percentiles {
         self.numbers.len()
     }
 
-    /// Returns the nearest-rank percentile: the first sorted number with at least this fraction of
-    /// all numbers at or below it.
+    /// Returns a percentile by the nearest-rank method.
     fn at(&self, fraction: f64) -> Bson {
         let rank = (fraction * self.numbers.len() as f64).ceil() as usize;
         self.numbers.get(rank.saturating_sub(1)).map_or(Bson::Null, |number| Bson::Double(*number))

@@ -31,8 +31,8 @@ impl Sum {
         Sum { doubles, seen_double: true, ..Sum::default() }
     }
 
-    /// Returns the floating-point total with its rounding error term. Returns `None` if no doubles
-    /// were added, or if inputs of other types affect the result's value or type.
+    /// Returns the sum of the doubles with its rounding error. Returns `None` if there are no
+    /// doubles, or if other inputs affect the result.
     pub(crate) fn as_doubles(&self) -> Option<Compensated> {
         let has_others = self.integers != 0 || self.seen_long || self.decimals.is_some();
         (self.seen_double && !has_others).then_some(self.doubles)

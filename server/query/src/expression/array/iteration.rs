@@ -44,8 +44,7 @@ fn element_name<'v>(name: Option<RawValue<'v>>) -> Result<&'v str> {
     Ok(name)
 }
 
-/// The expression that `$map`, `$filter` or `$reduce` evaluates for each array element. Its
-/// variables are the element, any that the operator adds, and optionally the element's index.
+/// The expression that `$map`, `$filter` or `$reduce` evaluates for each array element.
 #[derive(Debug)]
 struct ElementExpression {
     node: ExpressionNode,
@@ -53,7 +52,7 @@ struct ElementExpression {
 }
 
 impl ElementExpression {
-    /// Parses the per-element expression. `index` overrides the name of the index variable, `IDX`.
+    /// Parses the per-element expression. The index variable's name defaults to `IDX`.
     fn parse(
         parser: &mut Parser<'_>,
         node: RawValue<'_>,

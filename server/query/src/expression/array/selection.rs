@@ -169,8 +169,7 @@ impl LazyOperator for SortArray {
     }
 }
 
-/// Returns the value at a path through objects only, or null if missing. Unlike `$sort`, which uses
-/// an array's smallest or largest element, `$sortArray` compares whole arrays.
+/// Returns the value at `path`, or null if missing. Unlike `$sort`, does not look inside arrays.
 fn field<'v>(item: &'v Bson, path: &str) -> &'v Bson {
     let step = |value: &'v Bson, name| value.as_document().and_then(|doc| doc.get(name));
     path.split('.').try_fold(item, step).unwrap_or(&Bson::Null)

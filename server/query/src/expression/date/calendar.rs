@@ -8,7 +8,6 @@ pub(super) struct Civil {
     pub(super) year: i64,
     /// The month, from 1 to 12.
     pub(super) month: i64,
-    /// The day of the month, from 1 to 31.
     pub(super) day: i64,
     pub(super) hour: i64,
     pub(super) minute: i64,
@@ -39,7 +38,7 @@ impl Civil {
         let months = self.year.checked_mul(12)?.checked_add(self.month.checked_sub(1)?)?;
         let first = day_number(months.div_euclid(12), months.rem_euclid(12) + 1)?;
         let days = first.checked_add(self.day.checked_sub(1)?)?;
-        // Use 128 bits: the start of a day may be out of range while a later time on it is not.
+        // Use 128 bits: midnight may overflow an `i64` even if the final time fits.
         let wide = i128::from;
         let millis = wide(days) * wide(MILLIS_PER_DAY)
             + wide(self.hour) * 3_600_000
@@ -49,7 +48,6 @@ impl Civil {
         i64::try_from(millis).ok()
     }
 
-    /// Returns the number of days since the epoch.
     pub(super) fn days(self) -> i64 {
         day_number(self.year, self.month).map_or(0, |first| first.saturating_add(self.day - 1))
     }

@@ -109,8 +109,8 @@ impl Schema {
         Ok(schema)
     }
 
-    /// Parses a `$jsonSchema` stored in the catalog. Skips the checks for duplicates, which earlier
-    /// releases did not make.
+    /// Parses a `$jsonSchema` stored in the catalog. Tolerates duplicates, because earlier releases
+    /// accepted them.
     pub(crate) fn parse_stored(source: RawDoc<'_>) -> Result<Schema> {
         let _memory = WorkingMemory::of(copied_bytes(source))?;
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })

@@ -222,8 +222,7 @@ impl Running {
         Ok(())
     }
 
-    /// Returns the first value that `$densify` must cover in a partition whose smallest existing
-    /// value is `first`.
+    /// Returns the value at which `$densify` starts, given the partition's smallest value.
     fn first_step(&self, first: AxisPoint) -> AxisPoint {
         match self.spec.range.bounds {
             DenseBounds::Full => self.extent.map_or(first, |(least, _)| least),

@@ -56,7 +56,6 @@ impl DenseRange {
         Ok(DenseRange { step: number, unit, bounds: read_bounds(bounds, step, unit.is_some())? })
     }
 
-    /// Returns the value one step after `at`.
     pub(super) fn next(&self, at: AxisPoint) -> Result<AxisPoint> {
         Ok(match (at, self.unit) {
             (AxisPoint::Date(at), Some(unit)) => {

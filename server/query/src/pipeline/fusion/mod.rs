@@ -80,7 +80,7 @@ struct Running {
     spec: Arc<FusionSpec>,
     variables: Variables,
     chains: Vec<StageChain>,
-    /// Number of input pipelines, counted from the first, that have finished.
+    /// The number of leading input pipelines that have finished.
     finished: usize,
     candidates: FusionCandidates,
     /// The scored documents still to be emitted. Set once all input pipelines have finished.
@@ -116,8 +116,7 @@ impl Stage for Running {
         let mut flow = Flow::End;
         for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.is_input_ended())
         {
-            // An input pipeline of `$rankFusion` or `$scoreFusion` never reads other collections,
-            // so this push never pauses for such a read.
+            // Input pipelines never read other collections, so this call never pauses.
             if chain.push(row, &mut |row: PipelineRow<'_>| self.candidates.add(at, row))?
                 != Flow::End
             {

@@ -173,8 +173,8 @@ pub(super) fn parse_score_weight(weight: Option<RawValue<'_>>) -> Result<f64> {
     }
 }
 
-/// Returns the `$rankFusion` or `$scoreFusion` stage. Where possible it is preceded by a `$match`
-/// on the `$or` of its input pipelines' leading filters, so that the scan can use indexes.
+/// Returns the fusion stage, preceded if possible by a `$match` that ORs the inputs' leading
+/// filters, so that the scan can use indexes.
 fn stages(spec: RawValue<'_>, parsed: FusionSpec) -> Result<Vec<StageSpec>> {
     parsed.constants.metadata.add(MetadataKind::Score);
     let filter = common_filter(&parsed)?;

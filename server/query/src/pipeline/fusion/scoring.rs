@@ -38,7 +38,7 @@ pub(super) struct Scored {
     pub(super) id: Vec<u8>,
     pub(super) row: OwnedPipelineRow,
     pub(super) score: f64,
-    /// The rank or raw score from each input pipeline; `shares` holds their weighted contributions.
+    /// The rank or raw score from each input pipeline.
     marks: Vec<Option<f64>>,
     shares: Vec<f64>,
 }

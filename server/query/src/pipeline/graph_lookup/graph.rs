@@ -144,14 +144,14 @@ impl Graph {
         true
     }
 
-    /// Returns the id under which to index a document with this `connectToField` value, or `None`
-    /// if the value is not part of the current query.
+    /// Returns the id of a `connectToField` value, or `None` if the current query does not search
+    /// for it.
     fn incoming_edge(&mut self, value: RawValue<'_>) -> Option<usize> {
         if self.is_full_scan {
             return Some(self.value(value));
         }
-        // Match the document only against the join values of the current query on the foreign
-        // collection. Other values are handled by earlier or later queries.
+        // Ignore join values that the current foreign query did not ask for; other queries handle
+        // them.
         let known = self.values.get(&join_key(&mut self.scratch, value, &self.order)).copied();
         known.filter(|number| self.searched.contains(number))
     }
@@ -171,8 +171,7 @@ impl Graph {
         self.found.get(value).map_or(&[], IdList::as_slice)
     }
 
-    /// Returns the ids that the graph assigned to the `connectFromField` values of the document
-    /// `node`.
+    /// Returns the ids of a node's `connectFromField` values.
     pub(super) fn next(&self, node: usize) -> &[usize] {
         self.nodes.get(node).map_or(&[], |node| node.next.as_slice())
     }
@@ -188,7 +187,7 @@ impl Graph {
         }
     }
 
-    /// Returns which memory limit the graph has exceeded since it last released memory, if any.
+    /// Returns the memory limit that was exceeded since the last `release`, if any.
     pub(super) fn full(&self) -> Option<MemoryLimitHit> {
         self.full
     }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub(super) struct GraphWalk {
     spec: Arc<Spec>,
     variables: Variables,
-    /// One graph traversal for each row being processed. These rows are at the front of the batch.
+    /// One graph traversal per row in progress, in batch order.
     traversals: VecDeque<Traversal>,
     /// Maximum number of simultaneous traversals.
     traversals_max: usize,
@@ -53,8 +53,7 @@ impl GraphWalk {
         &self.graph
     }
 
-    /// Completes the `$graphLookup` traversals of the first input row and of the rows batched with
-    /// it. Returns false if the CPU time slice expired first.
+    /// Completes the traversals of the current batch. Returns false if the CPU time slice expires.
     pub(super) fn run(
         &mut self,
         rows: &LookupRowBatch,
@@ -80,7 +79,6 @@ impl GraphWalk {
         Ok(true)
     }
 
-    /// Removes and returns the first row's traversal.
     pub(super) fn take_first(&mut self) -> Option<Traversal> {
         let first = self.traversals.pop_front()?;
         self.graph.release(first.held);

@@ -26,8 +26,7 @@ type StartWithN = fn(usize, &ValueOrder) -> AccumulatorSlot;
 enum Syntax {
     /// The operand is a single expression.
     Plain(Start),
-    /// The operand is a single expression, and the accumulator exists only from the given MongoDB
-    /// version.
+    /// Like `Plain`, but available only since the given MongoDB version.
     Since(Vocabulary, Start),
     /// The operand is an empty object, `{}`.
     Empty(Start),
@@ -149,8 +148,7 @@ impl Accumulation {
         })
     }
 
-    /// Returns the `sortBy` pattern of `$top`, `$bottom` and their N variants. Other accumulators
-    /// read only their argument.
+    /// Returns the `sortBy` pattern of `$top`, `$bottom` and their N variants.
     pub(super) fn ranking(&self) -> Option<&SortPattern> {
         match &self.init {
             AccumulatorInit::Ranked(_, pattern, _) => Some(pattern),
@@ -166,7 +164,6 @@ impl Accumulation {
         }
     }
 
-    /// Adds the subfields of `field` that the accumulator reads to `reads`.
     pub(super) fn add_reads_below(&self, field: &str, reads: &mut FieldSet) {
         reads.extend(&self.argument.reads_below(field));
         if self.ranking().is_some_and(|pattern| pattern.names().any(|name| name == field)) {
@@ -174,7 +171,7 @@ impl Accumulation {
         }
     }
 
-    /// Returns whether `n` is non-constant and must be evaluated per group.
+    /// Returns whether the accumulator's `n` argument must be evaluated per group.
     pub(super) fn depends_on_group_key(&self) -> bool {
         match &self.init {
             AccumulatorInit::Counted(n, _) | AccumulatorInit::Ranked(Some(n), ..) => {

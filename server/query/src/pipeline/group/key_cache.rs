@@ -28,8 +28,7 @@ struct CacheSlot {
 }
 
 impl GroupKeyCache {
-    /// Returns the cached group for `field`'s value. `groups` is the current number of groups; the
-    /// cache is bypassed when there are many.
+    /// Returns the cached group for the field's value. Bypasses the cache if there are many groups.
     #[inline]
     pub(super) fn find(&self, field: RawElement<'_>, groups: usize) -> Option<usize> {
         if groups > GROUPS_MAX {
@@ -40,8 +39,7 @@ impl GroupKeyCache {
         is_same.then_some(cached.group)
     }
 
-    /// Caches the group for `field`'s value, unless the value is long or `groups`, the current
-    /// number of groups, is large.
+    /// Caches the group of a field value, unless the value is long or there are many groups.
     pub(super) fn insert(&mut self, field: RawElement<'_>, group: usize, groups: usize) {
         let value = field.value_bytes();
         if groups > GROUPS_MAX || value.len() > VALUE_BYTES_MAX {
@@ -61,7 +59,6 @@ impl GroupKeyCache {
     }
 }
 
-/// Hashes a value to a cache index by its first and last eight bytes, where values usually differ.
 fn slot_of(value: &[u8]) -> usize {
     let word = |bytes: Option<&[u8; 8]>| bytes.map(|bytes| u64::from_le_bytes(*bytes));
     let few = || value.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));

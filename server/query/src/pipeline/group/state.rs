@@ -20,7 +20,7 @@ pub(super) trait AccumulatorState: Send {
     fn load(&mut self, saved: Bson) -> Option<Growth>;
 }
 
-/// The number of bytes by which a state grew.
+/// The growth of an accumulator's state, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Growth(pub(super) usize);
 
@@ -81,17 +81,16 @@ impl AccumulatorSlot {
             }
     }
 
-    /// Fast path: adds the accumulator's argument to an unboxed integer or double sum. Returns
-    /// false and changes nothing if the state is not such a sum, the argument needs evaluating or
-    /// is not a number, or the result does not fit.
+    /// Fast path: adds a numeric field or constant to an integer or double sum. Returns false,
+    /// changing nothing, if the general path is needed.
     #[inline]
     pub(super) fn try_add_inline(&mut self, argument: &Expression, env: Env<'_>) -> bool {
         let is_inline = !matches!(self, AccumulatorSlot::Other(_));
         is_inline && argument.number_in(env).is_some_and(|number| self.add_inline(number))
     }
 
-    /// Adds a number to the integer or double sum stored directly in this slot. Returns false if
-    /// the slot has no such sum, or the sum cannot take the number.
+    /// Adds a number to this slot's inline sum. Returns false if there is none or the number does
+    /// not fit.
     fn add_inline(&mut self, number: Number) -> bool {
         match self {
             AccumulatorSlot::Integers(sum) => match (sum.with(number), number) {

@@ -29,11 +29,10 @@ pub(super) struct GroupTable {
     recent: GroupKeyCache,
     key: Vec<u8>,
     ids: Vec<Bson>,
-    /// One state per accumulated field for each group, stored contiguously.
+    /// The accumulator states of all groups, stored group by group.
     states: Vec<AccumulatorSlot>,
     memory: StageMemory,
-    /// The spill files, to which documents of new groups are written once the memory limit has been
-    /// reached.
+    /// Spill files for documents of new groups, once the memory limit is reached.
     spill: Option<GroupSpill>,
     spills: u64,
 }
@@ -86,8 +85,8 @@ impl GroupTable {
         self.add_to(spec, env, at)
     }
 
-    /// Hot path: adds a document to the existing group at index `at`, passing each argument
-    /// directly to its state.
+    /// Hot path: adds a document to an existing group, passing each argument directly to its
+    /// accumulator.
     fn add_to(&mut self, spec: &GroupSpec, env: Env<'_>, at: usize) -> Result<()> {
         let mut held = 0_usize;
         let first = at.saturating_mul(spec.fields.len());
@@ -121,8 +120,8 @@ impl GroupTable {
         self.accumulate(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
     }
 
-    /// Passes already evaluated accumulator arguments to the group at index `at`. Counts the
-    /// group's added memory, plus `held` more bytes, against the memory limit.
+    /// Feeds evaluated arguments to one group's accumulators. Charges their growth, plus `held`
+    /// bytes, to the memory limit.
     fn accumulate<'a>(
         &mut self,
         spec: &GroupSpec,

@@ -37,8 +37,8 @@ impl AbsorbedUnwind {
         }
     }
 
-    /// Emits one output row for each match of `row`, resuming where the last call stopped. The
-    /// returned flag is true once all its matches have been emitted.
+    /// Emits one output row per match of `row`, resuming where the last call stopped. Also returns
+    /// whether all matches have been emitted.
     pub(super) fn emit_matches(
         &mut self,
         row: PipelineRow<'_>,
@@ -56,7 +56,7 @@ impl AbsorbedUnwind {
         self.end(row, output)
     }
 
-    /// Emits a row joined with its only matching document. `kept` selects the output fields.
+    /// Emits a row joined with its only match.
     pub(super) fn emit_single_match(
         &mut self,
         row: PipelineRow<'_>,
@@ -67,7 +67,7 @@ impl AbsorbedUnwind {
         self.join(row, document, Some(kept), 0, output)
     }
 
-    /// Emits a row once per match streamed from `cursor`. Also returns whether the row is finished.
+    /// Emits one row per match. The returned flag is true once the input row is finished.
     pub(super) fn stream_matches(
         &mut self,
         row: PipelineRow<'_>,
@@ -121,7 +121,7 @@ impl AbsorbedUnwind {
         }
     }
 
-    /// Finishes a row. With `preserveNullAndEmptyArrays`, a row without matches is emitted once.
+    /// Finishes an input row. With `preserveNullAndEmptyArrays`, emits it if it had no matches.
     fn end(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<(Flow, bool)> {
         let found = std::mem::take(&mut self.emitted);
         if found > 0 || !self.unwind.preserve {

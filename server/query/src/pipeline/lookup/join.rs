@@ -34,9 +34,8 @@ pub(super) struct Join {
 #[derive(Debug)]
 pub(super) enum Local {
     Field(FieldPath),
-    /// The index of a `let` variable that the sub-pipeline's `$expr` compares with the foreign
-    /// field. A join on this variable finds a superset of the matches, which the sub-pipeline then
-    /// filters.
+    /// The index of the `let` variable that `$expr` compares with the foreign field. The join finds
+    /// a superset of the matches, which the sub-pipeline filters.
     Variable(usize),
 }
 
@@ -95,8 +94,8 @@ impl Join {
         only.filter(|value| count == 1 && !matches!(value, RawValue::Array(_)))
     }
 
-    /// Returns whether the row's local field is byte-identical to `id`. Values with different bytes
-    /// may still be numerically equal.
+    /// Returns whether the row's local field has the same type and bytes as this `_id`. If not,
+    /// they may still be numerically equal.
     #[inline]
     pub(super) fn has_bytes_of(&self, row: PipelineRow<'_>, id: RawElement<'_>) -> bool {
         let Local::Field(path) = &self.local else { return false };
@@ -153,7 +152,7 @@ impl Join {
         ))
     }
 
-    /// Returns the rows' keys and a range query that covers them, or `None` if no suitable range
+    /// Returns the input rows' join keys and a range query that covers them, if a suitable range
     /// exists.
     pub(super) fn range<'a>(
         &self,
@@ -163,8 +162,8 @@ impl Join {
         self.range_in_order(rows.clone(), order).or_else(|| self.range_of_any(rows, order))
     }
 
-    /// Builds the join keys and a range query for input documents that have one key each and are
-    /// sorted by it.
+    /// Builds the join keys and a range query. Each input document must have one key, and the keys
+    /// must be sorted.
     fn range_in_order<'a>(
         &self,
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)>,

@@ -16,7 +16,7 @@ pub(super) enum RowMatches {
 }
 
 impl RowMatches {
-    /// Passes the matches to `take`, starting at index `from`, until it asks to stop.
+    /// Calls `take` on each match from index `from` on. The callback can stop the iteration.
     pub(super) fn for_each_match(
         &self,
         table: Option<&JoinTable>,

@@ -36,8 +36,8 @@ impl JoinKeyIndex {
         JoinKeyIndex::Hashed { by_key, is_closed: true, pending: Vec::new() }
     }
 
-    /// Records a join key of the current foreign document. An index that is restricted to known
-    /// keys ignores all other keys.
+    /// Records a join key of the current foreign document, unless the index is limited to other
+    /// keys.
     pub(super) fn record_key(&mut self, key: &[u8]) {
         match self {
             JoinKeyIndex::Hashed { by_key, is_closed, pending } => {
@@ -84,8 +84,8 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Returns the positions of the next input document's matches, if the input is sorted by join
-    /// key so that no lookup is needed.
+    /// Returns the positions of the next input document's matches, or `None` if the input is not
+    /// sorted by join key.
     pub(super) fn of_next_row(&self) -> Option<JoinPositions> {
         match self {
             JoinKeyIndex::Hashed { .. } => None,
@@ -99,8 +99,8 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Returns the deduplicated positions of the documents that match any of the next row's `keys`,
-    /// in insertion order.
+    /// Returns the positions of the documents that match any key, in insertion order and without
+    /// duplicates.
     pub(super) fn of_row(&self, keys: &[JoinKey]) -> JoinPositions {
         let JoinKeyIndex::Hashed { by_key, .. } = self else {
             return self.of_next_row().unwrap_or_default();

@@ -86,8 +86,8 @@ impl MergeJoin {
 }
 
 impl MergedRows<'_> {
-    /// Skips input documents whose join value is less than the `_id` of the foreign document
-    /// `found`. Returns whether the next input document matches `found`.
+    /// Skips input rows whose join value is below the foreign document's `_id`. Returns whether the
+    /// next row matches.
     fn advance_to(&mut self, found: RawDoc<'_>, order: &ValueOrder) -> bool {
         let Some(id) = found.find("_id") else { return false };
         // Fast path: the next row usually matches, with a byte-identical value.
@@ -107,8 +107,8 @@ impl MergedRows<'_> {
         false
     }
 
-    /// Emits the first waiting input document joined with the foreign document `found`, if `found`
-    /// passes the `$match` that was merged into the `$lookup`.
+    /// Joins the first waiting input document with a foreign document and emits the result. Skips
+    /// foreign documents that fail the `$match` merged into the `$lookup`.
     fn emit_first(&mut self, found: PipelineRow<'_>, kept: &mut FieldPicker) -> Result<Flow> {
         let Some(first) = self.waiting.take_first() else { return Ok(Flow::End) };
         if let Some(filter) = &self.unwound.filter

@@ -80,8 +80,7 @@ struct Running {
     table_rows: usize,
     /// True once the foreign collection has proved too large to cache.
     is_too_large: bool,
-    /// The open sub-pipeline cursor for the first input document of the batch; `found` collects its
-    /// results.
+    /// The open sub-pipeline cursor for the batch's first input document.
     inner: Option<ForeignCursor>,
     found: ArrayBuilder,
     /// True if the result of an uncorrelated sub-pipeline was too large to cache.
@@ -218,8 +217,8 @@ impl Running {
         Ok(flow)
     }
 
-    /// Emits the batch's first input document with its matches. Also returns whether all of its
-    /// output has been emitted.
+    /// Emits the first waiting row with its matches. The flag is true once that row is fully
+    /// emitted.
     fn emit_first(
         &mut self,
         output: &mut dyn Output,
@@ -260,7 +259,7 @@ impl Running {
         }
     }
 
-    /// Finds the matches for the first row. Returns false if the time slice expired first.
+    /// Finds the matches for the first buffered row. Returns false if the time slice expires.
     fn join_first(&mut self, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         if self.joined.is_some() {
             return Ok(true);
@@ -311,17 +310,15 @@ impl Running {
         self.read_inner(foreign)
     }
 
-    /// Returns where the join table holds the documents that match the first input document.
-    /// Returns `None` unless the input is sorted by join key and the matching documents can be
-    /// emitted unchanged.
+    /// Returns the join table positions of the next input row's matches. Returns `None` unless the
+    /// input is sorted by join key and the matches can be emitted unchanged.
     fn known_positions(&self) -> Option<JoinPositions> {
         let emits_unchanged = self.unwound.is_some() && self.spec.stages.is_empty();
         self.table.as_ref().filter(|_| emits_unchanged)?.of_next_row()
     }
 
-    /// Returns whether sub-pipeline results are streamed rather than collected. Streaming requires
-    /// a following `$unwind`, and a result that either differs per input row or is too large to
-    /// cache.
+    /// Returns whether sub-pipeline results are streamed. This requires a following `$unwind`, and
+    /// results that differ per input row or are too large to cache.
     fn streams_results(&self) -> bool {
         self.unwound.is_some() && (self.spec.runs_per_row() || self.result_too_large)
     }
@@ -360,8 +357,8 @@ impl Running {
         Ok(true)
     }
 
-    /// Finds the first row's matches by join key, in foreign collection order. Returns `None` if
-    /// the time slice expired first.
+    /// Finds the foreign documents that join with the first waiting row, in collection order.
+    /// Returns `None` if the time slice expires.
     fn matching(
         &mut self,
         foreign: &mut dyn ForeignCollections,
@@ -401,15 +398,15 @@ impl Running {
                 ));
             }
         };
-        // The matching documents exceed the memory limit. If there is a sub-pipeline, it may reduce
-        // them, so run a separate query for the first input document.
+        // The matches exceed the memory limit. A sub-pipeline may reduce them, so if there is one,
+        // query for the first input document alone.
         match spec.stages.is_empty() {
             true => Err(self.memory_error(full)),
             false => self.search_for_first(join).map(Some),
         }
     }
 
-    /// Builds a query on the foreign collection for the first input row of the batch alone.
+    /// Builds a foreign query for only the first waiting row.
     fn search_for_first(&self, join: &Join) -> Result<KeyLookupResult> {
         let constants = &self.spec.constants;
         let first = self.waiting.first().map(|first| (first.row, first.variables));

@@ -1,8 +1,7 @@
 //! An index of the `$lookup` join table for input documents that arrive sorted by join key.
 //!
-//! When related documents are inserted into both collections at about the same time, the foreign
-//! documents usually have the same order. Each foreign key is then found at or just after the
-//! previous one, so keys are merged rather than hashed, and need no individual allocation.
+//! The foreign documents often have the same order, so each foreign key is found at or just after
+//! the previous one. This avoids hashing and allocating each key.
 
 use smallvec::SmallVec;
 use std::cmp::Ordering;
@@ -22,8 +21,7 @@ pub(super) struct SortedJoinKeys {
     positions: Vec<SmallVec<[usize; 2]>>,
     /// Where the previous key search ended: the index of that key, or its insertion point.
     at: usize,
-    /// The positions, among the sorted join keys, of the keys that the current foreign document
-    /// has.
+    /// The indexes of the current foreign document's join keys.
     pending: Vec<usize>,
 }
 
@@ -78,8 +76,8 @@ impl SortedJoinKeys {
         !self.pending.is_empty()
     }
 
-    /// Records the current foreign document's position in the join table under each of its join
-    /// keys that matches an input document. Returns the number of those keys.
+    /// Stores the current foreign document's position under each matching join key. Returns the
+    /// number of keys.
     pub(super) fn put(&mut self, position: usize) -> usize {
         let count = self.pending.len();
         for number in self.pending.drain(..) {

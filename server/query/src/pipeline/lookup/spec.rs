@@ -55,8 +55,8 @@ pub(super) struct LookupStage {
     pub(super) unwound: Option<AbsorbedUnwind>,
     /// The input fields to retain while a row waits in the batch.
     pub(super) local_fields: FieldSet,
-    /// The fields to read from foreign documents: those that the sub-pipeline needs or, if there is
-    /// none, those that later stages need.
+    /// The foreign fields needed by the sub-pipeline, or by later stages if there is no
+    /// sub-pipeline.
     pub(super) foreign_fields: FieldSet,
 }
 

@@ -1,10 +1,9 @@
-//! Adaptive choice of the `$lookup` join strategy.
+//! Adaptive choice of the `$lookup` join strategy, per batch of input documents.
 //!
-//! | join keys of a batch of input documents | strategy |
-//! |---|---|
-//! | match most foreign documents in their range | one range scan; a merge join if the input is sorted by the `_id` that it references |
-//! | match few foreign documents in their range | an index lookup per key |
-//! | are so many that a full scan costs less than the lookups | a hash join with the whole collection, if it fits in memory |
+//! - If the join keys match most foreign documents in their range: one range scan, or a merge join
+//!   if the input is sorted by the referenced `_id`.
+//! - If they match few: an index lookup per key.
+//! - If a full scan costs less than the lookups: a hash join, if the collection fits in memory.
 
 use super::super::foreign::ForeignSize;
 use super::super::memory::STAGE_BYTES_MAX;
@@ -23,7 +22,7 @@ const BACKOFF_EXPONENT_MAX: u32 = 6;
 pub(super) struct JoinStrategyChooser {
     /// Number of keys looked up in an index so far.
     searched: u64,
-    /// Number of consecutive range scans that were abandoned because too few documents matched.
+    /// Number of consecutive range scans abandoned because too few documents matched.
     sparse_scans: u32,
     /// Number of batches to go before a range scan is tried again.
     backoff: u32,
@@ -34,7 +33,7 @@ pub(super) struct JoinStrategyChooser {
 }
 
 impl JoinStrategyChooser {
-    /// Returns whether to try a range scan for the next batch, and counts down the backoff.
+    /// Returns whether to try a range scan for the next batch. Decrements the backoff counter.
     pub(super) fn tries_range(&mut self) -> bool {
         let tries = self.backoff == 0;
         self.backoff = self.backoff.saturating_sub(1);
@@ -66,7 +65,7 @@ impl JoinStrategyChooser {
         self.pruned_size = size.or(self.pruned_size);
     }
 
-    /// Returns whether loading the whole collection is cheaper than looking up `keys` more keys.
+    /// Returns whether loading the whole collection is cheaper than further index lookups.
     pub(super) fn prefers_full_scan(
         &mut self,
         keys: usize,

@@ -46,7 +46,7 @@ pub(super) struct JoinTable {
     count: usize,
     by_key: JoinKeyIndex,
     key: Vec<u8>,
-    /// For a range scan, the number of documents that matched no row.
+    /// For a range scan, the number of foreign documents that matched no input row.
     unmatched: Option<usize>,
     order: ValueOrder,
     memory: StageMemory,
@@ -62,7 +62,7 @@ pub(super) enum TableProgress {
     Complete,
     Paused,
     Full(MemoryLimitHit),
-    /// Most documents in the scanned range match no row.
+    /// Most of the scanned foreign documents match no input row.
     Sparse,
     /// `$lookup` uses a merge join instead of building a join table.
     Merged,
@@ -88,7 +88,8 @@ impl JoinTable {
         }
     }
 
-    /// Creates a table for the next `rows` input rows, from a cursor over their whole key range.
+    /// Creates a table for the next `rows` input documents. `cursor` scans the foreign documents
+    /// between their lowest and highest join keys.
     pub(super) fn of_range(
         cursor: ForeignCursor,
         rows: usize,
@@ -110,8 +111,7 @@ impl JoinTable {
         JoinTable { picker: FieldPicker::new(fields), ..self }
     }
 
-    /// Returns the size of an in-memory table that keeps only some fields of its documents. Returns
-    /// `None` for any other table, or an empty one.
+    /// Returns the table's size if it is in memory, is not empty, and stores only selected fields.
     pub(super) fn pruned_size(&self) -> Option<ForeignSize> {
         let is_in_memory = matches!(self.documents, JoinedDocuments::InMemory(_));
         let is_less = is_in_memory && !self.picker.picks_all() && self.count > 0;
@@ -208,8 +208,8 @@ impl JoinTable {
         }
     }
 
-    /// Spills the join table's documents to disk. If disk use is not allowed or they are already
-    /// spilled, returns the memory limit error `full` that was passed in.
+    /// Spills the documents to disk. Returns the given limit error if disk use is forbidden or they
+    /// are already spilled.
     fn spill(&mut self, full: MemoryLimitHit) -> Result<Option<MemoryLimitHit>> {
         let (JoinedDocuments::InMemory(documents), DiskUse::Allowed(store)) =
             (&mut self.documents, &self.disk)

@@ -11,8 +11,8 @@ use crate::pipeline::parsed::Pipeline;
 use quire_errors::Result;
 
 impl Running {
-    /// Loads the foreign documents that match the first waiting input documents into the join
-    /// table. Returns `Full` if the matches for a single input document do not fit.
+    /// Loads the join table for the first buffered input documents. Returns `Full` if a single
+    /// document's matches do not fit.
     pub(super) fn fill_table(
         &mut self,
         join: &Join,
@@ -56,8 +56,8 @@ impl Running {
         }
     }
 
-    /// Chooses a join strategy for the first waiting input documents and opens its foreign query.
-    /// Returns the join table to fill, or `None` if a merge join was started instead.
+    /// Chooses a join strategy for the buffered input and opens the foreign query. Returns the
+    /// table to fill, or `None` for a merge join.
     fn open_table(
         &mut self,
         join: &Join,
@@ -107,9 +107,11 @@ impl Running {
         Ok(Some(table.with_fields(&self.foreign_fields)))
     }
 
-    /// Starts a merge join if the foreign field is `_id` and the rows have strictly ascending join
-    /// values. Returns false otherwise. A merge join is not used with `preserveNullAndEmptyArrays`,
-    /// which could require emitting several rows for one foreign document.
+    /// Starts a merge join if the foreign field is `_id` and the input's join values are strictly
+    /// ascending. Returns false otherwise.
+    ///
+    /// Not used with `preserveNullAndEmptyArrays`, which could emit several rows per foreign
+    /// document.
     fn start_merge(&mut self, join: &Join, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         let drops_unmatched = self.unwound.as_ref().is_some_and(|unwound| !unwound.unwind.preserve);
         let is_by_id = join.foreign.as_str() == "_id" && self.strategy.may_merge();
@@ -146,14 +148,13 @@ impl Running {
         Some(wanted)
     }
 
-    /// Opens a cursor that runs `stages` on the foreign collection.
     fn open(
         &self,
         stages: Pipeline,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<ForeignCursor> {
-        // Pass the current variables to the foreign pipeline. If it reads a view, the view's
-        // variables use the slots that follow them.
+        // Pass the current variables to the foreign pipeline. A view's own variables are numbered
+        // after them.
         let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
         let pipeline = self.spec.source.clone().then(stages).with_variables(variables.clone());
         let constants = &self.spec.constants;

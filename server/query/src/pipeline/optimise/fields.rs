@@ -35,8 +35,8 @@ pub(super) fn prune_fields(stages: &mut [StageSpec]) {
     }
 }
 
-/// Returns whether the field order of a stage's input can affect the pipeline's result.
-/// `downstream` is the same property for the stage's output.
+/// Returns whether the order of fields in a stage's input can affect the pipeline's result.
+/// `downstream` tells whether their order in its output can.
 fn exposes_field_order(stage: &StageSpec, downstream: bool) -> bool {
     let is_whole = |reads: &FieldSet| matches!(reads, FieldSet::AllBut(_));
     match &stage.kind {
@@ -59,7 +59,7 @@ pub(in crate::pipeline) fn needed_for(stages: &[StageSpec], wanted: FieldSet) ->
     stages.iter().rev().fold(wanted, |wanted, stage| needed_before(stage, wanted))
 }
 
-/// Returns the subfields of `field` that `stages` need, assuming that their whole output is used.
+/// Returns the subfields of `field` needed to produce the stages' full output.
 pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> FieldSet {
     let mut needed = FieldSet::NONE;
     for stage in stages.iter().take(LOOKAHEAD_STAGES_MAX) {

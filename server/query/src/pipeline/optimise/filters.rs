@@ -26,8 +26,8 @@ pub(super) fn push_down(
 ) -> Result<()> {
     let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
-    // Move the filter ahead of an earlier filter only if it can also move ahead of a stage before
-    // that filter. Adjacent filters therefore keep their original order.
+    // Pass an earlier filter only in order to pass a stage before it, so that adjacent filters keep
+    // their order.
     let mut push_down = placed.len();
     for at in (0..placed.len()).rev() {
         checkpoint()?;
@@ -64,9 +64,8 @@ pub(super) fn push_down(
     Ok(())
 }
 
-/// Inserts a `$match` with `conditions` at position `push_down`, or merges them into a `$match`
-/// directly before it. Merging keeps the number of stages low, since each stage costs time per
-/// document.
+/// Inserts a `$match` at index `push_down`. If the preceding stage is a `$match`, adds the
+/// conditions to that stage instead, which is faster than running two.
 fn insert_filter(
     placed: &mut Vec<StageSpec>,
     push_down: usize,
@@ -94,7 +93,7 @@ fn preserves_fields(stage: &dyn StageDefinition, fields: &FieldSet) -> bool {
 struct SplitPredicates {
     before: Vec<Filter>,
     after: Vec<Filter>,
-    /// The rewritten stage, if it absorbed any predicates.
+    /// A replacement for the stage, if predicates were merged into it.
     absorbed_by: Option<Arc<dyn StageDefinition>>,
 }
 
@@ -131,8 +130,8 @@ fn rewrite_for_input(
     if passes && !writes.intersects(&condition.reads()) {
         return Ok(Some(condition.clone()));
     }
-    // A grouping stage keeps only one of several equal values (such as `1` and `1.0`). A predicate
-    // can therefore move before it only if it uses nothing but comparisons.
+    // Grouping merges equal values such as `1` and `1.0`, so only a predicate made of comparisons
+    // can move before it.
     if renames.is_empty() || !(passes || condition.only_compares()) {
         return Ok(None);
     }

@@ -14,8 +14,7 @@ pub(super) struct Covariance {
     y: MovingSum,
     /// The co-moment: the sum of the products of deviations from the means.
     products: Sum,
-    /// The sum for pairs that contain NaN or an infinity, kept apart from the sums for finite
-    /// pairs.
+    /// A separate sum for pairs that contain NaN or an infinity.
     infinite: MovingSum,
 }
 
@@ -24,7 +23,7 @@ impl Covariance {
         Covariance { of_sample, ..Covariance::default() }
     }
 
-    /// Returns the number of finite pairs in the window.
+    /// Returns the number of pairs in the window without NaN or infinity.
     pub(super) fn count(&self) -> u64 {
         self.count
     }

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 pub(super) struct WindowFrame {
     bounds: WindowBounds,
-    /// Number of the partition's documents read so far; `is_complete` is set after the last one.
+    /// The number of documents read so far from the partition.
     read: usize,
     is_complete: bool,
     /// Index of the document whose frame is computed next.
@@ -111,8 +111,8 @@ impl WindowFrame {
         Some(start.min(end)..end)
     }
 
-    /// Advances both bounds over the documents read so far. Returns true if both have reached their
-    /// final position.
+    /// Advances the window's start and end over the documents read so far. Returns true if both are
+    /// final.
     fn move_by_range(
         &mut self,
         from: WindowEdge,
@@ -146,8 +146,8 @@ impl WindowFrame {
         Ok(is_known && (is_at_current || self.is_known(self.window.end)))
     }
 
-    /// Advances from index `at` while `is_passed` is true, and returns the index reached. Stops at
-    /// the end of the documents read so far.
+    /// Advances the index while the predicate holds, at most to the end of the documents read so
+    /// far.
     fn pass(&self, mut at: usize, is_passed: impl Fn(AxisPoint) -> bool) -> usize {
         while self.point(at).is_some_and(&is_passed) {
             at += 1;
@@ -155,7 +155,7 @@ impl WindowFrame {
         at
     }
 
-    /// Returns whether a bound at index `at` is final, so further input cannot move it.
+    /// Returns whether further input cannot move a window bound at this index.
     fn is_known(&self, at: usize) -> bool {
         at < self.read || self.is_complete
     }

@@ -43,7 +43,7 @@ pub(super) enum WindowAggregate {
     Covariance {
         of_sample: bool,
     },
-    /// The first value in the window, with the default to return if the window is empty.
+    /// `$first`, with the default for an empty window.
     First(Bson),
     Last,
     Push,
@@ -95,7 +95,6 @@ impl WindowFunctionSpec {
         }
     }
 
-    /// Builds the function's input for a document, given its `sortBy` value and encoded sort key.
     pub(super) fn item(
         &self,
         env: Env<'_>,

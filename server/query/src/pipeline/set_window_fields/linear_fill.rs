@@ -16,7 +16,7 @@ pub(super) struct LinearFill {
     waiting: VecDeque<(AxisPoint, Option<Number>)>,
     /// A deferred type error and the index of the document for which to report it.
     deferred_error: Option<(usize, CommandError)>,
-    /// Number of documents received; `emitted` counts the results returned.
+    /// Number of documents received.
     taken: usize,
     emitted: usize,
     /// The last known point before the documents that are waiting to be filled.

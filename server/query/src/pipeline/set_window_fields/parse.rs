@@ -64,8 +64,8 @@ fn sorted_value(sort: &SortPattern, constants: &Arc<Constants>) -> Result<Option
     Expression::parse_in_pipeline(RawValue::String(&format!("${field}")), constants).map(Some)
 }
 
-/// Parses the output paths as assignments from synthetic variables, which are bound to the results
-/// at run time.
+/// Parses each output path as an assignment from `$$result0`, `$$result1` and so on. These
+/// variables hold the window functions' results at run time.
 fn read_fields(output: RawDoc<'_>, constants: &Arc<Constants>) -> Result<AssignedFields> {
     let mut constants = Constants::clone(constants);
     let mut fields = DocBuilder::new();

@@ -81,8 +81,8 @@ impl WindowPartition {
         if held.is_err() { self.account(spec, memory) } else { Ok(()) }
     }
 
-    /// Recomputes the partition's memory usage, which is overestimated as documents arrive. Spills
-    /// the buffered documents to disk if it exceeds the limit.
+    /// Recomputes the partition's memory usage, and spills the buffered documents if usage exceeds
+    /// the limit.
     pub(super) fn account(&mut self, spec: &Spec, memory: &mut StageMemory) -> Result<()> {
         if set_charge(memory, self.bytes()).is_ok() {
             return Ok(());
@@ -137,9 +137,9 @@ impl WindowPartition {
         Ok(self.rows.pop()?.map(|row| (row, results)))
     }
 
-    /// Stores the window functions' results for the latest document in the variables `results`,
-    /// from index `first` on. Returns false if earlier documents are still buffered or a result is
-    /// not ready. The caller must then buffer the document.
+    /// Stores the latest document's window function results in consecutive variables, starting at
+    /// slot `first`. Returns false if the document must be buffered, because earlier documents are
+    /// waiting or a result is not ready.
     pub(super) fn put_results(&mut self, results: &mut Variables, first: usize) -> Result<bool> {
         if !self.rows.is_empty() || !self.is_next_ready()? {
             return Ok(false);

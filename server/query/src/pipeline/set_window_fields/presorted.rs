@@ -25,8 +25,7 @@ pub(super) struct PresortedWindowStage {
     needs_sort_key: bool,
     /// The pipeline's variables, followed by the current document's window function results.
     results: Variables,
-    /// Selects the fields to keep in documents that must be buffered. `passed_through` does the
-    /// same for documents that are emitted immediately.
+    /// The fields to keep in buffered documents.
     retained: FieldPicker,
     passed_through: FieldPicker,
     resumed: OwnedPipelineRow,

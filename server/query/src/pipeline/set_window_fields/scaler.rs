@@ -14,7 +14,6 @@ use std::collections::VecDeque;
 
 pub(super) struct MinMaxScaler {
     to: [Number; 2],
-    /// The minimum and maximum of the moving window.
     extremes: [MovingWindow; 2],
     /// The input values of documents whose scaled result has not been computed yet.
     waiting: VecDeque<Number>,

@@ -25,7 +25,7 @@ impl<A: RunningResult> WindowState for Growing<A> {
 
 /// An aggregate that supports removing values.
 pub(super) trait Removable: Send {
-    /// The form of an input value that the aggregate stores, such as a number.
+    /// What the aggregate stores per input value, such as a number.
     type Part: Copy + Send;
 
     fn part_of(value: &Value) -> Option<Self::Part>;

@@ -13,8 +13,6 @@ use std::sync::atomic::Ordering;
 const DOCUMENTS: i32 = 6000;
 const KEYS: i32 = 500;
 
-/// Returns query resources with a memory budget too small for all the test documents, forcing a
-/// spill.
 fn workspace(store: &MemoryStore) -> Workspace {
     let memory = Arc::new(MemoryBudget::new(3 << 19));
     Workspace { memory, disk: DiskUse::Allowed(Arc::new(store.clone())) }
@@ -31,7 +29,6 @@ fn add(sorter: &mut Sorter, n: i32) -> Result<()> {
     sorter.add(&key(n).to_be_bytes(), row)
 }
 
-/// Drains the sorter, suspending every 100 rows, and returns each row's `n`.
 fn all(sorter: &mut Sorter) -> Vec<i32> {
     let mut found = Vec::new();
     let mut keep = |row: PipelineRow<'_>| {

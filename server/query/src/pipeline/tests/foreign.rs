@@ -94,7 +94,6 @@ impl ForeignCollections for CollectionsInMemory {
     }
 }
 
-/// Returns whether the documents are in strictly ascending `_id` order.
 fn is_in_id_order(docs: &[Document]) -> bool {
     let ids: Option<Vec<&Bson>> = docs.iter().map(|doc| doc.get("_id")).collect();
     ids.is_some_and(|ids| ids.is_sorted_by(|a, b| quire_bson::compare_bson(a, b).is_lt()))
@@ -144,7 +143,6 @@ fn join_with(
     Ok(out)
 }
 
-/// Returns the `_id`s that an equality `$lookup` matches for a local value.
 #[track_caller]
 fn finds(local: &Bson, foreign: &[Document]) -> Vec<i32> {
     let stage = doc! {

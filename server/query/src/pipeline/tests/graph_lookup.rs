@@ -6,7 +6,6 @@ use crate::context::workspace::{DiskUse, Workspace};
 use quire_bson::bson;
 use quire_memory::MemoryBudget;
 
-/// Returns a staff hierarchy with one cycle and one dangling reference.
 fn staff() -> Vec<Document> {
     vec![
         doc! { "_id": 1, "name": "a", "to": null },
@@ -31,7 +30,6 @@ fn stage(start: Bson, others: Document) -> Document {
     doc! { "$graphLookup": options }
 }
 
-/// Returns the `_id`s of the documents reached, in order.
 #[track_caller]
 fn finds(start: impl Into<Bson>, others: Document) -> Vec<i32> {
     let stages = [stage("$start".into(), others)];
@@ -102,12 +100,10 @@ fn search_sees_outer_variables() {
     );
 }
 
-/// Returns a tree with a fan-out of ten.
 fn tree(size: i32, pad: usize) -> Vec<Document> {
     (1..=size).map(|n| doc! { "_id": n, "to": n / 10, "pad": "x".repeat(pad) }).collect()
 }
 
-/// Returns a stage that walks from a tree node to the root.
 fn up() -> Document {
     doc! { "$graphLookup": {
         "from": "tree",
@@ -118,7 +114,6 @@ fn up() -> Document {
     } }
 }
 
-/// Returns each tree node's expected path to the root.
 fn paths_to_root(size: i32) -> Vec<Document> {
     let up = |n: i32| std::iter::successors(Some(n), |n| Some(n / 10)).take_while(|n| *n > 0);
     (1..=size).map(|n| doc! { "_id": n, "up": up(n).map(Bson::from).collect::<Vec<_>>() }).collect()

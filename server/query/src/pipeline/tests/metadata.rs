@@ -3,7 +3,6 @@
 use super::*;
 use crate::projection::{Projection, ProjectionMode};
 
-/// An input of documents with a `searchScore`.
 struct Search(std::ops::RangeInclusive<i32>);
 
 impl Input for Search {
@@ -23,7 +22,6 @@ impl Input for Search {
     }
 }
 
-/// Runs the stages one row at a time, and returns each output document's `_id` and search score.
 #[track_caller]
 fn scores(stages: Vec<Document>) -> Vec<Document> {
     let show = doc! { "$project": { "score": { "$meta": "searchScore" } } };

@@ -79,7 +79,6 @@ fn assert_same_when_spilled(group: &Document, docs: &[Document]) {
     }
 }
 
-/// Returns unordered documents in many groups, with mixed value types and some missing fields.
 fn docs() -> Vec<Document> {
     let values = |n: i32| match n % 7 {
         0 => bson!(n),

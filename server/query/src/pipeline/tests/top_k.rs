@@ -5,8 +5,6 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use quire_bson::bson;
 
-/// Generates sort values: mostly numbers of all types, including integers that no double represents
-/// exactly.
 fn value() -> BoxedStrategy<Bson> {
     let large = (1_i64 << 53)..(1 << 53) + 9;
     prop_oneof![

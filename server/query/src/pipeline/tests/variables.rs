@@ -3,7 +3,6 @@
 
 use super::*;
 
-/// Parses the stages once, runs them for each value of `x`, and returns each output.
 #[track_caller]
 fn runs<const N: usize>(stages: Vec<Document>, values: [i32; N]) -> [Vec<Document>; N] {
     let constants = Constants { unbound: [("x", 0)].into(), ..Constants::clone(&constants()) };

@@ -41,7 +41,6 @@ fn fails(function: &Document, docs: &[Document]) -> i32 {
     results(function, docs).expect_err("an error").code().number()
 }
 
-/// Returns documents with these values of `x`, at `t` = 1, 2, 3, ...
 fn series<const N: usize>(values: [Bson; N]) -> Vec<Document> {
     (1..).zip(values).map(|(t, x)| doc! { "t": t, "x": x }).collect()
 }

@@ -12,8 +12,7 @@ use quire_errors::Result;
 /// A trial run of a plan stops after this many matches, which is enough to judge it.
 const TARGET_MATCHES_MAX: u64 = 16;
 
-/// The lower bound of the limit on documents examined in a plan's trial run. The limit is a
-/// fraction of the plan's estimated cost, clamped between this and `EXAMINED_MAX`.
+/// Minimum budget of documents to examine in a plan's trial run.
 const EXAMINED_LEAST: u64 = 64;
 const EXAMINED_PART: u64 = 4;
 const EXAMINED_MAX: u64 = 1024;
@@ -48,8 +47,8 @@ pub(super) fn choose_by_trial(
 }
 
 impl Contender<'_> {
-    /// Refines a plan's estimated cost with the result of its trial run. The earlier estimate is
-    /// weighted like one additional match in the trial.
+    /// Blends the trial's result into the plan's cost. The earlier estimate counts as one extra
+    /// match.
     fn learn(&mut self, PlanTrial { examined, matching }: PlanTrial, wanted: u64) {
         let cost = match matching >= wanted {
             true => examined,

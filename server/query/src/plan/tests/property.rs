@@ -94,8 +94,7 @@ fn row_key(id: usize) -> Vec<u8> {
     bytes
 }
 
-/// The entries of a simulated index. Each pairs an encoded index key, followed by the primary key,
-/// with the document's position in the test data.
+/// A simulated index: pairs of encoded key (ending in the primary key) and document number.
 type Entries = BTreeSet<(Vec<u8>, usize)>;
 
 fn paths(index: &IndexDescription) -> Vec<Slot> {
@@ -125,7 +124,6 @@ fn build(index: &mut IndexDescription, docs: &mut Vec<Document>) -> Entries {
     entries
 }
 
-/// Returns the rows that a plan visits, in order and without duplicates.
 fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> {
     let all: Vec<(Vec<u8>, usize)> = (0..rows).map(|id| (row_key(id), id)).collect();
     let (mut found, backwards): (Vec<usize>, bool) = match access {
@@ -369,7 +367,6 @@ fn dense_document() -> BoxedStrategy<Document> {
     (a, leaf).prop_map(|(a, b)| doc! { "a": a, "b": b }).boxed()
 }
 
-/// Generates a two-field index with a filter and a sort on its fields.
 fn focused() -> BoxedStrategy<(IndexDescription, Document, Document)> {
     let small = || {
         let op = prop_oneof![Just("$eq"), Just("$gt"), Just("$gte"), Just("$lt"), Just("$ne")];

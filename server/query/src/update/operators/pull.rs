@@ -14,7 +14,7 @@ use quire_errors::{CommandError, Result};
 /// The condition that selects the elements to remove.
 #[derive(Debug)]
 enum Pull {
-    /// Array elements that are documents and match this filter.
+    /// Elements that are documents matching this filter.
     Documents(Box<Filter>),
     /// Elements that match a condition made of query operators, such as `{$gt: 5}`.
     Values(Box<ValueFilter>),

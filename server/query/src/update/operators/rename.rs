@@ -72,8 +72,8 @@ fn is_below(path: &str, above: &str) -> bool {
 enum Found<'a> {
     Value(RawValue<'a>),
     Nothing,
-    /// The path is blocked by a value that is not a document or array. Holds the field name, its
-    /// value and the next path component.
+    /// A scalar blocks the path. Holds the scalar's field name and value, and the next path
+    /// component.
     Blocked(&'a str, RawValue<'a>, &'a str),
 }
 

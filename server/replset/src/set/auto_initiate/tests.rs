@@ -53,7 +53,6 @@ impl ReplicaSetHost for FakeNetwork {
     }
 }
 
-/// Returns the identity of an empty, unconfigured node of `rs0`.
 fn new(node: RaftId, process: ObjectId) -> PeerIdentity {
     let set_name = "rs0".to_owned();
     PeerIdentity { node, set_name, process, configuration: None, is_empty: true }

@@ -14,9 +14,8 @@ use quire_log::Timestamp;
 use std::sync::Arc;
 
 impl Step<'_> {
-    /// Applies one batch of a background index build. Writes or an index drop may have been applied
-    /// since the batch was prepared, so rows that have changed are skipped, and a dropped index is
-    /// ignored.
+    /// Applies one batch of a background index build. Skips rows that changed since the batch was
+    /// prepared, and does nothing if the index was dropped.
     pub(super) fn index_rows(
         &mut self,
         id: CollectionId,

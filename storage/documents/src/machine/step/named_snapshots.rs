@@ -1,5 +1,4 @@
-//! Applies the log changes that create, fork and drop named snapshots, and merges the copy-on-write
-//! layers that they leave behind.
+//! Creates, forks and drops named snapshots, and merges leftover copy-on-write layers.
 
 use super::{Step, catalog_mismatch, mismatch};
 use crate::catalog::LayerMerge;
@@ -23,9 +22,9 @@ const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 const KEY_COST_BYTES: usize = 32;
 
 impl<'a> Step<'a> {
-    /// Merges adjacent copy-on-write layers when no named snapshot needs them to stay separate.
-    /// Returns the writes that copy each newer layer into the older one. The newer layer is deleted
-    /// once nothing refers to it. `unpacked` must return the same keys on every member.
+    /// Merges adjacent copy-on-write layers that no named snapshot keeps apart. Returns the writes
+    /// that copy each newer layer into the older one. The `unpacked` reader must yield the same
+    /// keys on every member.
     pub(in crate::machine) fn merge_layers(
         &mut self,
         unpacked: &dyn Read,

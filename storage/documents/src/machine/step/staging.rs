@@ -9,8 +9,8 @@ use quire_keys::{Key, KeySpace};
 use quire_log::Entry;
 
 impl Step<'_> {
-    /// Applies a log entry or, if it is a non-final part of a multi-entry transaction, stores it
-    /// until the commit. `staged` tracks the stored parts.
+    /// Applies a log entry. A non-final part of a multi-entry transaction is only stored until the
+    /// commit.
     pub(in crate::machine) fn apply_entry(
         &mut self,
         entry: &Entry,
@@ -29,8 +29,7 @@ impl Step<'_> {
         if let Some(whole) = whole {
             self.publish(whole)?;
         }
-        // This entry does not continue the staged multi-entry transaction, so that transaction has
-        // now committed or aborted. Delete its staged entries.
+        // Any staged multi-entry transaction has now committed or aborted.
         self.drop_staged(waiting);
         if parts.is_some() && whole.is_none() {
             return Err(mismatch(

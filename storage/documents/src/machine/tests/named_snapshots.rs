@@ -16,8 +16,6 @@ fn drop_snapshot() -> Effect {
     Effect::DropSnapshot { name: STATE.into() }
 }
 
-/// Builds the change that creates a copy of the test collection, under a new name, from its named
-/// snapshot.
 fn fork(documents: &Documents, name: &str) -> Effect {
     let NextIds { collection, index } = documents.catalog().next_ids();
     Effect::ForkCollection(ForkedCollection {
@@ -34,7 +32,6 @@ fn then(documents: &Documents, effects: Vec<Effect>) {
     documents.apply(&[entry(documents.applied().index.0 + 1, effects)]).unwrap();
 }
 
-/// Returns a store with three documents and an index.
 fn filled() -> (Arc<MemoryEngine>, Documents) {
     applied(vec![
         create(COLLECTION, "c", Layout::ById),
@@ -46,7 +43,6 @@ fn filled() -> (Arc<MemoryEngine>, Documents) {
     ])
 }
 
-/// Validates a collection and returns its `_id`s in row order and in index order.
 fn seen(documents: &Documents, name: &str) -> (Vec<i32>, Vec<i32>) {
     let view = documents.view();
     let collection = view.catalog().find_by_name("db", name).unwrap().clone();
@@ -206,8 +202,8 @@ fn invalid_snapshot_effects_change_nothing() {
     assert_eq!(seen(&documents, "c"), (vec![1, 2, 3], vec![3, 2, 1]));
 }
 
-/// A dropped collection's id must read nothing even if a named snapshot keeps its data, since
-/// change streams look up documents by old collection ids.
+/// Reads by a dropped collection's id must find nothing, even if a named snapshot keeps the data.
+/// Change streams use such ids.
 #[test]
 fn dropped_collection_id_cannot_read_snapshot_data() {
     let (_, documents) = filled();

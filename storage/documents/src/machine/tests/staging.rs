@@ -19,8 +19,6 @@ use std::sync::Arc;
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// Builds one log entry of a transaction that spans several entries. `effects_before` is the number
-/// of changes in the transaction's earlier entries.
 fn part(index: u64, effects_before: u64, mut effects: Vec<Effect>) -> Entry {
     effects.push(Effect::StagePart(TransactionPart {
         session: SESSION,
@@ -39,7 +37,6 @@ fn commit(index: u64, parts: u32) -> Entry {
     entry(index, vec![Effect::PublishParts { parts }, record])
 }
 
-/// Returns a store with an indexed collection and two rows, at log index 5.
 fn store() -> Store {
     applied(vec![
         create(COLLECTION, "c", Layout::ById),
@@ -50,8 +47,6 @@ fn store() -> Store {
     ])
 }
 
-/// Returns log entries 6 to 8, which hold one transaction: two parts and the commit. The second
-/// part depends on the first.
 fn transaction() -> [Entry; 3] {
     [
         part(6, 0, vec![insert(701, doc! { "_id": 3, "a": 1 }), delete(1)]),
@@ -72,7 +67,6 @@ fn rows_after_commit() -> [Document; 3] {
     [doc! { "_id": 2, "a": 3 }, doc! { "_id": 3, "a": 2 }, doc! { "_id": 4, "a": 3 }]
 }
 
-/// Returns the number of uncommitted transaction parts stored in the engine.
 fn waiting(engine: &MemoryEngine) -> usize {
     dump(engine, KeySpace::Meta).iter().filter(|(key, _)| key[0] == 0x06).count()
 }
@@ -92,7 +86,6 @@ fn restarted((engine, documents): Store) -> Store {
     (engine, documents)
 }
 
-/// Returns a new member initialised from a snapshot of the given one.
 fn copied((_, from): Store) -> Store {
     let engine = memory();
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -144,8 +137,7 @@ fn unrelated_entry_aborts_staged_transaction() {
         let [first, _, _] = transaction();
         documents.apply(&[first, next]).unwrap();
         assert_eq!(waiting(&engine), 0);
-        // An unrelated log entry in between has aborted the multi-entry transaction, so a later
-        // commit entry for it is reported as corruption.
+        // The unrelated entry aborted the transaction, so committing it is reported as corruption.
         super::assert_corrupt(&documents, commit(8, 2));
         assert_eq!(rows(&documents.view()).len(), 2 + more);
         assert!(!is_recorded(&documents));

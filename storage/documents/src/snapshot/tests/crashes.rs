@@ -20,8 +20,8 @@ struct States {
 }
 
 impl States {
-    /// Opens the store left by a crash, checks that it reached at least `stage`, and returns the
-    /// stage found.
+    /// Opens the crashed store and returns its installation stage, which must be at least the given
+    /// one.
     fn check(&self, engine: MemoryEngine, stage: Stage) -> Stage {
         let engine = Arc::new(engine);
         let found = open(&engine);

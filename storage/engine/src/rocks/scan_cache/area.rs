@@ -35,8 +35,7 @@ pub(super) struct PageArea {
     pub(super) number: usize,
     /// Number of in-progress writes to this cache shard for which the written keys are not tracked.
     writing: AtomicUsize,
-    /// Some writes to this cache shard do not record their keys. This is an upper bound on the
-    /// sequence numbers of all such writes that have completed.
+    /// Upper bound on the sequence numbers of completed writes whose keys were not tracked.
     untracked_until: AtomicU64,
     has_pages: AtomicBool,
     /// Number of point lookups that missed the cache since the last write to this shard.
@@ -50,8 +49,8 @@ struct AreaState {
     /// The keys changed by recent writes. A write is recorded only if this cache shard held pages
     /// when the write started.
     writes: TrackedWrites,
-    /// The uncached key range that contains the last key written. The batch's next keys usually
-    /// fall in it too, and then need no search for pages to invalidate.
+    /// The uncached key range around the last key written. Further writes in this range need not
+    /// search for pages to invalidate.
     without_pages: Option<KeysBetween>,
 }
 
@@ -68,8 +67,8 @@ impl KeysBetween {
 
 pub(super) enum PageSearchResult {
     Here(Arc<ScanPage>),
-    /// No cached page covers the scan's position, so the scan must read RocksDB up to `next`, if
-    /// set. `before` is the page that ends exactly at the position.
+    /// No cached page covers the position. Holds the start of the next page and the page that ends
+    /// exactly here, if any.
     Gap {
         next: Option<Vec<u8>>,
         before: Option<Arc<ScanPage>>,
@@ -99,16 +98,16 @@ impl PageArea {
         self.misses.store(0, Ordering::Relaxed);
         let is_tracked = self.has_pages();
         if is_tracked {
-            // No page can be cached concurrently, because `writing` stays non-zero until all the
-            // write's keys are recorded.
+            // No page can be cached concurrently: the `writing` counter stays non-zero until every
+            // key is recorded.
             let evicted = self.state.lock().writes.begin(write);
             self.untracked_until.fetch_max(evicted.unwrap_or(0), Ordering::SeqCst);
         }
         is_tracked
     }
 
-    /// Ends a write whose keys this cache shard did not record. `sequence` is an upper bound on the
-    /// write's RocksDB sequence number.
+    /// Ends a write whose keys were not recorded. `sequence` is an upper bound on its RocksDB
+    /// sequence number.
     pub(super) fn end_write(&self, sequence: u64) {
         self.untracked_until.fetch_max(sequence, Ordering::SeqCst);
         self.writing.fetch_sub(1, Ordering::SeqCst);
@@ -134,14 +133,14 @@ impl PageArea {
         self.update_has_pages(&state.pages);
     }
 
-    /// Called once the shard has recorded all the keys of a write. Until then the write blocks all
-    /// caching in this shard; afterwards it blocks only pages that overlap those keys.
+    /// Marks a write's keys as fully recorded. From now on the write prevents caching only of
+    /// overlapping pages, not of the whole shard.
     pub(super) fn finish_tracking(&self) {
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Marks a write as finished, in a cache shard that recorded its keys. Its RocksDB sequence
-    /// number is at most `sequence`.
+    /// Ends a write whose keys were recorded. `sequence` is an upper bound on its RocksDB sequence
+    /// number.
     pub(super) fn end_tracked_write(&self, write: u64, sequence: u64) {
         self.state.lock().writes.end(write, sequence);
     }
@@ -150,8 +149,8 @@ impl PageArea {
         self.has_pages.load(Ordering::SeqCst)
     }
 
-    /// Returns whether pages read from `snapshot` may be cached. Returns false if this shard had a
-    /// later write whose keys were not recorded, because any page could then be stale.
+    /// Returns whether pages read from `snapshot` may be cached: false if a later write changed
+    /// unknown keys in this shard.
     pub(super) fn accepts_snapshot(&self, snapshot: u64) -> bool {
         self.untracked_until.load(Ordering::SeqCst) <= snapshot
     }
@@ -166,8 +165,7 @@ impl PageArea {
         (is_quiet && since <= snapshot).then_some(since)
     }
 
-    /// Caches the page that `make` builds for `[from, to)`, unless that range was written after
-    /// `snapshot`.
+    /// Builds and caches a page for `[from, to)`, unless that range was written after the snapshot.
     pub(super) fn admit(
         &self,
         (from, to): (&[u8], &[u8]),
@@ -214,7 +212,7 @@ impl PageArea {
         found.into_iter().map(Option::<&Arc<ScanPage>>::cloned).collect()
     }
 
-    /// Adds `keys` to the miss counter and returns its previous value.
+    /// Increases the miss counter and returns its previous value.
     pub(super) fn count_misses(&self, keys: usize) -> usize {
         self.misses.fetch_add(keys, Ordering::Relaxed)
     }

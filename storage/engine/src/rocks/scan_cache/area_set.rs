@@ -2,10 +2,9 @@
 
 use crate::{Batch, BatchOperation, Space};
 
-/// Only this many key spaces use the scan cache.
+/// The maximum number of key spaces that can use the scan cache.
 pub(super) const MAX_CACHED_SPACES: usize = 8;
-/// Scan cache shards per key space. Collection and index ids map to shards modulo 64, so that a set
-/// of shards fits in one word.
+/// Number of cache shards per key space; 64, so that a set of shards fits in one word.
 pub(super) const AREAS: usize = u64::BITS as usize;
 /// Length of the collection or index id that prefixes each key.
 pub(super) const ID_BYTES: usize = 4;

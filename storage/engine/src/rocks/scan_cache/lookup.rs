@@ -17,8 +17,8 @@ use std::sync::Arc;
 /// Point lookups start to create cache pages only after this many cache misses with no write to the
 /// shard.
 pub(super) const QUIET_LOOKUPS: usize = 16_384;
-/// Point lookups create at most one cache page per this many misses. Building a page costs about a
-/// third as much as that many uncached lookups.
+/// Minimum number of misses per cache page that point lookups create. Building a page costs about
+/// 40 uncached lookups.
 pub(super) const LOOKUPS_PER_PAGE: usize = 128;
 
 pub(in super::super) type UncachedRangeReader<'r> =
@@ -87,8 +87,8 @@ impl PageLookup<'_> {
         }
     }
 
-    /// Caches a page of entries centred on `key`. If another cached page ends shortly before `key`,
-    /// the new page starts there instead.
+    /// Caches a page of entries around `key`, starting where a nearby cached page ends if there is
+    /// one.
     fn build_page_around(&self, key: &[u8], read: &UncachedRangeReader<'_>) -> EngineResult<()> {
         let PageLookup { cache, area, snapshot, id } = *self;
         let after_key = successor(key);

@@ -139,8 +139,8 @@ impl ScanPageBuilder {
 }
 
 impl ScanPage {
-    /// Creates a scan cache page. `entries` must be the complete contents of the key range that
-    /// ends at `to`, as seen by snapshots from sequence number `since` onwards.
+    /// `entries` must hold everything in the page's key range, as seen by snapshots from sequence
+    /// number `since` on.
     pub(super) fn new(
         entries: ScanPageBuilder,
         to: Vec<u8>,
@@ -164,8 +164,8 @@ impl ScanPage {
         self.heads.partition_point(|other| *other < head)
     }
 
-    /// Looks up `key`, starting at the entry at position `slot`. The key must not sort before the
-    /// page.
+    /// Looks up `key`, starting at entry number `slot`. The key must not be below the page's key
+    /// range.
     #[inline]
     pub(super) fn lookup_from(&self, key: &[u8], slot: usize) -> PageLookupResult<'_> {
         self.mark_used();

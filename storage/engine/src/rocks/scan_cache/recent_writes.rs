@@ -75,8 +75,8 @@ fn number(key: &[u8]) -> u128 {
 }
 
 impl TrackedWrites {
-    /// Starts recording the keys that a write changes. If this evicts the record of an older write,
-    /// returns the sequence number up to which the changed keys are no longer known.
+    /// Starts tracking a write's keys. If this evicts an older write, returns the sequence number
+    /// up to which writes are no longer tracked.
     pub(super) fn begin(&mut self, number: u64) -> Option<u64> {
         let evicted = (self.0.len() >= WRITES_MAX).then(|| self.evict_one());
         self.0.push_back(TrackedWrite { number, until: IN_PROGRESS, keys: Vec::new() });

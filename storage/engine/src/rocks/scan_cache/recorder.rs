@@ -69,7 +69,7 @@ impl<'p> PageRecorder<'p> {
         self.close(end);
     }
 
-    /// Finishes recording for a scan that its visitor stopped at the last recorded entry.
+    /// Finishes recording for a scan that stopped early.
     pub(super) fn stop(mut self) {
         let end = self.draft.as_ref().and_then(ScanPageBuilder::last_key).map(successor);
         if let Some(end) = end {
@@ -79,8 +79,8 @@ impl<'p> PageRecorder<'p> {
 
     fn open(&mut self, draft: impl FnOnce() -> ScanPageBuilder) {
         if !self.area.accepts_snapshot(self.snapshot) {
-            // Stop caching: a write newer than this snapshot touched the cache shard, and its keys
-            // were not recorded, so any page from this scan could be stale.
+            // Stop caching: a write newer than this snapshot changed unknown keys in this cache
+            // shard, so pages from this scan could be stale.
             self.pause = usize::MAX;
         } else if self.cache.can_admit() {
             self.draft = Some(draft());

@@ -71,8 +71,6 @@ fn scan_all(engine: &RocksEngine) -> usize {
     scanned(&*engine.snapshot(), ROWS, range, Direction::Forward, usize::MAX).len()
 }
 
-/// Returns how many rows a scan finds in the cache before its first miss, and whether the scan
-/// completed.
 fn found_in_pages(engine: &RocksEngine, direction: Direction) -> (usize, bool) {
     let (from, to) = (key(IDS[0], &[]), key(IDS[0] + 1, &[]));
     let mut found = 0;
@@ -87,8 +85,6 @@ fn found_in_pages(engine: &RocksEngine, direction: Direction) -> (usize, bool) {
     (found, is_whole)
 }
 
-/// Returns the number of cached rows, assuming that only one key range in the collection is
-/// uncached.
 fn found_around_gap(engine: &RocksEngine) -> usize {
     let before = found_in_pages(engine, Direction::Forward);
     let after = found_in_pages(engine, Direction::Backward);
@@ -121,8 +117,6 @@ fn lookups_create_pages_only_without_writes() {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }
     assert_eq!(engine.store.pages.bytes(), 0);
-    // Filling the cache takes many rounds of lookups, because the last small gaps between pages are
-    // rarely hit.
     for _ in 0..2000 {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }
@@ -290,10 +284,8 @@ enum Step {
     Write(Vec<(Space, Change)>),
     Snapshot,
     Scan(Scan),
-    /// Scans all keys of one collection or index twice.
     ScanId(Space, u32),
-    /// Looks up the keys in the n-th newest snapshot, where n is the first field. Repeats the
-    /// lookups often enough to create cache pages.
+    /// Looks up keys in the n-th newest snapshot, often enough to create cache pages.
     LookUp(usize, Space, Vec<Vec<u8>>),
 }
 
@@ -405,7 +397,7 @@ proptest! {
     }
 }
 
-/// The total number of steps in the two interleaved writes, three for each.
+/// Two interleaved writes of three steps each.
 const STEPS: usize = 6;
 const POSITIONS: usize = STEPS + 1;
 
@@ -454,9 +446,8 @@ fn check_against_store(reader: &dyn Read) {
     assert_eq!(scan(KeyRange::between(&from, &to)), stored);
 }
 
-/// Runs a scan interleaved with writes. `taken`, `looks` and `ends` are the numbers of write steps
-/// completed before the snapshot is taken, before the scan looks for cached pages, and before the
-/// scan caches its own page.
+/// Runs a scan interleaved with writes. The array gives the number of write steps completed before
+/// each scan phase: taking the snapshot, looking for cached pages, and caching a page.
 fn scan_during_writes(
     engine: &RocksEngine,
     mut writes: SteppedWrites<'_>,
@@ -494,8 +485,7 @@ fn no_interleaving_leaves_stale_page() {
             if !positions.is_sorted() {
                 continue;
             }
-            // A scan cache shard tracks written keys only if it holds a page, of any collection.
-            // Test with and without a cached page.
+            // A cache shard tracks writes only if it holds a page, so test with and without one.
             for has_page in [false, true] {
                 value += 1;
                 for id in [IDS[0], IDS[1]] {

@@ -54,7 +54,6 @@ impl MemorySegments {
         }
     }
 
-    /// Returns the number and end offset of each written segment, oldest first.
     fn written(&self) -> Vec<(u64, usize)> {
         let contents = self.contents().into_iter();
         let ends = contents.map(|(number, content)| {
@@ -93,7 +92,6 @@ impl MemorySegments {
         self.names.lock().files.remove(&number);
     }
 
-    /// Returns the number and contents of each segment, except preallocated ones.
     pub(crate) fn contents(&self) -> Vec<(u64, Vec<u8>)> {
         let names = self.names.lock();
         let contents =

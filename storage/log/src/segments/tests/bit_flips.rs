@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 const SECTOR: usize = 512;
 
-/// Builds a log whose payloads contain all-zero and nearly zero sectors, followed by `small` short
-/// entries.
 fn filled(small: u64) -> (Arc<MemorySegments>, LogModel) {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();

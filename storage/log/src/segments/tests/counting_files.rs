@@ -38,7 +38,6 @@ impl CountingFiles {
         self.counts.open_max.store(open_max, Ordering::SeqCst);
     }
 
-    /// Returns and resets the counts of opens and reads.
     pub(super) fn take_counts(&self) -> (usize, usize) {
         let take = |count: &AtomicUsize| count.swap(0, Ordering::SeqCst);
         (take(&self.counts.opened), take(&self.counts.reads))

@@ -8,7 +8,6 @@ use std::sync::Arc;
 const LAST: u64 = 40;
 const NODE: u64 = 77;
 
-/// Builds a closed multi-segment log whose last append recorded a vote.
 fn filled() -> Arc<MemorySegments> {
     let files = Arc::new(MemorySegments::default());
     let log = open(&files).unwrap();

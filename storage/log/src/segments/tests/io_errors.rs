@@ -192,8 +192,7 @@ proptest! {
             }
             torn.push(entry);
         }
-        // Fail the append's second I/O call: the sync or, if it starts a new segment, the second
-        // write.
+        // Fail the append's second I/O call: a sync, or a write if the append starts a new segment.
         files.fail_after(1);
         let failed = log.append(&torn, Some(hard_state(2, 0)));
         let mut new = old.clone();

@@ -14,7 +14,6 @@ fn entries(count: u64) -> Vec<Entry> {
     (1..=count).map(|index| entry(index, 1, 1_500)).collect()
 }
 
-/// Builds and reopens a log with two entries per segment.
 fn long(count: u64) -> (Arc<MemorySegments>, Arc<CountingFiles>, SegmentLog) {
     let files = Arc::new(MemorySegments::default());
     let log = super::open(&files).unwrap();
@@ -32,7 +31,6 @@ fn long(count: u64) -> (Arc<MemorySegments>, Arc<CountingFiles>, SegmentLog) {
     (files, watched, log)
 }
 
-/// Counts this process's open file descriptors under `directory`.
 fn descriptors(directory: &Path) -> usize {
     let links = std::fs::read_dir("/proc/self/fd").unwrap();
     let opened = links.filter_map(|link| std::fs::read_link(link.ok()?.path()).ok());

@@ -1,6 +1,4 @@
-//! The operations of the linearizable register workload. Each operation describes itself for the
-//! history in two ways: what happened if it gets a reply, and what may have happened if it gets
-//! none.
+//! The operations of the linearizable register workload.
 
 use super::super::{Worker, unless_rejected};
 use mongodb::Collection;
@@ -25,7 +23,7 @@ type Running = Pin<Box<dyn Future<Output = Result<RegisterAction>> + Send>>;
 
 pub(super) struct RegisterRequest {
     pub(super) name: &'static str,
-    /// The action that may have occurred if there is no reply. `None` for a read.
+    /// The action to record as possibly applied if no reply arrives. `None` for a read.
     pub(super) unanswered: Option<RegisterAction>,
     pub(super) running: Running,
 }
@@ -37,8 +35,6 @@ struct Target {
 }
 
 impl RegisterRequest {
-    /// Returns a random operation on a register. Compare-and-swap is chosen only if there is an
-    /// expected value.
     pub(super) fn any(
         worker: &mut Worker,
         location: RegisterLocation,

@@ -241,8 +241,6 @@ fn invalid_reads_are_detected() {
     );
 }
 
-/// Returns the anomalies found when a change stream reports the values in `reported`. The history
-/// is fixed: three dependent transactions, and one that never committed.
 fn stream_anomalies(reported: &[i64]) -> Vec<String> {
     let history = [
         transaction(&[append(1, 10), append(2, 20)]),

@@ -61,7 +61,6 @@ struct Store {
 }
 
 impl Store {
-    /// Returns whether the transaction's reads match this state plus its own writes.
     fn explains(&self, transaction: &ObservedTransaction) -> bool {
         let mut lists = self.lists.clone();
         transaction.actions.iter().all(|action| match action {
@@ -86,8 +85,7 @@ impl Store {
         true
     }
 
-    /// Returns whether the remaining transactions can start and commit in some order that produces
-    /// the final state `end`.
+    /// Returns whether some ordering of the remaining transactions produces the given final state.
     fn leads_to(&self, history: &[ObservedTransaction], end: &Lists) -> bool {
         if self.transactions.iter().all(|(_, has_committed)| *has_committed) {
             return self.lists == *end;

@@ -15,7 +15,6 @@ static ACCUMULATORS: LazyLock<Vec<&str>> =
 
 const DEPTH: usize = 2;
 
-/// Generates an array of up to four stages chosen from `names`.
 pub fn stages(choices: &mut Choices<'_>, names: &[&str]) -> Bson {
     StageChoices { names, depth: DEPTH }.list(choices)
 }
@@ -127,7 +126,6 @@ fn computed(choices: &mut Choices<'_>) -> Bson {
     }
 }
 
-/// Generates an expression that is likely to evaluate to a document.
 fn object(choices: &mut Choices<'_>) -> Bson {
     match choices.below(3) {
         0 => "$a".into(),

@@ -11,7 +11,6 @@ static FUNCTIONS: LazyLock<Vec<&str>> =
 
 const UNITS: &[&str] = &["millisecond", "day", "week", "month"];
 
-/// Generates a sort, usually on a single field as most window functions require.
 fn sort_by(choices: &mut Choices<'_>) -> Document {
     match choices.one_in(4) {
         true => sort(choices),

@@ -105,7 +105,6 @@ fn delete(rig: &Rig, id: i32) {
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": id}, "limit": 1}]});
 }
 
-/// Returns the events without the fields that vary between runs.
 fn plain(events: &[Document]) -> Vec<Document> {
     let strip = |event: &Document| {
         let mut event = event.clone();
@@ -420,8 +419,7 @@ fn create_events_report_ns_type() {
 fn waiting_stream_wakes_on_change() {
     let rig = Rig::primary();
     assert_eq!(events_after_wakeup(&rig), 1);
-    // Repeat the check with the background task running that reads the log and wakes the affected
-    // change streams.
+    // Repeat the check while the background task that wakes change streams is running.
     let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     block_on(race(follow(), std::future::ready(())));
     let stop = Signal::default();
@@ -474,7 +472,6 @@ fn key(event: &Document) -> i32 {
     event.get_document("documentKey").unwrap().get_i32("_id").unwrap()
 }
 
-/// Returns the number of events that a blocked `getMore` receives after a concurrent insert.
 fn events_after_wakeup(rig: &Rig) -> usize {
     let watcher = Watcher::open(rig, "c", doc! {});
     let other = rig.connect();

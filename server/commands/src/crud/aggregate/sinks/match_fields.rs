@@ -162,7 +162,7 @@ impl MatchFields {
     }
 }
 
-/// Returns the document with `_id` first, generating one with `make` if it is missing.
+/// Returns the document with `_id` first, generating the `_id` if it is missing.
 pub(super) fn with_id_first(doc: &DocBuf, make: impl FnOnce() -> ObjectId) -> DocBuf {
     let raw = doc.as_raw();
     let is_first = raw.nth(0).is_some_and(|first| first.key_bytes() == b"_id");

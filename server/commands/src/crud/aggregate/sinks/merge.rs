@@ -219,8 +219,7 @@ impl Merge {
             Some(stages) if names.len() == self.spec.variables.len() => {
                 Ok(stages.with_variables(variables))
             }
-            // Parse the stages again without the variables whose values are missing, so that
-            // referring to one of them is an error.
+            // Reparse without the variables that have no value, so that using one is an error.
             _ => {
                 let stages = self.spec.stages().unwrap_or(RawValue::Null);
                 let names = names.into_iter().cloned().collect();

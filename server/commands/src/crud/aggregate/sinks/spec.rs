@@ -183,7 +183,7 @@ fn invalid_mode(field: &str, value: &str) -> CommandError {
     ))
 }
 
-/// Parses the `let` variables and adds `new` if it is missing.
+/// Parses the `let` variables, adding `$$new` if it is missing.
 fn read_variables(
     sink_context: &SinkContext<'_>,
     let_spec: RawDoc<'_>,

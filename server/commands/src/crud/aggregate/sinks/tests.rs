@@ -477,8 +477,6 @@ fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     block_on(begun).unwrap()
 }
 
-/// Returns a write context with a placeholder namespace. `$out` substitutes its temporary
-/// collection when it writes.
 fn writer(rig: &Rig) -> WriteContext<'_> {
     static NOWHERE: LazyLock<Namespace> =
         LazyLock::new(|| Namespace::new("db", "nowhere").unwrap());

@@ -5,7 +5,6 @@ use quire_bson::{DocBuf, Document, RawDoc, doc};
 use quire_failpoints::{FailPointMode, FailPoints};
 use std::sync::Arc;
 
-/// Returns two members that are linked in both directions, and the fail points of the first.
 async fn pair() -> (HarnessNode, HarnessNode, Arc<FailPoints>) {
     let points = Arc::new(FailPoints::default());
     let a = Setup { points: Some(points.clone()), ..Setup::of(1) }.start().await;

@@ -25,7 +25,6 @@ async fn send(stream: &mut TcpStream, command: &DocBuf) {
     stream.write_all(&out).await.expect("sent");
 }
 
-/// Returns the next reply, or `None` if the connection was closed.
 async fn answer(stream: &mut TcpStream, frames: &mut FrameBuffer) -> Option<Document> {
     loop {
         if let Some(message) = frames.next_message(1 << 20).expect("a message") {
@@ -50,7 +49,6 @@ async fn is_closed(stream: &mut TcpStream) -> bool {
     timeout(TEST_TIMEOUT, stream.read_to_end(&mut rest)).await.is_ok()
 }
 
-/// Opens a link to `to` as node 7 and completes the handshake.
 pub(super) async fn link(to: &HarnessNode) -> TcpStream {
     let mut stream = TcpStream::connect(&to.host).await.expect("connected");
     let (set_name, process) = ("rs".to_owned(), ObjectId::new());

@@ -107,9 +107,8 @@ impl Granularity {
     }
 }
 
-/// Finds the two powers of ten that enclose `number`. Returns the series values (such as R5 or E12)
-/// between them, and the first series value after those. `is_beyond` decides whether an exact power
-/// of ten belongs to the lower or the upper range.
+/// Returns the series values within the number's decade, and the first value of the next decade.
+/// `is_beyond` decides which decade a boundary value belongs to.
 fn steps(
     numbers: &'static [u16],
     every: usize,
@@ -173,8 +172,7 @@ fn log2(number: Number) -> f64 {
     }
 }
 
-/// Returns 2^`exponent` in the narrowest numeric type that holds it, or as a decimal if `like` is
-/// one.
+/// Returns 2^`exponent`: a decimal if `like` is a decimal, otherwise the narrowest type that fits.
 fn power_of_two(exponent: i32, like: Number) -> Number {
     match (like, exponent) {
         (Number::Decimal(_), _) => Number::Decimal(Decimal::from(2).pow(Decimal::from(exponent))),

@@ -93,8 +93,7 @@ struct Running {
 /// cannot refer to it.
 const VALUE: &str = "";
 
-/// How many copies of a `groupBy` value are held outside the sorter, in the sort key, the metadata
-/// and the bucket bounds.
+/// Copies of a `groupBy` value held in the sort key, metadata and bucket bounds.
 const VALUE_COPIES: usize = 5;
 
 fn value_in(meta: RawDoc<'_>) -> RawValue<'_> {

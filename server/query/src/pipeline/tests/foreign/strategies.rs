@@ -83,7 +83,6 @@ fn field_pruning_makes_large_collection_cacheable() {
     }
 }
 
-/// Generates join values, mostly numbers so that range scans apply.
 fn value(spread: i32) -> BoxedStrategy<Bson> {
     let number = (0..300).prop_map(move |n| Bson::Int32(n * spread)).boxed();
     prop_oneof![
@@ -109,7 +108,6 @@ fn any_value() -> BoxedStrategy<Bson> {
     .boxed()
 }
 
-/// Generates documents sorted by join key, with duplicates.
 fn in_order(spread: i32) -> BoxedStrategy<Vec<Document>> {
     let keys = proptest::collection::vec(0..200_i32, 0..400);
     let documents = keys.prop_map(move |mut keys| {
@@ -131,7 +129,6 @@ fn documents(values: BoxedStrategy<Bson>, most: usize) -> BoxedStrategy<Vec<Docu
     documents.boxed()
 }
 
-/// Generates distinct ascending numbers of mixed types.
 fn distinct_numbers() -> impl Strategy<Value = Vec<Bson>> {
     let numbers = proptest::collection::btree_map(-300..300_i32, 0..20_u8, 0..400);
     numbers.prop_map(|numbers| {
@@ -144,8 +141,6 @@ fn distinct_numbers() -> impl Strategy<Value = Vec<Bson>> {
     })
 }
 
-/// Converts the numbers to dates if `kind` is 0, or to ObjectIds if it is 1, preserving their
-/// order. Otherwise returns them unchanged.
 fn of_kind(kind: u8, numbers: Vec<Bson>) -> Vec<Bson> {
     let of_ordinal = |ordinal: i64| match kind {
         0 => Bson::DateTime(quire_bson::DateTime::from_millis(ordinal)),

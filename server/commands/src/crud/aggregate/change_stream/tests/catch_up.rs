@@ -31,7 +31,6 @@ fn resumed<'a>(rig: &'a Rig, token: &Document) -> Watcher<'a> {
     Watcher::open(rig, "c", doc! {"resumeAfter": token, CATCH_UP: true})
 }
 
-/// Returns the full documents of the `replace` events.
 fn changed(received: &[Document]) -> Vec<Document> {
     let documents = received.iter().filter(|event| name(event) == "replace");
     documents.map(|event| event.get_document("fullDocument").unwrap().clone()).collect()
@@ -259,8 +258,8 @@ fn catch_up_after_rename_reports_all_documents() {
     assert_eq!(changed(&received), [doc! {"_id": 2}, doc! {"_id": 3}]);
 }
 
-/// During catch-up, every resume token records the scan position, which includes another document's
-/// `_id`. A very long `_id` must not inflate memory use.
+/// Every resume token contains the `_id` that the catch-up scan has reached. A very long `_id` must
+/// not inflate memory use.
 #[test]
 fn long_ids_use_bounded_memory() {
     let rig = Rig::primary();

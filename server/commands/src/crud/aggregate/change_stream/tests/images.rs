@@ -13,7 +13,6 @@ fn server_with_images() -> Rig {
     rig
 }
 
-/// Returns a test server with a capped collection of at most two documents.
 fn capped(keeps_images: bool) -> Rig {
     let rig = Rig::primary();
     let images = doc! {"enabled": keeps_images};

@@ -8,8 +8,6 @@ use quire_rig::{Rig, lsid};
 /// entry.
 const DOCUMENTS: i32 = 18;
 
-/// Commits one transaction that inserts the large documents into `db.c` and one document into
-/// `db.other`.
 fn commit_large(rig: &Rig) {
     let within = |mut command: Document, starts: bool| {
         command.extend(doc! {"lsid": lsid(1), "txnNumber": 1_i64, "autocommit": false});
@@ -26,7 +24,6 @@ fn commit_large(rig: &Rig) {
     rig.ok("admin", within(doc! {"commitTransaction": 1}, false));
 }
 
-/// Opens a stream on a collection, projecting out the large field.
 fn watch<'a>(rig: &'a Rig, collection: &str, options: Document) -> Watcher<'a> {
     Watcher::through(
         rig,
@@ -36,7 +33,6 @@ fn watch<'a>(rig: &'a Rig, collection: &str, options: Document) -> Watcher<'a> {
     )
 }
 
-/// Reads up to `events` events, giving up after a bounded number of batches.
 fn read_events(mut watcher: Watcher<'_>, events: usize) -> Vec<Document> {
     let mut read_events = std::mem::take(&mut watcher.first);
     for _ in 0..500 {

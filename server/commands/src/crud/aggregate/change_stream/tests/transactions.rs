@@ -4,7 +4,6 @@ use super::{Watcher, insert, name};
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::Rig;
 
-/// Executes the statements in a transaction with the given `txnNumber` and commits it.
 fn commit(rig: &Rig, number: i64, statements: &[Document]) {
     let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![7; 16] };
     let within = |command: &Document| {
