@@ -32,12 +32,12 @@ fn incomplete_security_settings_fail_startup() {
     let cases: [(&[&str], &str); 6] = [
         (&["--auth", "--replSet", "rs0"], "security.keyFile is required"),
         (&["--transitionToAuth"], "--transitionToAuth must be used with keyFile"),
-        (&["--tlsMode", "preferTLS"], "(--tlsMode preferTLS): requires a server certificate"),
-        (&["--sslMode", "allowSSL"], "(--tlsMode allowTLS): requires a server certificate"),
-        (&["--tlsCAFile", "/ca.pem"], "(--tlsCAFile): requires TLS"),
+        (&["--tlsMode", "preferTLS"], "(--tlsMode preferTLS): TLS requires a server certificate"),
+        (&["--sslMode", "allowSSL"], "(--tlsMode allowTLS): TLS requires a server certificate"),
+        (&["--tlsCAFile", "/ca.pem"], "(--tlsCAFile): this setting requires TLS"),
         (
             &["--clusterAuthMode", "x509"],
-            "(--clusterAuthMode x509): requires net.tls.mode preferTLS",
+            "(--clusterAuthMode x509): X.509 cluster authentication requires net.tls.mode preferTLS",
         ),
     ];
     let data = directory();

@@ -491,7 +491,7 @@ fn help_and_version_take_precedence() {
 fn unsatisfiable_security_settings_fail_startup() {
     let cases: &[(&[&str], &str)] = &[
         (&["--tlsMode", "allowTLS"], "(--tlsMode allowTLS): TLS requires a server certificate"),
-        (&["--sslOnNormalPorts"], "(--tlsMode requireTLS): requires a server certificate"),
+        (&["--sslOnNormalPorts"], "(--tlsMode requireTLS): TLS requires a server certificate"),
         (
             &["--tlsCertificateKeyFile", "/c"],
             "(--tlsCertificateKeyFile): this setting requires TLS",
