@@ -118,7 +118,7 @@ class Cluster:
         return self.direct(self.primary()).admin.command(*command, **options)
 
     def wait_until_healthy(self) -> None:
-        """Rule 4 of the runbook: every member is PRIMARY or SECONDARY, and its vote counts."""
+        """Safety rule 4 of the operations chapter: every member is PRIMARY or SECONDARY, and its vote counts."""
 
         def is_healthy() -> bool:
             status = self.admin("replSetGetStatus")

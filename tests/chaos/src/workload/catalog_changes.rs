@@ -315,7 +315,7 @@ mod tests {
                 [Some(6), None],
             ),
             ("still there", vec![create(0, 5, true), drop(true)], [Some(5), None]),
-            ("the part was not found", vec![create(0, 5, true), drop(false)], [Some(5), None]),
+            ("not found", vec![create(0, 5, true), drop(false)], [Some(5), None]),
         ] {
             assert_eq!(findings(&history, present), 1, "{case}");
         }
