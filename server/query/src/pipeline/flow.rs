@@ -101,8 +101,7 @@ pub trait Stage: Send {
         0
     }
 
-    /// Returns whether the stage is a blocking sort that an index scan in the same order could have
-    /// replaced.
+    /// Returns whether the stage is a blocking `$sort`.
     fn sorts(&self) -> bool {
         false
     }

@@ -18,9 +18,9 @@ pub struct CandidateMetrics {
     pub votes_needed: usize,
     pub priority: f64,
     pub prior_primary: Option<MemberId>,
-    /// When the first entry of the term was written.
+    /// The start of the term, reported as the time at which this member became primary.
     pub term_start_millis: Option<i64>,
-    /// When the first entry of the term reached a majority.
+    /// When majority writes became available, also reported as the time of the election.
     pub majority_available_millis: Option<i64>,
 }
 

@@ -7,8 +7,8 @@ use super::page::{ScanPage, ScanPageBuilder};
 use crate::rocks::read::successor;
 use std::sync::Arc;
 
-/// A scan starts to cache pages only after it has read `page_bytes / WARMUP_DIVISOR` bytes, so that
-/// short scans create none.
+/// A scan starts to cache pages after it has read `page_bytes / WARMUP_DIVISOR` bytes, so that
+/// short scans create none. Resumed scans and full scans start immediately.
 const WARMUP_DIVISOR: usize = 8;
 
 /// Receives every entry that a scan reads in a gap between cached pages.
