@@ -2,7 +2,7 @@
 //!
 //! Scans each TTL index for expired dates, then rechecks each row including pending writes, because
 //! its date may have changed. An array expires at its earliest date. Documents in a clustered
-//! collection expire by `_id` ([`clustered`]).
+//! collection expire by `_id` (`clustered`).
 
 mod clustered;
 

@@ -5,7 +5,7 @@
 //!
 //! | the request | continues |
 //! |---|---|
-//! | used up [`SHORT_SLICES`] time slices (scans, bulk writes, index builds) | in long slices on the pool, waiting for a permit asynchronously |
+//! | used up `SHORT_SLICES` time slices (scans, bulk writes, index builds) | in long slices on the pool, waiting for a permit asynchronously |
 //! | cannot yield (one large document or expression) | on its thread, whose connections move to a new thread |
 //!
 //! Permits are held only while computing: a request releases its permit to wait for a commit or a

@@ -27,7 +27,7 @@ const COUNTED: [&str; 8] = [
     "nreturned",
 ];
 
-/// The work done by an operation: one counter for each name in [`COUNTED`].
+/// The work done by an operation: one counter for each name in `COUNTED`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WorkDone([u64; COUNTED.len()]);
 

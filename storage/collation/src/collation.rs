@@ -99,7 +99,7 @@ impl Collation {
         self.collator.compare(a, b)
     }
 
-    /// Like [`quire_bson::compare`], but compares strings by this collation.
+    /// Like [`quire_bson::compare()`], but compares strings by this collation.
     pub fn compare(&self, a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
         use RawValue::{Array, Document, String, Symbol};
         match (a, b) {

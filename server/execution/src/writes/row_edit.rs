@@ -39,7 +39,7 @@ pub(super) enum Edit {
 /// Whether a write is logged as a replacement or as a partial update.
 pub(super) enum WriteKind {
     Replaced,
-    /// A partial update. `whole` lists the paths whose new values the oplog reports in full rather
+    /// A partial update. `replaced_paths` lists the paths whose new values the oplog reports in full rather
     /// than as a diff.
     Updated {
         replaced_paths: Option<ReplacedPaths>,

@@ -1,6 +1,6 @@
 //! Aggregation pipelines: parsing, validation, optimisation and push-based execution.
 //!
-//! Each stage is a module registered in [`table`]; `count` is the shortest example. Rows (documents
+//! Each stage is a module registered in `table`; `count` is the shortest example. Rows (documents
 //! with their metadata) are pushed through the stages by reference, and only a stage that retains a
 //! row copies it. Between calls a running stage is plain data with no reference to its input or
 //! output, so a cursor can idle with a half-run pipeline and no open snapshot.

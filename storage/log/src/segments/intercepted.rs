@@ -8,7 +8,7 @@ type OpenedFile = io::Result<Arc<dyn SegmentFile>>;
 
 /// Hooks for the operations on segments. By default each one performs the operation unchanged.
 ///
-/// The acknowledgement file ([`SegmentFiles::apart`]) is not intercepted.
+/// The acknowledgement file ([`SegmentFiles::ack_file`]) is not intercepted.
 pub trait FileInterceptor: Send + Sync + 'static {
     /// Opens a segment, given its number, or `None` for a new segment.
     fn open(&self, _existing: Option<u64>, open: impl FnOnce() -> OpenedFile) -> OpenedFile {
