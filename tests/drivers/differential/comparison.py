@@ -7,6 +7,7 @@ catalog, all documents (on Quire's primary and on a secondary), and the change e
 from __future__ import annotations
 
 import itertools
+import time
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any
@@ -37,6 +38,10 @@ class Difference(AssertionError):
             if missing or extra:
                 expected, actual = list(missing.elements()), list(extra.elements())
         super().__init__(f"{subject}\n  mongod: {expected}\n  quire:  {actual}")
+
+
+class TransientConflict(Difference):
+    """mongod aborted a transaction that conflicted with its own threads, such as a finishing index build."""
 
 
 class UndefinedState(Exception):
@@ -125,6 +130,15 @@ class Comparison:
                 self.compare_database()
 
     def run_transaction(self, transaction: Transaction) -> None:
+        """Retries on both servers after a transient error of mongod, as a driver would."""
+        for pause in (0.01, 0.1, 1, 5):
+            try:
+                return self.attempt_transaction(transaction)
+            except TransientConflict:
+                time.sleep(pause)
+        self.attempt_transaction(transaction)
+
+    def attempt_transaction(self, transaction: Transaction) -> None:
         mongod, quire = self.both
         with mongod.primary.start_session() as first, quire.primary.start_session() as second:
             sessions = (first, second)
@@ -156,7 +170,9 @@ class Comparison:
             # Whether a multi-update passes through a duplicate key depends on the order of its writes.
             if command.partial and "update" in command.body and DUPLICATE_KEY in codes:
                 raise UndefinedState
-            difference = Difference(f"reply to {next(iter(command.body))}", expected, actual)
+            is_transient = "TransientTransactionError" in replies[0].get("errorLabels", [])
+            kind = TransientConflict if is_transient else Difference
+            difference = kind(f"reply to {next(iter(command.body))}", expected, actual)
             errors = [error for reply in replies for error in reply.get("writeErrors", [reply])]
             messages = [
                 f"  ({error['code']}: {error['errmsg']})" for error in errors if "code" in error

@@ -116,9 +116,7 @@ class MongodDeployment(Deployment):
 
     def __init__(self, cleanup: ExitStack) -> None:
         ttl = ("--setParameter", "ttlMonitorSleepSecs=1")
-        # By default a transaction waits only 5 ms for a lock that one of mongod's own threads holds.
-        locks = ("--setParameter", "maxTransactionLockRequestTimeoutMillis=60000")
-        server = cleanup.enter_context(Mongod("--replSet", NAME, *TEST_COMMANDS, *ttl, *locks))
+        server = cleanup.enter_context(Mongod("--replSet", NAME, *TEST_COMMANDS, *ttl))
         with server.client(directConnection=True) as client:
             client.admin.command("configureFailPoint", self.HOLD_TTL, mode="alwaysOn")
             members = [{"_id": 0, "host": server.address}]

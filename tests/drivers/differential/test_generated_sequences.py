@@ -40,6 +40,8 @@ def check_seed(comparison: Comparison, seed: int) -> None:
     found = [difference_in(comparison, steps)]
     if found[0] is None:
         return
+    # Shrinking can arrive at another difference in the same command.
+    print(f"Before shrinking: {found[0]}")
 
     def fails(candidate: list[Step]) -> bool:
         difference = difference_in(comparison, candidate)
