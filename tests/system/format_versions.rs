@@ -70,7 +70,7 @@ fn stopped_store() -> tempfile::TempDir {
 fn newer_data_format_fails_startup() {
     let directory = stopped_store();
     put(&directory.path().join("data"), META, FORMAT_VERSION, &77_u32.to_le_bytes());
-    assert_needs_downgrade(directory.path(), "format 77");
+    assert_needs_downgrade(directory.path(), "format version 77");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn newer_log_format_fails_startup() {
     let mut bytes = fs::read(&segment).expect("readable");
     bytes[FORMAT_OFFSET] = 77;
     fs::write(&segment, bytes).expect("written");
-    assert_needs_downgrade(directory.path(), "format 77");
+    assert_needs_downgrade(directory.path(), "format version 77");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn replay_matches_recording_every_time() {
     for _ in 0..2 {
         let finished = tool(&["replay"], kept.path());
         assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
-        assert!(finished.stdout.contains("matches 8.0 on all"), "{finished:#?}");
+        assert!(finished.stdout.contains("8.0 matches the recording on all"), "{finished:#?}");
     }
     // Replay twice on one server, which assigns different session ids each time.
     let fresh = FreshServer::with(&TEST_COMMANDS);
