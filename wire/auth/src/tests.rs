@@ -131,14 +131,14 @@ fn rotation_accepts_old_and_new_passwords() {
 #[test]
 fn unknown_user_gets_stable_mock_credentials() {
     for mechanism in ScramMechanism::ALL {
-        let nobody =
+        let unknown_user =
             || ScramCredentials::for_unknown_user(mechanism, "user", b"secret", 10_000).unwrap();
-        assert_eq!(nobody().salt(), nobody().salt(), "the mock salt must be stable");
-        assert_eq!(nobody().salt().len(), credentials(mechanism, "p").salt().len());
+        assert_eq!(unknown_user().salt(), unknown_user().salt(), "the mock salt must be stable");
+        assert_eq!(unknown_user().salt().len(), credentials(mechanism, "p").salt().len());
         let other =
             ScramCredentials::for_unknown_user(mechanism, "other", b"secret", 10_000).unwrap();
-        assert_ne!(nobody().salt(), other.salt());
-        let outcome = converse(mechanism, ("user", "p"), vec![nobody()]);
+        assert_ne!(unknown_user().salt(), other.salt());
+        let outcome = converse(mechanism, ("user", "p"), vec![unknown_user()]);
         assert_eq!(outcome, Err(ScramError::WrongProof));
     }
 }

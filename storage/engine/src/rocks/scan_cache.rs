@@ -130,7 +130,7 @@ impl ScanCache {
         self.budget.resize_block_cache();
     }
 
-    /// Tells the scan cache that a write batch has succeeded or failed. `sequence` must be at least
+    /// Records that a write batch has succeeded or failed. `sequence` must be at least
     /// the batch's RocksDB sequence number.
     pub(super) fn end_write(&self, write: &ScanCacheWrite, sequence: u64) {
         self.each(&write.others).for_each(|area| area.end_write(sequence));

@@ -66,7 +66,7 @@ impl Drop for LinkNonceGuard {
 }
 
 impl LinksShared {
-    /// Tells a peer whether this process opened the connection with the given nonce, and whether
+    /// Reports to a peer whether this process opened the connection with the given nonce, and whether
     /// the given node is in this member's configuration.
     pub(super) fn attest(&self, opening: &Opening) -> PeerAttestation {
         PeerAttestation {

@@ -55,7 +55,7 @@ pub(crate) struct PeerHello {
     pub(super) attestation: PeerAttestation,
 }
 
-/// A member's answers when asked to vouch for a connecting peer.
+/// A member's replies to a request to verify a peer's connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAttestation {
     /// Whether the replying member opened a peer connection with the nonce given in the request.
