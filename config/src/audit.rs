@@ -30,7 +30,6 @@ const DEPENDENT_SETTINGS: [(&str, &str); 3] = [
 ];
 
 impl AuditSettings {
-    /// Reads the audit log settings. Returns `None` if auditing is not configured.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<AuditSettings>, InvalidConfig> {
         let reject = |what: &str| Err(InvalidConfig::new(format!("Cannot start with {what}")));
         let (path, format) = (all.path("auditLog.path")?, all.optional_text("auditLog.format")?);

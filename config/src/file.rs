@@ -126,7 +126,6 @@ fn scalar(kind: &ValueKind) -> Option<String> {
     }
 }
 
-/// Returns whether `path` is a section that contains settings.
 fn is_section(path: &str) -> bool {
     let below = |key: &str| key.strip_prefix(path).is_some_and(|rest| rest.starts_with('.'));
     path == COMPONENTS

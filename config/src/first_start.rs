@@ -13,7 +13,6 @@ const DATABASE: &str = "MONGO_INITDB_DATABASE";
 const NAME: &str = "MONGO_INITDB_ROOT_USERNAME";
 const PASSWORD: &str = "MONGO_INITDB_ROOT_PASSWORD";
 
-/// Initialisation that runs once, on an empty server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstStart {
     pub user: Option<FirstUser>,

@@ -61,7 +61,6 @@ fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
 }
 
-/// Returns whether `name` is `v`, `vv`, and so on.
 fn is_verbosity(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|letter| letter == 'v')
 }

@@ -28,7 +28,6 @@ pub struct FlagSpelling {
     pub value_source: FlagValue,
 }
 
-/// How a flag determines its setting's value.
 #[derive(Debug, Clone, Copy)]
 pub enum FlagValue {
     Value,
@@ -41,7 +40,7 @@ pub enum FlagValue {
     Optional(&'static str),
 }
 
-/// A legacy configuration file path, with the legacy spellings of its values.
+/// A legacy key in the configuration file, with the legacy spellings of its values.
 #[derive(Debug, Clone, Copy)]
 pub struct Alias {
     pub key: &'static str,
@@ -131,7 +130,7 @@ impl Setting {
         let mut name = String::from("QUIRE_");
         let mut previous = '.';
         for letter in self.key.chars() {
-            // A word starts at an upper-case letter after a lower-case one, so `GB` stays one word.
+            // Split at lower-to-upper case changes only, so that `GB` stays one word.
             if letter == '.' {
                 name.push('_');
             } else {

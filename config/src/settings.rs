@@ -61,7 +61,6 @@ pub struct RecordingSetting {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Net {
-    /// The client port; 0 picks a free port.
     pub port: u16,
     /// Host names and addresses to listen on.
     pub addresses: Vec<String>,
@@ -186,7 +185,7 @@ pub struct Process {
     pub fork: bool,
     /// Stop the server that uses the data directory, instead of serving.
     pub shutdown: bool,
-    /// Check the health of the server running with these settings, instead of serving.
+    /// Run a health check against an existing server instead of starting one.
     pub check_health: bool,
     /// Shut down when standard input is closed.
     pub ends_with_input: bool,
@@ -441,8 +440,8 @@ fn status_port(client_port: u16) -> Result<u16, InvalidConfig> {
         0 => Ok(0),
         _ => client_port.checked_add(1000).ok_or_else(|| {
             InvalidConfig::new(format!(
-                "--rest uses the port 1000 above {client_port}, which is out of range; set \
-                 --httpPort"
+                "--rest needs an HTTP port 1000 above {client_port} (the client port), which \
+                 exceeds 65535; set --httpPort"
             ))
         }),
     }

@@ -52,8 +52,7 @@ fn no_effect(name: &str, why: &str) -> Warning {
     Warning { text: format!("{name} has no effect: {why}") }
 }
 
-/// Formats a setting for messages as its key and flag, including the value if it is one of several
-/// choices.
+/// Formats a setting as `key (--flag)`, adding the value for an enumerated setting.
 fn name(setting: &Setting, value: &str) -> String {
     let stands_for = |flag: &&FlagSpelling| matches!(flag.value_source, FlagValue::Constant(own) if own == value);
     let first = setting.flags.first();

@@ -95,7 +95,6 @@ fn remark(setting: &Setting) -> Option<String> {
     }
 }
 
-/// Returns the `--help` description of a flag.
 fn flag_description(setting: &Setting, flag: &FlagSpelling) -> String {
     let meaning = setting.description;
     let (meaning, remark) = match flag.value_source {

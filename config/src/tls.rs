@@ -76,7 +76,6 @@ pub struct PemFile {
 }
 
 impl TlsSettings {
-    /// Reads the TLS settings. Returns `None` if TLS is disabled.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<TlsSettings>, InvalidConfig> {
         let mode = all.optional_text(TLS_MODE)?;
         let Some(mode) = mode.and_then(|name| TlsMode::named(&name)) else { return Ok(None) };

@@ -19,7 +19,6 @@ pub enum Tool {
     Matrix(MatrixSetting),
 }
 
-/// The server that a recording is replayed against.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplayDestination {
     /// Replay against Quire itself, emulating the given MongoDB version or, by default, the version
@@ -31,8 +30,7 @@ pub enum ReplayDestination {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MatrixSetting {
-    /// The MongoDB versions to test; empty means all. The results for the first version are the
-    /// baseline for the others.
+    /// The MongoDB versions to test; empty means all. The first is the baseline.
     pub versions: Vec<String>,
     /// Run the test suite against all versions concurrently.
     pub concurrent: bool,

@@ -10,7 +10,7 @@ use crate::sources::files;
 
 const CYCLE_MAX: usize = 3;
 
-/// Maps each top-level module to the names it imports, grouped by source module.
+/// Importing module -> imported module -> imported names.
 type Graph = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
 #[test]

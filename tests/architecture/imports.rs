@@ -84,7 +84,6 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
 struct Package {
     name: String,
     layer: String,
-    /// The name of each dependency, and whether it is a dev-dependency.
     imports: Vec<(String, bool)>,
 }
 

@@ -203,8 +203,7 @@ fn without_tests(tokens: Vec<&str>) -> Vec<&str> {
     left
 }
 
-/// Returns an item's length in tokens. It ends with its block or with a semicolon outside all
-/// brackets.
+/// Returns the number of tokens in the first item, up to its closing `}` or `;`.
 fn item_length(tokens: &[&str]) -> usize {
     let mut depth = 0;
     for (n, token) in tokens.iter().enumerate() {
@@ -264,7 +263,6 @@ fn string_length(text: &str) -> usize {
     text.len()
 }
 
-/// Returns the length of a raw string literal at the start of `text`, if there is one.
 fn raw_length(text: &str) -> Option<usize> {
     let after = text.strip_prefix('b').unwrap_or(text).strip_prefix('r')?;
     let opened = after.trim_start_matches('#').strip_prefix('"')?;

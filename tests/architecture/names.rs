@@ -28,7 +28,6 @@ fn public_type_names_are_unique() {
     assert!(shared.is_empty(), "duplicate type names:\n{}", shared.join("\n"));
 }
 
-/// Returns the name of the public type that a line defines, if any.
 fn shared_type(line: &str) -> Option<&str> {
     let rest = line.strip_prefix("pub")?;
     let rest = match rest.strip_prefix('(') {

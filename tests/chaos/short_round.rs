@@ -9,7 +9,7 @@ use std::time::Duration;
 /// about 1.5 times as long.
 const TIME: Duration = Duration::from_secs(40);
 
-/// The duration of the log truncation run, which has fewer workloads.
+/// The duration of the run that tests log truncation.
 const TRUNCATING_TIME: Duration = Duration::from_secs(20);
 
 /// A fixed fault schedule keeps the test reproducible. `make chaos` uses fresh seeds.

@@ -176,7 +176,6 @@ impl Cluster {
         }
     }
 
-    /// Runs all members and delivers messages until none remain.
     fn deliver(&mut self) {
         let wire = Wire::default();
         loop {

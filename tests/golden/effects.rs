@@ -28,7 +28,6 @@ fn effect_keys_match_golden_files() {
     });
 }
 
-/// All keys and values of a store, in the order of [`KeySpace::ALL`].
 type Contents = BTreeMap<(u8, Vec<u8>), Vec<u8>>;
 
 struct Store {
@@ -221,8 +220,7 @@ fn session(number: &str) -> SessionKey {
     SessionKey { id: [number.parse().unwrap(); 16], user: [0; 32] }
 }
 
-/// `record SESSION NUMBER STATEMENT`: records an insert statement of the retryable write with this
-/// transaction number.
+/// Parses `record SESSION TXN_NUMBER STATEMENT_ID`, which records a retryable insert.
 fn record(name: &str, rest: &str, revision: Timestamp) -> Effect {
     let (number, first) = rest.split_once(' ').unwrap();
     let result = StatementResult::Inserted;

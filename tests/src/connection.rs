@@ -171,7 +171,6 @@ impl Connection {
         found.unwrap_or_else(|(code, message)| panic!("{shown}: {code} {message}"))
     }
 
-    /// Reads a reply's cursor to the end.
     pub fn drain(
         &mut self,
         database: &str,
@@ -199,7 +198,6 @@ impl Connection {
     }
 }
 
-/// Formats a command for failure messages, truncating it if long.
 fn brief(command: &Document) -> String {
     const DISPLAY_CHARS_MAX: usize = 300;
     let mut text = command.to_string();

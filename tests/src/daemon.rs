@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 const WAITING_FOR_CONNECTIONS: i64 = 23016;
 
-/// Substring that identifies a panic in the log.
 const PANIC: &str = "\"id\":7100050,";
 
 /// The server to test: `QUIRE_BIN` if it is set, otherwise the binary that Cargo built for this test.
@@ -46,7 +45,6 @@ impl DaemonLaunch {
         DaemonLaunch { args: args.iter().map(Into::into).collect(), variables: Vec::new() }
     }
 
-    /// Uses test defaults: the given data directory, any free port and no Unix socket.
     pub fn on(data: &Path) -> DaemonLaunch {
         DaemonLaunch::bare(&["--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket", "--dbpath"])
             .with(&[data])
@@ -119,7 +117,6 @@ pub struct Daemon {
     errors: Log,
     port: u16,
     spawned_at: Instant,
-    /// Time from spawning the process until it accepted connections.
     pub started_in: Duration,
 }
 

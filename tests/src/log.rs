@@ -68,7 +68,6 @@ impl Log {
         state.lines.iter().skip(from).map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 
-    /// Waits for the end of the stream. Panics on timeout.
     pub fn wait_for_end(&self) {
         let deadline = Instant::now() + HANG_TIMEOUT;
         let mut state = self.state();

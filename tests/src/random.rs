@@ -36,7 +36,6 @@ impl Random {
         self.number() % bound.max(1)
     }
 
-    /// Returns true with the given probability in percent.
     pub fn chance(&mut self, percent: usize) -> bool {
         self.below(100) < percent
     }

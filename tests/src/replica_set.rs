@@ -22,8 +22,8 @@ const ELECTION_TIMEOUT_MILLIS: i32 = 3_000;
 
 pub const SET_NAME: &str = "rs0";
 
-/// The range of test server ports: above common services and below the ephemeral range, even after
-/// adding 1000 for the status page.
+/// Test server ports. These and the status page ports (1000 higher) avoid common services and the
+/// ephemeral range.
 const PORTS: std::ops::Range<u16> = 20_000..31_700;
 
 struct MemberProcess {
@@ -199,7 +199,6 @@ impl TestReplicaSet {
         daemon.finish()
     }
 
-    /// Restarts a stopped member on its existing data.
     pub fn start(&mut self, slot: usize) {
         let slot = &mut self.members[slot];
         assert!(slot.daemon.is_none(), "the member is already running");
@@ -226,7 +225,6 @@ impl TestReplicaSet {
         self.admin(slot, doc! { "hello": 1 })
     }
 
-    /// Returns a member's own `stateStr` from `replSetGetStatus`.
     pub fn state(&self, slot: usize) -> String {
         let reply = self.connect(slot).reply("admin", doc! { "replSetGetStatus": 1 });
         let members = reply.get_array("members").ok();
@@ -346,7 +344,6 @@ impl TestReplicaSet {
         reply.get_i32("n").unwrap_or(-1)
     }
 
-    /// Waits until a member has `count` test documents.
     pub fn wait_for_count(&self, slot: usize, count: i32) {
         self.wait_until(&format!("{} has {count} documents", self.host(slot)), |set| {
             set.count_on(slot) == count

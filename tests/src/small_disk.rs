@@ -34,7 +34,6 @@ impl SmallDisk {
         Ok(())
     }
 
-    /// Resizes the file system while it is in use.
     pub fn resize(&self, megabytes: u32) -> io::Result<()> {
         mount_remount(self.path(), MountFlags::empty(), format!("size={megabytes}m"))?;
         Ok(())

@@ -95,13 +95,11 @@ fn write_and_kill(
         let early = acknowledged.iter().take(wanted).count();
         assert_eq!(early, wanted, "the writers stopped before the kill");
         daemon.kill();
-        // Also count the writes that were acknowledged after counting stopped and before the server
-        // was killed.
+        // Include the writes acknowledged just before the kill.
         early + acknowledged.iter().count()
     })
 }
 
-/// Repeatedly builds and drops an index until the connection breaks.
 fn toggle_index_until_killed(mut connection: Connection, switched: &mut ToggledIndex) {
     loop {
         let (command, then) = match switched {

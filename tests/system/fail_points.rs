@@ -14,7 +14,6 @@ fn blocking() -> Document {
     doc! { "blockConnection": true, "blockTimeMS": i64::try_from(BLOCK.as_millis()).unwrap_or(0) }
 }
 
-/// Enables `failCommand` for the next request of any of these commands.
 fn fail_once(fresh: &FreshServer, commands: &[&str], mut data: Document) {
     data.insert("failCommands", commands.to_vec());
     let mode = doc! { "times": 1 };

@@ -365,7 +365,7 @@ fn only_truncated_requests_are_not_executed() {
         assert_eq!(found.len(), 1, "{direction}");
     }
 
-    // `appName` limits the fault to one application, and `configureFailPoint` itself is exempt.
+    // `appName` limits the fault to one application.
     let os = doc! { "type": "Linux" };
     let driver = doc! { "name": "d", "version": "1" };
     let client = doc! { "application": { "name": "app" }, "driver": driver, "os": os };

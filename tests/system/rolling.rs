@@ -158,7 +158,6 @@ fn owned(args: &[&str]) -> Vec<String> {
     args.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// Creates the `root` user and authenticates as it from then on.
 fn make_root(set: &mut TestReplicaSet) {
     let primary = set.wait_until_healthy();
     set.admin(primary, doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });

@@ -12,7 +12,8 @@ const IDLE: Duration = Duration::from_secs(12);
 fn small_collection_size_ignores_other_memtable_data() {
     let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
-    // Put enough documents of another collection in the memtable that its size must be estimated.
+    // Fill the memtable with another collection's documents, so that the small collection's size
+    // has to be estimated.
     let other: Vec<Document> =
         (0..2_000).map(|n| doc! { "_id": n, "a": "x".repeat(1_000) }).collect();
     connection.ok("test", doc! { "insert": "other", "documents": other });

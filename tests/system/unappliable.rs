@@ -119,8 +119,7 @@ fn documented_procedure_recovers_set_from_unappliable_entry() {
     for member in [primary, others[0]] {
         set.stop(member);
     }
-    // Either of the two stopped members could discard the faulty log entry. Choose the member that
-    // did not write the entry.
+    // Discard the faulty entry on the stopped member that did not write it.
     let chosen = others[0];
     let finished = discard(set.data(chosen), poisoned);
     assert_eq!(finished.code, Some(0), "{finished:#?}");

@@ -149,8 +149,8 @@ fn disconnect_does_not_interrupt_before_4_2() {
         std::thread::yield_now();
     }
     drop(leaving);
-    // When emulating an old MongoDB version, the operation must keep running after its client
-    // disconnects. Newer versions would stop it long before this pause ends.
+    // An old emulated version keeps the operation running after a disconnect. Newer versions would
+    // stop it during this sleep.
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(sleeps(), 1);
     while sleeps() > 0 {

@@ -27,8 +27,7 @@ struct BuiltinRole {
     name: &'static str,
     /// True if the role exists only in the `admin` database.
     in_admin: bool,
-    /// The roles whose privileges this built-in role includes: a role name and its database (`None`
-    /// for this role's own database).
+    /// Inherited roles, as (name, database). `None` means this role's database.
     roles: &'static [(&'static str, Option<&'static str>)],
     grants: &'static [(ResourceScope, Actions)],
 }

@@ -19,7 +19,7 @@ impl CidrRanges {
             return Err(format!("'{unknown}' is an unknown field"));
         }
         let Some(ranges) = document.get("ranges") else { return Ok(CidrRanges::default()) };
-        let ranges = ranges.as_array().ok_or("ranges is not an array")?;
+        let ranges = ranges.as_array().ok_or("'ranges' must be an array")?;
         let text = |range: &Bson| range.as_str().map(str::to_owned);
         let texts: Option<Vec<String>> = ranges.iter().map(text).collect();
         CidrRanges::of(

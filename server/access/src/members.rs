@@ -33,7 +33,6 @@ impl MemberKeys {
         self.keys.is_empty()
     }
 
-    /// Returns the internal user name shared by all members.
     pub fn name() -> UserName {
         UserName::new(NAME, DATABASE)
     }

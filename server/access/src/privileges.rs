@@ -22,8 +22,7 @@ pub struct Privileges {
 }
 
 impl Privileges {
-    /// Returns every action on every resource. Replica set members authenticate to each other with
-    /// these privileges.
+    /// Returns all privileges, as granted to replica set members.
     pub fn all() -> Privileges {
         let mut all = Privileges::default();
         all.grant(ResourcePattern::Anything, ActionSet::ANY);

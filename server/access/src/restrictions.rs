@@ -75,6 +75,8 @@ impl Restrictions {
 
 fn ranges(array: RawDoc<'_>) -> Result<CidrRanges> {
     let texts: Option<Vec<&str>> = array.iter().map(|element| element.value().as_str()).collect();
-    let texts = texts.ok_or_else(|| CommandError::type_mismatch("an address must be a string"))?;
+    let texts = texts.ok_or_else(|| {
+        CommandError::type_mismatch("each address in authenticationRestrictions must be a string")
+    })?;
     CidrRanges::of(&texts).map_err(CommandError::bad_value)
 }

@@ -35,5 +35,5 @@ pub async fn run_on_thread<T: Send + 'static>(
         })?;
     outcome.ended.changed_since(0).await;
     let value = outcome.value.lock().take();
-    value.ok_or_else(|| CommandError::internal(format!("{name} ended without a result")))
+    value.ok_or_else(|| CommandError::internal(format!("thread {name} exited without a result")))
 }

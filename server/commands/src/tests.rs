@@ -50,7 +50,6 @@ const CLUSTER_ACTIONS: &[&str] = &[
     "unlock",
 ];
 
-/// Actions that are granted on databases or collections.
 const DATA_ACTIONS: &[&str] = &[
     "changeCustomData",
     "changePassword",

@@ -18,7 +18,7 @@ pub type ServerVersion = (u8, u8);
 #[derive(Debug, PartialEq, Eq)]
 struct Release {
     version: ServerVersion,
-    /// A recent patch version, because drivers check it to detect server bug fixes.
+    /// The reported patch version. It must be recent, because drivers use it to detect bug fixes.
     patch: u8,
     wire_version: i32,
 }

@@ -7,8 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Bson, Document};
 use serde_json::{Value, json};
 
-/// Maximum nesting depth written; deeper values become null. Callers pass documents that are
-/// already truncated.
+/// Values nested deeper than this are written as null.
 const DEPTH_MAX: usize = 64;
 
 pub fn text(doc: &Document) -> String {

@@ -418,10 +418,6 @@ impl Parameters {
         self.hot.disk_use_by_default.load(Ordering::Relaxed)
     }
 
-    pub fn log_verbosity(&self) -> u8 {
-        u8::try_from(self.integer(&table::LOG_LEVEL)).unwrap_or(0)
-    }
-
     /// Returns `automationServiceDescriptor` for `hello`, if it is set.
     pub fn automation_descriptor(&self) -> Option<String> {
         let text = self.get(table::AUTOMATION_DESCRIPTOR.name)?.as_str()?.to_owned();

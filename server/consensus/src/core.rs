@@ -39,9 +39,8 @@ const NEVER: usize = 1 << 40;
 const APPEND_BYTES_MAX: usize = 1 << 20;
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
-/// Maximum unacknowledged append messages per follower. That many messages of typical size fit in
-/// the peer connection's send queue, so a follower that is catching up receives them in order and
-/// without retransmission.
+/// Maximum unacknowledged append messages per follower. Sized to fit the peer's send queue, which
+/// avoids retransmission during catch-up.
 const INFLIGHT_MAX: usize = 24;
 
 /// Whether and how eagerly a member stands for election.
@@ -96,8 +95,7 @@ pub(crate) struct Core {
 
 pub(crate) type Position = (LogIndex, Term);
 
-/// The prefix of this member's log that is known to match the leader's log, because this member
-/// accepted the leader's appends since Raft last started.
+/// The log prefix known to match the leader's log, from appends accepted since Raft last started.
 #[derive(Clone, Copy, Default)]
 struct Agreement {
     leader: u64,
@@ -192,7 +190,6 @@ impl Core {
         self.after_step();
     }
 
-    /// Validates and processes a message from a peer.
     pub(crate) fn step(&mut self, message: Consensus) -> Result<(), RejectedRaftMessage> {
         if admission::is_term_confirmation_request(&self.raw.raft, &message) {
             self.confirm_term(message.from);
@@ -227,7 +224,7 @@ impl Core {
         }
     }
 
-    /// Resends an append to a member that asked the leader to confirm its term.
+    /// Resends an append, so that the peer can confirm this leader's term.
     fn confirm_term(&mut self, to: u64) {
         let raft = &mut self.raw.raft;
         if let Some(progress) = raft.mut_prs().get_mut(to) {
@@ -239,8 +236,8 @@ impl Core {
         }
     }
 
-    /// Returns the log prefix known to match the leader's after this append, or `None` if the
-    /// append will be rejected.
+    /// Returns how far the log will match the leader's after this append, or `None` if the append
+    /// will be rejected.
     fn agreement(&self, message: &Consensus) -> Option<Agreement> {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;
@@ -263,8 +260,8 @@ impl Core {
         LogIndex(if (of, in_term) == (leader, term) { through } else { 0 })
     }
 
-    /// Returns whether this follower has a committed entry of its leader's term, and therefore all
-    /// previously committed entries.
+    /// Returns whether this follower has committed an entry of the current term, and so has all
+    /// earlier committed entries.
     pub(crate) fn is_caught_up_follower(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Follower
@@ -576,7 +573,8 @@ impl Core {
         peers
     }
 
-    /// Reapplies our seeded election timeout whenever the `raft` crate may have randomised it.
+    /// Restores our own election timeout, which the `raft` crate overwrites when the role or term
+    /// changes.
     fn after_step(&mut self) {
         let raft = &self.raw.raft;
         let now = (raft.state, raft.term);
@@ -665,7 +663,7 @@ fn change_between(now: &Membership, next: &Membership) -> ConfChangeV2 {
     for node in next.learners.difference(&now.learners) {
         step(ConfChangeType::AddLearnerNode, *node);
     }
-    // Outgoing voters are absent from the new configuration, so they count as removed.
+    // Voters that are leaving in a joint configuration count as removed.
     let stays = |node: &u64| next.voters.contains(node) || next.learners.contains(node);
     for node in now.voters.union(&now.learners).filter(|node| !stays(node)) {
         step(ConfChangeType::RemoveNode, *node);

@@ -92,9 +92,8 @@ pub(crate) struct ReplicaShared {
     epoch: AtomicU64,
     pub(crate) options: ReplicaOptions,
     tick_micros: AtomicU64,
-    /// The moving average of the time to sync a batch of writes to the log. Proposing threads
-    /// commit their own writes only while this average is low. The replica thread also updates the
-    /// average, so that it can recover after a period of slow syncs.
+    /// Moving average of the log sync time. Proposing threads commit their own writes only while it
+    /// is low. The replica thread updates it too, so that it falls again after slow syncs.
     average_batch_nanos: AtomicU64,
     has_capacity: AtomicBool,
     /// True if so few log entries are waiting to be applied that a client or network thread can
@@ -268,8 +267,7 @@ impl ReplicaShared {
             if self.run_batch(now) {
                 self.wake();
             }
-            // The messages may have committed the entries that queued proposals were waiting for,
-            // so check for another batch.
+            // The messages may have advanced the commit index and unblocked queued proposals.
             batch = if carried_proposals { None } else { self.next_inline_batch() };
         }
         self.release();
@@ -284,11 +282,12 @@ impl ReplicaShared {
             .then(|| self.begin_batch(&mut queue))
     }
 
-    /// Returns how much longer queued proposals should wait, to form a batch, while earlier ones
-    /// are replicated.
+    /// Returns how much longer queued proposals should wait to form a batch.
     pub(crate) fn batching_delay(&self, queue: &ProposalQueue) -> Option<Duration> {
-        let waits = self.awaits_others.load(Ordering::Relaxed);
-        waits.then(|| queue.replication_delay(Instant::now())).flatten()
+        match self.awaits_others.load(Ordering::Relaxed) {
+            true => queue.replication_delay(Instant::now()),
+            false => queue.commit_delay(Instant::now),
+        }
     }
 
     /// Returns whether the calling thread should drive the Raft state machine itself instead of

@@ -5,8 +5,8 @@
 
 use quire_log::Term;
 
-/// Raft terms reserved per incarnation. The range is large enough that incarnations never share a
-/// term.
+/// Raft terms reserved for each period between forced reconfigurations. Large enough that no term
+/// is reused.
 const INCARNATION_TERMS: u64 = 1 << 24;
 
 /// Upper bound on the elections that a member can miss while offline: one every 30 seconds for a

@@ -106,15 +106,14 @@ pub struct Member {
 /// The results of one `process_ready` call.
 #[derive(Default)]
 pub struct ReadyOutcome {
-    /// Set if all uncommitted proposals were lost, along with dependent writes. Handle this before
-    /// reporting any proposal's outcome.
+    /// Set if all uncommitted proposals were lost. The caller must handle the loss before reporting
+    /// any proposal's outcome.
     pub lost: Option<LostCause>,
     answers: Vec<(Waiter, Result<Committed, ProposalLost>)>,
     pub changed: bool,
     /// Whether a peer's replication progress advanced.
     pub progressed: bool,
-    /// True if the caller should call `process_ready` again immediately, after handling any lost
-    /// proposals.
+    /// True if the caller should handle `lost` and then call `process_ready` again immediately.
     pub more: bool,
 }
 

@@ -65,9 +65,8 @@ impl Membership {
         Membership { outgoing: BTreeSet::new(), ..self.clone() }
     }
 
-    /// Returns whether a single log entry may change the membership from `before` to this one. It
-    /// may change one node, enter or leave joint consensus, or change only the opaque replica set
-    /// configuration.
+    /// Returns whether this membership may directly follow the given one. One log entry may change
+    /// one node, enter or leave joint consensus, or change only the replica set configuration.
     pub fn follows(&self, before: &Membership) -> bool {
         let same = self.voters == before.voters && self.learners == before.learners;
         if self.voters.is_empty() || self.voters.intersection(&self.learners).next().is_some() {

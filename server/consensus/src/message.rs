@@ -39,8 +39,8 @@ pub enum Message {
     ResyncRequest {
         through: LogIndex,
     },
-    /// The leader allows a member with corrupt data to resync. The leader has applied the entries
-    /// up to `through` and can send a snapshot.
+    /// The leader permits a corrupt member to resync, and can send a snapshot that includes the
+    /// requested log index.
     ResyncGrant {
         through: LogIndex,
     },
@@ -103,8 +103,8 @@ impl Message {
         matches!(self, Message::Consensus(Consensus { kind: Heartbeat | HeartbeatResponse, .. }))
     }
 
-    /// Returns whether the cost of processing this message is bounded by its size. False for
-    /// snapshot messages, since even a small one can cause much I/O.
+    /// Returns whether the processing cost is proportional to the message size. Even a small
+    /// snapshot message can cause much I/O.
     pub(crate) fn is_cheap_to_process(&self) -> bool {
         match self {
             Message::Consensus(consensus) => consensus.kind != ConsensusKind::SnapshotOffer,
@@ -147,7 +147,6 @@ pub struct Consensus {
 }
 
 impl Consensus {
-    /// Returns a message with only its kind, sender, recipient and term set.
     pub fn bare(kind: ConsensusKind, (from, to): (u64, u64), term: Term) -> Consensus {
         Consensus {
             kind,

@@ -25,8 +25,8 @@ pub struct ReplicaOptions {
     pub queue_bytes_max: usize,
     /// Maximum payload bytes per group commit.
     pub group_bytes_max: usize,
-    /// A proposer may commit on its own thread, instead of the Raft member's thread, only while the
-    /// average commit takes less than this duration.
+    /// Proposals may commit on the caller's thread only while the average commit time is below this
+    /// limit.
     pub inline_sync_max: Duration,
     pub retention: Retention,
 }

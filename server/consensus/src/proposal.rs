@@ -69,7 +69,6 @@ impl Ticket {
         Ticket { state: State::Done(outcome) }
     }
 
-    /// Caches the outcome if it has already arrived.
     pub(crate) fn resolve_if_ready(mut self) -> Ticket {
         if let State::Waiting(receiver) = &mut self.state
             && let Ok(Some(outcome)) = receiver.try_recv()
@@ -112,17 +111,23 @@ pub struct Payload {
     /// Whether the payload is exempt from the proposal queue's size limit. If so, the proposer must
     /// bound this memory itself.
     pub(crate) is_exempt: bool,
+    /// Whether the proposal may be delayed briefly to share a sync with later ones.
+    pub(crate) is_delayable: bool,
 }
 
 impl Payload {
-    /// Creates a payload whose accounted size includes extra bytes.
+    /// Creates a payload that is charged `more` bytes beyond its length.
     pub fn with_extra_weight(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
-        Payload { bytes, weight, is_exempt: false }
+        Payload { bytes, weight, is_exempt: false, is_delayable: false }
     }
 
-    /// Returns the payload's accounted size if it is exempt from the proposal queue's size limit,
-    /// otherwise zero.
+    /// Allows a commit delay. Use it only when many other proposals are known to follow.
+    #[must_use]
+    pub fn delayable(self) -> Payload {
+        Payload { is_delayable: true, ..self }
+    }
+
     pub(crate) fn exempt_bytes(&self) -> usize {
         if self.is_exempt { self.weight } else { 0 }
     }

@@ -19,6 +19,10 @@ const INLINE_MESSAGE_BYTES_MAX: usize = 256 << 10;
 /// The limit avoids waiting a full round trip to distant members.
 const MAX_REPLICATION_DELAY: Duration = Duration::from_millis(4);
 
+/// Maximum time since the previous batch for which delayable proposals wait to share a sync, like
+/// PostgreSQL's `commit_delay`. A sync takes as much CPU time as tens of small writes.
+const MAX_COMMIT_DELAY: Duration = Duration::from_millis(1);
+
 /// A batch of proposals that reaches this size is replicated without waiting for more.
 const FULL_BATCH_BYTES: usize = 256 << 10;
 
@@ -41,6 +45,10 @@ pub(crate) struct ProposalQueue {
     pub(crate) paused: bool,
     /// When the replica thread last took proposals from the queue.
     taken_at: Option<Instant>,
+    /// The number of proposals in the previous batch.
+    last_batch_len: usize,
+    /// The number of queued proposals that are not delayable.
+    urgent: usize,
     /// Whether the replica thread has a timer set for the end of the batching delay.
     pub(crate) has_batch_timer: bool,
 }
@@ -54,7 +62,7 @@ impl ProposalQueue {
         }
     }
 
-    /// Returns whether no thread is running the Raft member and no proposals are queued.
+    /// Returns whether no thread is processing Raft work and no proposals are queued.
     pub(crate) fn is_idle(&self) -> bool {
         !self.is_busy() && self.waiting.is_empty()
     }
@@ -103,6 +111,7 @@ impl ProposalQueue {
         let payload = &queued.proposal.payload;
         self.bytes = self.bytes.saturating_add(payload.weight);
         self.exempt_bytes = self.exempt_bytes.saturating_add(payload.exempt_bytes());
+        self.urgent += usize::from(!payload.is_delayable);
         self.waiting.push_back(queued);
     }
 
@@ -112,16 +121,26 @@ impl ProposalQueue {
         self.rejecting = if writable { paused } else { Some(cause) };
     }
 
-    /// Returns how much longer to collect proposals while the previous batch is still replicating,
-    /// or `None` to send them now.
+    /// Group commit: returns how much longer to collect proposals, or `None` to send them now.
     pub(crate) fn replication_delay(&self, now: Instant) -> Option<Duration> {
+        self.remaining(MAX_REPLICATION_DELAY, now)
+    }
+
+    /// Returns how much longer to wait for more proposals if all queued ones are delayable. There is
+    /// no delay after a batch of one, which shows that waiting does not help.
+    pub(crate) fn commit_delay(&self, now: impl FnOnce() -> Instant) -> Option<Duration> {
+        let applies = self.urgent == 0 && self.last_batch_len > 1 && !self.waiting.is_empty();
+        applies.then(|| self.remaining(MAX_COMMIT_DELAY, now())).flatten()
+    }
+
+    fn remaining(&self, delay: Duration, now: Instant) -> Option<Duration> {
         let since = now.saturating_duration_since(self.taken_at?);
-        let left = MAX_REPLICATION_DELAY.checked_sub(since).filter(|left| !left.is_zero());
+        let left = delay.checked_sub(since).filter(|left| !left.is_zero());
         left.filter(|_| self.bytes < FULL_BATCH_BYTES)
     }
 
     pub(crate) fn note_taken(&mut self) {
-        self.taken_at = self.busy_since;
+        (self.taken_at, self.last_batch_len) = (self.busy_since, 1);
     }
 
     pub(crate) fn take_group(&mut self, bytes_max: usize) -> Vec<QueuedProposal> {
@@ -135,22 +154,23 @@ impl ProposalQueue {
             }
             bytes = grown;
             self.exempt_bytes = self.exempt_bytes.saturating_sub(payload.exempt_bytes());
+            self.urgent = self.urgent.saturating_sub(usize::from(!payload.is_delayable));
             group.extend(self.waiting.pop_front());
         }
         self.bytes = self.bytes.saturating_sub(bytes);
+        self.last_batch_len = group.len();
         group
     }
 
-    /// Removes all queued proposals so that the caller can fail them.
     pub(crate) fn take_all(&mut self) -> VecDeque<QueuedProposal> {
-        (self.bytes, self.exempt_bytes) = (0, 0);
+        (self.bytes, self.exempt_bytes, self.urgent) = (0, 0, 0);
         std::mem::take(&mut self.waiting)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{FULL_BATCH_BYTES, MAX_REPLICATION_DELAY, ProposalQueue};
+    use super::{FULL_BATCH_BYTES, MAX_COMMIT_DELAY, MAX_REPLICATION_DELAY, ProposalQueue};
     use crate::proposal::{Proposal, QueuedProposal, Waiter};
     use quire_log::Timestamp;
     use std::time::Instant;
@@ -183,5 +203,31 @@ mod tests {
         assert_eq!(queue.replication_delay(taken + MAX_REPLICATION_DELAY), None);
         queue.push(queued(FULL_BATCH_BYTES));
         assert_eq!(queue.replication_delay(taken), None);
+    }
+
+    #[test]
+    fn commit_delay_needs_delayable_proposals_and_a_shared_previous_batch() {
+        let delayable = || {
+            let mut queued = queued(1);
+            queued.proposal.payload.is_delayable = true;
+            queued
+        };
+        let mut queue = ProposalQueue::new(None);
+        queue.begin();
+        queue.note_taken();
+        let taken = queue.taken_at.unwrap();
+        queue.push(delayable());
+        assert_eq!(queue.commit_delay(|| taken), None, "the previous batch had one proposal");
+        queue.push(delayable());
+        assert_eq!(queue.take_group(usize::MAX).len(), 2);
+        assert_eq!(queue.commit_delay(|| taken), None, "the queue is empty");
+        queue.push(delayable());
+        assert_eq!(queue.commit_delay(|| taken), Some(MAX_COMMIT_DELAY));
+        assert_eq!(queue.commit_delay(|| taken + MAX_COMMIT_DELAY), None);
+        queue.push(queued(1));
+        assert_eq!(queue.commit_delay(|| taken), None, "one proposal is urgent");
+        assert_eq!(queue.take_group(usize::MAX).len(), 2);
+        queue.push(delayable());
+        assert!(queue.commit_delay(|| taken).is_some());
     }
 }

@@ -103,8 +103,8 @@ pub(crate) fn check(
             id = 7_200_087,
             last = last.0,
             acknowledged = (gap != Gap::UNKNOWN).then_some(gap.through.0),
-            "The log has or may have lost acknowledged entries; this member will not stand for \
-             election until a primary has resent them"
+            "Acknowledged entries may be missing from the Raft log; this member will not stand \
+             for election until a primary has resent them"
         ),
     }
     if applied.index.next() < log.first_index() {
@@ -115,7 +115,7 @@ pub(crate) fn check(
     Ok(false)
 }
 
-/// Checks that the last applied entry matches the log's entry or compaction point at that index.
+/// Checks that the state machine's last applied entry matches the log at the same index.
 fn check_history(log: &dyn LogStore, applied: AppliedPosition) -> Result<(), RecoveryError> {
     let AppliedPosition { index, term, timestamp } = applied;
     if index == LogIndex::ZERO {
@@ -129,9 +129,9 @@ fn check_history(log: &dyn LogStore, applied: AppliedPosition) -> Result<(), Rec
     if same { Ok(()) } else { Err(RecoveryError::HistoryMismatch { applied: index }) }
 }
 
-/// Restarts the log at the position of an installed snapshot. Later entries consistent with the
-/// snapshot are kept, because this member acknowledged them. A log that predates a forced
-/// reconfiguration is discarded.
+/// Aligns the log with an installed snapshot. Later entries that are consistent with the snapshot
+/// are kept, because this member acknowledged them. A log that predates a forced reconfiguration is
+/// discarded.
 pub(crate) fn restart_log_after_snapshot(
     log: &dyn LogStore,
     machine: &dyn StateMachine,

@@ -18,8 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
-/// Largest payload that the proposing thread commits itself. The limit exists because that thread
-/// also serves other clients.
+/// Largest payload committed inline, which blocks the proposing thread's other clients.
 const INLINE_BYTES_MAX: usize = 2 << 20;
 
 /// Receives notifications about a Raft member. Methods run on the member's own thread, so they must
@@ -210,7 +209,8 @@ impl Replica {
             return Err(ProposalLost { cause: LostCause::TooLong });
         }
         let bytes = proposal.payload.weight;
-        let may_be_inline = may_be_inline && bytes <= INLINE_BYTES_MAX;
+        let may_be_inline =
+            may_be_inline && bytes <= INLINE_BYTES_MAX && !proposal.payload.is_delayable;
         let mut queue = self.shared.queue.lock();
         self.check_accepted(&queue, epoch, bytes)?;
         let gathers = |queue: &ProposalQueue| self.shared.batching_delay(queue).is_some();
@@ -281,8 +281,8 @@ impl Replica {
         self.shared.call_and_wake(Member::bootstrap)
     }
 
-    /// Forces a reconfiguration: starts a new history of the replica set with this node as its only
-    /// voter. The caller must propose the new configuration once the replica is writable.
+    /// Forces a reconfiguration with this node as the only voter. The caller must propose the new
+    /// configuration once the replica is writable.
     pub fn force(&self) -> Result<(), RecoveryError> {
         self.shared.call_and_wake(Member::force)
     }

@@ -40,8 +40,8 @@ impl Retention {
                 }
                 let seconds = u32::try_from(seconds).unwrap_or(u32::MAX);
                 let oldest = Timestamp::new(now_seconds.saturating_sub(seconds), 0);
-                // Estimate where the retention period starts. This may retain a little more, but
-                // reads no entries, so even a corrupt segment can be purged.
+                // Use a lower bound for the start of the retention period. Finding it reads no
+                // entries, so even a corrupt segment can be purged.
                 Ok(log.first_since_lower_bound(oldest)?.min(by_size))
             }
         }

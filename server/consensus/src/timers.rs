@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 /// that its peers had gone silent.
 const MAX_CATCH_UP_TICKS: u32 = 2;
 
-/// How long the leader waits for another append to carry the new commit index before broadcasting
-/// it separately. A client writing sequentially sends its next write within this time.
+/// How long the leader waits to piggyback a new commit index on an append before broadcasting it
+/// separately. Long enough for a sequential client's next write to arrive.
 const COMMIT_BROADCAST_DELAY: Duration = Duration::from_millis(1);
 
 /// Sleep interval when ticks are disabled.

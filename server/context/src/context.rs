@@ -81,7 +81,6 @@ impl<'a> Context<'a> {
         self.server.groups().of(self.database())
     }
 
-    /// Returns the replica set, or an error on a standalone.
     pub fn replica_set(&self) -> Result<&'a ReplicaSet> {
         self.server.replica_set().map(Arc::as_ref).ok_or_else(status::not_replicated)
     }

@@ -54,7 +54,8 @@ impl Watch for BackgroundWork<'_> {
     }
 }
 
-/// This member's writable Raft groups, each with the interruption check for its maintenance.
+/// The Raft groups that this member can write to, each with a check that interrupts its
+/// maintenance.
 type MaintainedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
 impl Server {

@@ -51,7 +51,7 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
-    /// [`Context::require`] for a collection or view. Does not allocate when access control is off.
+    /// Requires privileges on a collection or view. Does not allocate when access control is off.
     pub fn require_on(&self, namespace: &Namespace, actions: &[PrivilegeAction]) -> Result<()> {
         match self.server.security().is_enforced() {
             true => self.require(target_of(namespace), actions),
@@ -101,7 +101,7 @@ impl<'a> Context<'a> {
         self.sequencer_of(namespace.database())
     }
 
-    /// Checks privileges on a whole database, and returns the write path for changing its catalog.
+    /// Checks privileges on a database, and returns the sequencer that orders its catalog changes.
     pub fn database_writer(
         &self,
         database: &str,
@@ -123,7 +123,10 @@ impl<'a> Context<'a> {
             return error;
         }
         let name = error.code().name();
-        let message = format!("{name}: the details require the 'find' privilege on {namespace}");
+        let message = format!(
+            "{name}: the error details are hidden because the user lacks the 'find' privilege on \
+             {namespace}"
+        );
         error.with_message(message).with_extra(Vec::new())
     }
 }

@@ -1,4 +1,4 @@
-//! The one place where the parts of a server are constructed and connected.
+//! Constructs the server's components and connects them.
 
 use crate::command::CommandRegistry;
 use quire_bson::ObjectId;
@@ -224,7 +224,6 @@ impl Server {
         &self.transactions
     }
 
-    /// The shared log reader for change streams.
     pub fn changes(&self) -> &Arc<ChangeFeed> {
         &self.changes
     }
@@ -300,8 +299,7 @@ impl Server {
         }
     }
 
-    /// Handles another member's report of its clients' activity: snapshot reads, whose history must
-    /// be retained, or sessions in use.
+    /// Handles another member's report of snapshot reads or active sessions.
     pub fn on_peer_notice(&self, notice: PeerNotice) {
         match notice {
             PeerNotice::SnapshotReads | PeerNotice::SnapshotPinned(_) => {
@@ -323,8 +321,8 @@ impl Server {
                     );
                 }
             }
-            // Only the primary records which sessions are in use. If this member has stepped down,
-            // the sender reports its sessions to the new primary at its next session refresh.
+            // Only the primary records sessions. After a step-down, the peer reports them again to
+            // the new primary.
             PeerNotice::Sessions(uses) if self.groups.accepts_writes() => {
                 self.sessions
                     .merge_remote(&SessionChanges::from(uses), self.parameters.sessions_max());

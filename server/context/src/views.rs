@@ -25,7 +25,6 @@ pub const DEPTH_MAX: usize = 20;
 pub struct ResolvedNamespace {
     /// The base collection, after following all views.
     pub namespace: Namespace,
-    /// `None` if the collection does not exist, in which case it reads as empty.
     pub collection: Option<Arc<Collection>>,
     /// The views that were resolved to reach the base collection, innermost first. Empty if the
     /// name refers to a collection.
@@ -105,8 +104,8 @@ pub fn describe(
     constants: &Constants,
 ) -> Result<DescribedNamespace> {
     require_for_stage(context, &requested, action, constants)?;
-    // `$collStats` reports on the view itself. Other statistics stages must come first, so they
-    // fail on a view that has stages of its own.
+    // `$collStats` reports on the view itself. Other statistics stages must be first in a pipeline,
+    // so they fail on a view with stages.
     if action == PrivilegeAction::CollStats
         && let Some(view) = catalog.find(&requested).filter(|found| found.is_view())
     {
@@ -220,7 +219,7 @@ impl ResolvedNamespace {
         self.settings.as_ref()?.allowed_indexes(&self.namespace)
     }
 
-    /// Returns the virtual collection if it is log-like, such as the oplog.
+    /// Returns the virtual collection if it is a log, such as the oplog.
     pub fn log(&self) -> Option<&VirtualCollection> {
         self.virtual_collection
             .as_ref()

@@ -45,7 +45,7 @@ fn kind_of(context: &Context<'_>, catalog: &Catalog) -> &'static str {
     }
 }
 
-/// Adds the metrics of a successful query or `getMore` to its record.
+/// Records the metrics of a successful query or `getMore`.
 pub fn end(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let Some(record) = context.query_record.get().filter(|_| finished.error.is_none()) else {
         return;

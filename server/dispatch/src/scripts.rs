@@ -1,9 +1,8 @@
 //! Detects requests that may run JavaScript.
 //!
-//! A script occupies its thread for as long as the operation runs, so it must not run on a thread
-//! shared with other clients. JavaScript operator names are searched for in the request's bytes,
-//! the views that it reads and the cursor that it continues. False positives are possible; false
-//! negatives are not.
+//! A script blocks its thread, so it must not share one with other clients. Detection searches the
+//! request, its views and its cursor for JavaScript operator names. Only false positives are
+//! possible.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_context::Server;

@@ -16,7 +16,6 @@ struct CollectionCache {
     plans: Arc<PlanCache>,
 }
 
-/// Returns the indexes that the planner may use.
 pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {
     let cache = collection.derived.value::<CollectionCache>();
     cache.indexes.get_or_init(|| Arc::new(UsableIndexes::of(collection))).clone()

@@ -77,17 +77,16 @@ use write_locks::WriteLocks;
 /// writers wait.
 pub(crate) const ENTRY_BYTES_TARGET: usize = 4 << 20;
 
-/// A log entry accepts no more changes once the cost of generating its index keys
-/// ([`quire_documents::KeyGenerator`]) reaches this limit. Together with the per-document limit,
-/// this bounds the memory and time needed to apply an entry.
+/// Limit on the cost of generating one log entry's index keys. With the per-document limit, it
+/// bounds the memory and time needed to apply an entry.
 pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 
-/// If the cost of generating a log entry's index keys exceeds this, applying the entry takes
-/// milliseconds even if it is small.
+/// An entry whose index key cost reaches this value takes milliseconds to apply, even if it is
+/// small.
 pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
-/// Number of lost-proposal timestamp ranges to remember (one per loss, such as a leader change). No
-/// running write outlives this many losses.
+/// Number of past proposal losses, such as leader changes, to remember. No running write outlives
+/// this many.
 const LOST_RANGES_MAX: usize = 16;
 
 /// How far the log has been applied. Read `generation`, then `epoch`, then `applied`, so that any
@@ -149,8 +148,8 @@ impl ConcurrencyControl {
         }
         self.progress = progress;
         if progress.applied > self.proposed {
-            // This member has applied entries that are not tracked as pending. They were proposed
-            // by another leader, or before the pending writes were last discarded.
+            // Some applied entries are not tracked as pending: another leader proposed them, or
+            // this member had discarded them as lost.
             self.pending.note_external_writes(progress.applied);
         }
         self.pending.discard_through(progress.applied);
@@ -166,8 +165,8 @@ impl ConcurrencyControl {
         // Never assign a timestamp below the applied one, which may come from another leader with a
         // faster clock.
         self.last = self.last.max(applied);
-        // Track writes only after the last assigned timestamp, so that a write based on a lost row
-        // version fails the conflict check.
+        // Restart write tracking after the last assigned timestamp, so that writes based on lost
+        // proposals fail the conflict check.
         self.pending = Pending::over(self.last.next());
         self.greatest = GreatestKeys::default();
         if self.lost_ranges.len() > LOST_RANGES_MAX {
@@ -179,12 +178,11 @@ impl ConcurrencyControl {
         self.progress
     }
 
-    /// Validates a batch and returns its accepted changes as one log entry. The entry is now
-    /// pending: the caller must propose it and then call `note_proposed` or `withdraw_entry` before
-    /// any other operation.
+    /// Validates a batch and returns its accepted changes as one pending log entry. The caller must
+    /// propose it, then call `note_proposed` or `withdraw_entry` before any other operation.
     ///
-    /// `read` must be taken after the last [`ConcurrencyControl::catch_up`], and must be a snapshot
-    /// if [`WriteBatch::needs_snapshot`] is true.
+    /// The read view must be taken after the last [`ConcurrencyControl::catch_up`], and must be a
+    /// snapshot if [`WriteBatch::needs_snapshot`] is true.
     pub fn admit(
         &mut self,
         read: &ReadView,
@@ -298,8 +296,7 @@ impl ConcurrencyControl {
         effects: Vec<Effect>,
         now_millis: i64,
     ) -> PlannedEntry {
-        // Reserve one consecutive timestamp per change in the entry, so that each has a distinct
-        // oplog `ts`. The last timestamp is the entry's own.
+        // Give each change its own oplog timestamp. The log entry takes the last one.
         self.next_timestamp(now_millis);
         let more = (effects.len() as u64).saturating_sub(1);
         self.last = Timestamp(self.last.0.saturating_add(more));
@@ -341,8 +338,8 @@ impl ConcurrencyControl {
         self.withdraw(parts.chain([&entry.effects]).flat_map(|content| &content.effects));
     }
 
-    /// Removes changes that were validated but never proposed from the pending writes, so that no
-    /// writer depends on a change that is not in the log.
+    /// Discards pending writes that were never proposed, so that no writer depends on a change
+    /// missing from the log.
     fn withdraw<'e>(&mut self, effects: impl Iterator<Item = &'e Effect>) {
         self.pending.discard_above(self.proposed);
         let mut before = None;
@@ -398,14 +395,13 @@ impl ConcurrencyControl {
     /// Returns the next timestamp. Timestamps follow the wall clock's seconds but always increase
     /// strictly.
     pub fn next_timestamp(&mut self, now_millis: i64) -> Timestamp {
-        // Clamp so that a clock before 1970 is not treated as one after 2106.
+        // Clamp, so that a clock before 1970 does not wrap around.
         let seconds = u32::try_from(now_millis.max(0) / 1000).unwrap_or(u32::MAX);
         self.last = self.last.next().max(Timestamp::new(seconds, 1));
         self.last
     }
 
-    /// Ensures that all later timestamps exceed `seen`, a timestamp that a client observed
-    /// elsewhere.
+    /// Ensures that future timestamps exceed one that a client has already observed.
     pub fn advance_past(&mut self, seen: Timestamp) {
         self.last = self.last.max(seen);
     }

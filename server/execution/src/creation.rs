@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 /// Source of ObjectIds and random numbers, injected by the process.
 pub trait IdentitySource: Send + Sync {
-    /// Generates an `_id` for a document that has none.
     fn object_id(&self) -> ObjectId;
 
     fn random(&self) -> u64;

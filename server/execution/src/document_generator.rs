@@ -39,8 +39,8 @@ pub trait DocumentGenerator: Send {
         None
     }
 
-    /// Returns true if more documents may be available. An implementation may return false only if
-    /// its `wake_signal` fires when more become available.
+    /// Returns true if more documents may be available. May return false only if `wake_signal` will
+    /// announce new ones.
     fn may_have_more(&self) -> bool {
         true
     }
@@ -74,8 +74,8 @@ impl GeneratedDocuments {
         Ok(next)
     }
 
-    /// Returns the function that wraps a document as a pipeline row. A change event keeps its `_id`
-    /// (the resume token) as metadata, whatever later stages do to the document.
+    /// Returns the function that wraps a document as a pipeline row. A change event's resume token
+    /// is copied to the metadata, so that later stages cannot alter it.
     pub(crate) fn as_row(&self) -> fn(RawDoc<'_>) -> PipelineRow<'_> {
         if self.is_change_stream() { event_row } else { plain_row }
     }
@@ -119,7 +119,6 @@ impl GeneratedDocuments {
     }
 }
 
-/// Wraps a document as a pipeline row without metadata.
 pub(crate) fn plain_row(doc: RawDoc<'_>) -> PipelineRow<'_> {
     doc.into()
 }

@@ -18,8 +18,7 @@ use std::sync::Arc;
 
 /// A geospatial proximity search in progress.
 pub struct NearestDocuments {
-    /// The template for the scan of each distance band (ring). Never executed, but also used to
-    /// detect catalog changes.
+    /// Template for each ring's scan. Also used to detect catalog changes.
     base_scan: Scan,
     rings: NearRings,
     /// Sorts the documents of one distance band (ring).

@@ -64,8 +64,8 @@ pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     USED_UP.get()
 }
 
-/// Maximum number of documents processed between checks of the clock. The interval starts at one
-/// document and doubles, so slow documents are noticed early.
+/// Maximum number of documents between clock checks. The interval doubles from one, so slow
+/// documents are noticed early.
 const STRIDE_MAX: u32 = 16;
 
 /// The time that an operation may run before it yields.

@@ -166,7 +166,7 @@ struct Origin<'c> {
     collections: Vec<&'c Collection>,
     /// Creates a temporary snapshot when forking a database's current state.
     save_effect: Option<Effect>,
-    /// The next unused collection and index ids, after those of the temporary snapshot.
+    /// The next free collection and index ids.
     free: NextIds,
 }
 
@@ -269,7 +269,6 @@ fn forks<'c>(
     effects
 }
 
-/// Returns the next free ids after allocating one for each collection and each of its indexes.
 fn ids_after<'c>(free: NextIds, collections: impl Iterator<Item = &'c Collection>) -> NextIds {
     collections.fold(free, |NextIds { collection, index }, next| {
         let indexes = u32::try_from(next.indexes.len()).unwrap_or(u32::MAX);

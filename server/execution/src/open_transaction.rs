@@ -1,12 +1,11 @@
 //! The handle through which statements use an open multi-document transaction.
 //!
-//! It acquires write locks before a statement continues, enforces size and memory limits, and
-//! releases all locks on drop. Conflict detection is in [`crate::concurrency`].
+//! It acquires write locks, enforces size and memory limits, and releases the locks on drop.
+//! Conflict detection is in [`crate::concurrency`].
 //!
-//! Uncommitted writes are held in memory twice: as documents for the transaction's own reads, and
-//! as changes to log. Committing needs about as much memory on every member, and briefly three
-//! times the written size. A transaction may therefore write only a quarter of the request memory
-//! budget, so that a primary never logs more than a member with the same budget can apply.
+//! Uncommitted writes are held in memory twice: as documents and as changes to log. A commit
+//! briefly needs three times the written size on every member. A transaction is therefore limited
+//! to a quarter of the request memory budget.
 
 use crate::concurrency::{Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
@@ -46,11 +45,11 @@ pub struct OpenTransaction {
 impl OpenTransaction {
     /// Starts a transaction that reads from the snapshot `view`.
     ///
-    /// - `through`: the log position that had been applied just before the snapshot was taken, or
-    ///   `None` for a snapshot of older data.
+    /// - `through`: the applied log position just before the snapshot; `None` for a historical
+    ///   snapshot.
     /// - `name`: the session and transaction number.
-    /// - `epoch`: the replica's count of leader changes and lost writes when the transaction number
-    ///   was checked. If the count changes, another primary may have used that number.
+    /// - `epoch`: the replica's epoch when the transaction number was checked. If the epoch
+    ///   changes, another primary may have used that number.
     pub fn begin(
         sequencer: &Arc<Sequencer>,
         (view, through): (&ReadView, Option<AppliedPosition>),
@@ -232,8 +231,8 @@ impl OpenTransaction {
         if !self.has_written() {
             return Ok(());
         }
-        // Free the written documents before taking the sequencer's lock: freeing may be slow, and
-        // it makes room for the log entry.
+        // Free the written documents now, to make room for the log entry. This is too slow to do
+        // under the sequencer's lock.
         self.inner.lock().release_rows();
         let mut sequenced = loop {
             let proposed = self.sequencer.commit_transaction(&mut self.inner.lock());

@@ -89,7 +89,6 @@ impl ChosenPlan {
 pub(crate) struct UsableIndexes {
     indexes: Vec<Arc<Index>>,
     descriptions: Vec<IndexDescription>,
-    /// The plan summary for a scan of each index.
     summaries: Vec<String>,
 }
 
@@ -119,8 +118,8 @@ impl UsableIndexes {
     }
 }
 
-/// Completes a filter from the collection's indexes: `$text` gets the text index's language rules,
-/// and a `$geoNear` without `key` gets the field of the only geospatial index.
+/// Binds a filter to the collection's indexes: `$text` uses the text index's language rules, and
+/// `$geoNear` without `key` uses the only geospatial index.
 pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Filter>> {
     if filter.needs_geo_field() {
         return Ok(Arc::new(filter.near_in(only_geo_field(collection)?)));
@@ -135,7 +134,8 @@ pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Fi
     Ok(Arc::new(filter.with_text_rules(rules)))
 }
 
-/// Returns the field of the collection's only `2d` index, or else of its only `2dsphere` index.
+/// Returns the field of the collection's `2d` index, or else of its `2dsphere` index. Fails if
+/// there are several of that type.
 fn only_geo_field(collection: &Collection) -> Result<&str> {
     let reject = |why: &str| Err(CommandError::new(Code::IndexNotFound, why));
     for order in [FieldOrder::Plane, FieldOrder::Sphere] {
@@ -178,7 +178,7 @@ pub fn choose_with(
     plan_request: PlanRequest<'_>,
 ) -> Result<ChosenPlan> {
     let indexes = indexes_of(collection);
-    // `min` and `max` refer to the hinted index, so the hint must not be overridden.
+    // The `min` and `max` options apply to the hinted index, so the hint must not be overridden.
     let has_ends = plan_request.min.or(plan_request.max).is_some();
     let allowed = plan_request.allowed.filter(|_| !has_ends);
     let filtered = match allowed {
@@ -235,8 +235,8 @@ pub fn choose_with(
         &mut access
     {
         planner_input.clone_from(&key_filter);
-        // Pin one snapshot for a covered index scan only if document order is irrelevant. Such
-        // queries read all input before replying, so idle cursors hold no snapshot.
+        // A covered scan pins its snapshot only if order is irrelevant. Such queries read all input
+        // before replying, so idle cursors hold no snapshot.
         let sees_order = !plan_request.any_order || !order.is_empty();
         *pins_snapshot = !sees_order && matches!(entry_use, EntryUse::Fields(_));
     }

@@ -36,7 +36,7 @@ pub enum DocumentSource {
 #[derive(Debug, Default)]
 pub struct HitMetadata {
     pub record_id: bool,
-    /// If set, attach each document's index key, which consists of these fields.
+    /// The index fields, if each document's index key is requested.
     pub index_key: Option<Vec<IndexKeyOutputField>>,
     /// Attach metadata computed by the filter, such as the text score or geospatial distance.
     pub filter_metadata: bool,
@@ -92,7 +92,7 @@ pub trait ForeignPlanner {
 #[derive(Default)]
 struct ForeignQueries(Vec<Option<Box<Query>>>);
 
-/// Lets pipeline stages read other collections until the query next yields.
+/// Gives pipeline stages access to other collections until the query next yields.
 struct ForeignStep<'a> {
     queries: &'a mut ForeignQueries,
     step: QueryStep<'a>,
@@ -155,7 +155,6 @@ pub struct Query {
     foreign: ForeignQueries,
 }
 
-/// A document source and the state it needs for one time slice.
 struct SourceStep<'a> {
     source: &'a mut DocumentSource,
     record_id: bool,
@@ -267,8 +266,7 @@ impl Query {
         }
     }
 
-    /// Converts the scan into a geospatial search that returns documents in order of distance.
-    /// `limit` is the number needed.
+    /// Converts the scan into a geospatial search that returns the nearest documents first.
     #[must_use]
     pub fn nearest_first(
         self,
@@ -479,8 +477,7 @@ impl Query {
         }
     }
 
-    /// Returns true if polling may find more results. Returns false only for a change stream that
-    /// has returned all its events and has not been notified of new ones.
+    /// Returns false only for a change stream with no pending events or notifications.
     pub fn may_have_more(&self) -> bool {
         match &self.source {
             DocumentSource::Generated(generated) if self.is_drained && self.spilled.is_none() => {

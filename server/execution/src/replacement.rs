@@ -92,7 +92,6 @@ pub struct CollectionShape {
 }
 
 impl CollectionShape {
-    /// Returns the definition of an existing collection, or the default definition for `None`.
     pub fn like(existing: Option<&Collection>) -> CollectionShape {
         let Some(existing) = existing else {
             let (options, indexes) = (DocBuf::new(), Vec::new());
@@ -148,9 +147,8 @@ impl<'a> Replacement<'a> {
         &self.namespace
     }
 
-    /// Inserts documents into the temporary collection, ignoring the namespace in `writer`.
-    /// `were_stored` preserves `Timestamp(0, 0)` values instead of replacing them with the current
-    /// time.
+    /// Inserts documents into the temporary collection. If `were_stored` is true, `Timestamp(0, 0)`
+    /// is not replaced with the current time.
     pub async fn insert(
         &self,
         writer: WriteContext<'_>,
@@ -266,8 +264,8 @@ pub async fn drop_orphans(
         let all = catalog.collections().filter(|collection| is_temporary(collection));
         all.filter(|collection| !temporaries.is_in_use(&collection.uuid)).cloned().collect()
     };
-    // Wait for pending catalog changes: an operation may have ended before the creation of its
-    // temporary collection was applied.
+    // An operation that has ended may have left the creation of its temporary collection in the
+    // log. Wait until that is applied.
     sequencer.caught_up().await;
     // Skip the catalog change in the usual case, where no temporary collection is orphaned.
     if orphans(&sequencer.documents().catalog()).is_empty() {

@@ -64,7 +64,6 @@ impl From<Hit<'_>> for OwnedHit {
     }
 }
 
-/// Callback that receives each row that a scan finds.
 pub type VisitHit<'s> = dyn FnMut(Hit<'_>) -> Result<Flow> + 's;
 
 /// Memory limit for the row keys retained for deduplication.

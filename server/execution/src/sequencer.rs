@@ -39,8 +39,7 @@ use rejection::disk_full;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The leader's wall clock. Code below the sequencer never reads a clock; it receives the time as a
-/// parameter.
+/// The leader's wall clock. Lower layers receive the time as a parameter.
 pub trait Clock: Send + Sync {
     fn now_millis(&self) -> i64;
 }
@@ -59,6 +58,8 @@ enum ProposalPace {
     Immediate,
     /// Only queue the proposal, because the writer will submit more before it waits for a commit.
     MoreFollows,
+    /// Wait briefly to share a sync with other transactions that are about to commit.
+    Delayed,
 }
 
 /// Validates and orders writes, and proposes them to the log.
@@ -79,8 +80,7 @@ struct State {
     fsync_locks: u32,
     /// Collections to which all writes are blocked, for example during a rebuild.
     held: Vec<CollectionId>,
-    /// Collections that transactions may not start writing to, because a catalog change is waiting
-    /// for the collection.
+    /// Collections that accept no new transactional writers, because a catalog change is waiting.
     closed: Vec<CollectionId>,
     /// For each transaction that blocks others, the signal that fires when it ends.
     awaited: HashMap<TransactionId, Arc<Signal>>,
@@ -145,8 +145,8 @@ impl Sequencer {
         Lookup::applied(&self.documents.live(), read_at, collection.id, row_key)
     }
 
-    /// Validates changes to one collection and proposes the accepted ones as one log entry.
-    /// `ordered` stops at the first failure.
+    /// Validates changes to one collection and proposes the accepted ones as one log entry. If
+    /// `ordered` is true, stops at the first failure.
     pub fn sequence(
         &self,
         collection: &Collection,
@@ -156,8 +156,8 @@ impl Sequencer {
         self.sequence_with(collection, changes, BatchOptions { ordered, more_follows: false }, None)
     }
 
-    /// Proposes unordered changes in as many log entries as needed, and waits for each to commit.
-    /// Returns the number of accepted changes.
+    /// Proposes the changes in as many log entries as needed, continuing past rejected changes, and
+    /// waits for each commit. Returns the number accepted.
     pub async fn sequence_all(
         &self,
         collection: &Collection,
@@ -263,6 +263,9 @@ impl Sequencer {
             match pace {
                 ProposalPace::Immediate => self.replica.propose(*epoch, *timestamp, payload),
                 ProposalPace::MoreFollows => self.replica.enqueue(*epoch, *timestamp, payload),
+                ProposalPace::Delayed => {
+                    self.replica.propose(*epoch, *timestamp, payload.delayable())
+                }
             }
         };
         let submitted = submitted.map_err(BatchRejection::from_lost)?;
@@ -296,7 +299,7 @@ impl Sequencer {
         }
     }
 
-    /// Takes the lock and updates concurrency control with the log's progress.
+    /// Locks the sequencer state and brings it up to date with the applied log position.
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         state.control.catch_up(progress(&self.documents, &self.replica, &self.applied));
@@ -308,8 +311,7 @@ fn is_expensive(entry: &PlannedEntry) -> bool {
     entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
-/// Builds a log entry's payload. Its memory charge includes documents that are logged only as
-/// diffs.
+/// Builds a log entry's payload. A document logged as a diff is charged to memory at its full size.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
     Payload::with_extra_weight(bytes, content.omitted_bytes())
 }
@@ -320,8 +322,7 @@ fn progress(documents: &Documents, replica: &Replica, applied: &Signal) -> Progr
         let generation = applied.generation();
         let epoch = replica.epoch();
         let through = documents.applied().timestamp;
-        // Retry if the epoch changed: uncommitted writes were then discarded, and a later applied
-        // timestamp would make them look applied.
+        // Retry if the epoch changed: the timestamp could make discarded writes look applied.
         if replica.epoch() == epoch {
             return Progress { generation, epoch, applied: through };
         }

@@ -22,8 +22,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 #[cfg(test)]
 mod tests;
 
-/// For this many seconds after a snapshot read, log entries are applied one at a time. This member
-/// then has a snapshot for every timestamp that another member may choose for a read.
+/// For this many seconds after a snapshot read, log entries are applied one at a time, so that a
+/// snapshot exists for every timestamp.
 const SINGLE_STEP_SECONDS: u32 = 10;
 
 /// An unread snapshot is released after this many newer snapshots, or this many bytes written.
@@ -52,8 +52,8 @@ impl ReadSnapshot {
         self.view.read().clone()
     }
 
-    /// Returns true only on the first call for this snapshot. The caller that receives true must
-    /// ask the other members to retain their snapshot at the same timestamp.
+    /// Returns true on the first call only. The caller must then ask the other members to retain
+    /// this snapshot.
     pub fn mark_announced(&self) -> bool {
         !self.announced.swap(true, Ordering::Relaxed)
     }
@@ -101,16 +101,15 @@ impl RetainedSnapshot {
 struct States {
     /// True if a snapshot read occurred since the last applied entry.
     note_read: bool,
-    /// Roughly when the last snapshot read occurred, in seconds of log time. `None` while snapshot
-    /// reads are not in use.
+    /// Approximate log timestamp of the last snapshot read, in seconds. `None` while snapshot reads
+    /// are not in use.
     read_at: Option<u32>,
     /// Timestamp of the last log entry that this member has started to apply.
     started: Timestamp,
     recent: VecDeque<RetainedSnapshot>,
     /// Older snapshots that are retained only because a client has read them.
     old: VecDeque<RetainedSnapshot>,
-    /// Timestamps at which other members have asked for a snapshot to be retained, but which this
-    /// member has not applied yet.
+    /// Timestamps not yet applied here, at which other members requested a snapshot.
     awaited: BTreeSet<Timestamp>,
 }
 
@@ -157,8 +156,8 @@ impl SnapshotHistory {
         self.retain_newest(&mut states).map(drop)
     }
 
-    /// Retains the snapshot at `time` because another member has read it. If this member has not
-    /// applied that timestamp yet, the snapshot is retained once it has.
+    /// Retains the snapshot at `time` for a reader on another member. Takes effect once this member
+    /// has applied `time`.
     pub fn pin_remote(&self, time: Timestamp) -> Result<(), EngineError> {
         let mut states = self.states.lock();
         states.note_read = true;
@@ -214,8 +213,8 @@ impl SnapshotHistory {
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
             return Ok(Arc::clone(&newest.snapshot));
         }
-        // If the previous snapshot's `until` is unknown, treat it as valid only at its own
-        // timestamp.
+        // If the end of the previous snapshot's validity is unknown, assume it is valid only at its
+        // own timestamp.
         if let Some(previous) = states.recent.back_mut() {
             previous.until.get_or_insert(previous.snapshot.at.next());
         }

@@ -1,8 +1,7 @@
 //! TTL indexes: deletes expired documents.
 //!
-//! Scans each TTL index for expired dates, then rechecks each row including pending writes, because
-//! its date may have changed. An array expires at its earliest date. Documents in a clustered
-//! collection expire by `_id` (`clustered`).
+//! Scans each TTL index for expired dates, then rechecks each row, because a pending write may have
+//! changed its date. An array expires at its earliest date. Clustered collections expire by `_id`.
 
 mod clustered;
 

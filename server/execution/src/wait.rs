@@ -69,8 +69,8 @@ impl Signal {
         self.advance().for_each(Waker::wake);
     }
 
-    /// Advances the generation and returns the wakers, oldest first, without waking them. The
-    /// caller can then spread out thousands of wakeups.
+    /// Counts a notification and returns the wakers, oldest first, without waking them. The caller
+    /// can then spread thousands of wakeups over time.
     pub fn advance(&self) -> IntoValues<u64, Waker> {
         let mut state = self.state.lock();
         state.generation += 1;

@@ -6,7 +6,7 @@ use quire_documents::Index;
 use quire_errors::Result;
 use std::borrow::Cow;
 
-/// Approximate number of queries in the moving average. The totals are halved at twice this count.
+/// Approximate number of queries in the moving average.
 const QUERIES_COUNTED: u64 = 16;
 
 /// The recent work done by queries of one shape.

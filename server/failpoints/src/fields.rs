@@ -17,7 +17,6 @@ impl<'a> PointFields<'a> {
         PointFields(FieldReader::without_duplicate_check("data", given))
     }
 
-    /// Reads a boolean field that defaults to `false`.
     pub fn flag(&mut self, name: &str) -> Result<bool> {
         Ok(self.optional_flag(name)?.unwrap_or(false))
     }

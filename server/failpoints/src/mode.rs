@@ -32,8 +32,8 @@ impl FailPointMode {
         }
     }
 
-    /// Counts one evaluation and returns whether the fail point is entered. `random` must be
-    /// uniformly distributed.
+    /// Returns whether the fail point triggers, and updates its counter. `random` must be uniformly
+    /// distributed.
     pub(crate) fn decide(&mut self, random: impl FnOnce() -> u64) -> bool {
         match *self {
             FailPointMode::Off | FailPointMode::Times(0) => {

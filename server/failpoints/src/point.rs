@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Waker};
 
-/// The parsed `data` argument of `configureFailPoint` for one fail point.
 pub trait FailPointData: Sized + Send + Sync + 'static {
     fn read(fields: &mut PointFields<'_>) -> Result<Self>;
 }

@@ -12,8 +12,7 @@ pub struct FailPointRequest<'a> {
     pub aliases: &'a [&'a str],
     /// `db.collection`, or `db.$cmd` for a command without a collection.
     pub namespace: &'a str,
-    /// The client's application name (`client.application.name` in the handshake). The handshake
-    /// may be this very request.
+    /// `client.application.name` from the handshake, which may be the current request.
     pub app_name: Option<&'a str>,
     /// The connection's name in the server log.
     pub thread: &'a str,

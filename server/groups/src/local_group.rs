@@ -12,8 +12,8 @@ use std::sync::OnceLock;
 
 pub const LOCAL: &str = "local";
 
-/// The first index id used in the unreplicated `local` database. Index builds are tracked by id
-/// across all databases, so its ids must not overlap those of replicated indexes.
+/// The first index id in the `local` database. Index builds are tracked by id, so ids must not
+/// overlap those of replicated indexes.
 const FIRST_INDEX: IndexId = IndexId(1 << 31);
 
 type OpenGroup = dyn Fn() -> Result<RaftGroup> + Send;
@@ -32,8 +32,7 @@ pub struct LocalGroup {
 }
 
 impl LocalGroup {
-    /// Creates the Raft group of the `local` database without opening it. On first use, `open` is
-    /// called through `run_blocking` to open or create its storage.
+    /// Defers calling `open` until the `local` database is first used.
     pub fn new(
         open: impl Fn() -> Result<RaftGroup> + Send + 'static,
         run_blocking: RunBlocking,

@@ -46,7 +46,7 @@ impl GroupRouter {
     }
 
     /// The Raft group whose log defines the cluster time. The oplog, change streams, snapshot
-    /// reads, transactions and metrics assume there is only one.
+    /// reads, transactions and metrics assume a single such group.
     pub fn replicated(&self) -> &RaftGroup {
         &self.group
     }
@@ -64,7 +64,6 @@ impl GroupRouter {
             .chain(self.own_group.as_ref().and_then(LocalGroup::get_after_pending_open))
     }
 
-    /// Returns the Raft group that stores a database.
     pub fn of(&self, database: &str) -> &RaftGroup {
         self.local_group_of(database).and_then(LocalGroup::get).unwrap_or(&self.group)
     }
@@ -131,8 +130,8 @@ impl GroupRouter {
         set.is_none_or(|set| set.local_status().state == MemberState::Primary)
     }
 
-    /// Returns the counters to pass to `wait_for_capped_overflow`. Read them before trimming, so
-    /// that no overflow or role change is missed.
+    /// Returns the change counters for `wait_for_capped_overflow`. Read them before trimming, so
+    /// that no wakeup is missed.
     pub fn capped_overflow_generation(&self) -> ([u64; 2], u64) {
         let seen = |group: &RaftGroup| group.sequencer.surplus_signal().generation();
         let own = self.own_group.as_ref().and_then(LocalGroup::get).map_or(0, seen);

@@ -44,7 +44,7 @@ impl Topology {
         Bson::from(doc! { "processId": self.process, "counter": counter })
     }
 
-    /// Records the `topologyVersion` counter at which this server is reporting itself as writable.
+    /// Records that the server reported itself as writable at this `topologyVersion`.
     pub fn note_writable(&self, counter: i64) {
         self.reported_writable.fetch_max(counter, Ordering::AcqRel);
     }

@@ -51,8 +51,7 @@ type Workers = Receiver<io::Result<WorkerHandle>>;
 
 #[derive(Debug)]
 pub(crate) enum WorkerLauncher {
-    /// Runs scripts in worker processes. Holds the channel that delivers new workers, or `None`
-    /// until the first script runs.
+    /// Runs scripts in worker processes. The channel for new workers is created on first use.
     Processes(Mutex<Option<Workers>>),
     Threads,
 }

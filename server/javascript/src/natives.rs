@@ -57,7 +57,6 @@ fn sleep(ctx: &Ctx<'_>, check: &Check, millis: f64) -> Result<()> {
     }
 }
 
-/// Returns a pseudo-random version 4 UUID in hex.
 fn uuid() -> String {
     let mut digest = Md5::new();
     digest.update(ObjectId::new().bytes());

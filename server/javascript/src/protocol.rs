@@ -18,8 +18,8 @@ pub(crate) enum FrameKind {
     /// Asks the script worker to compile the source in the payload. The frame's `number` becomes
     /// the id of the compiled function.
     Compile,
-    /// Calls a compiled function with the payload document as `this`. The reply frame's number is 1
-    /// if the result is truthy.
+    /// Calls a compiled predicate with the payload as `this`. The reply's `number` is 1 if it
+    /// matches.
     Test,
     /// Calls a function with the payload document's values as arguments. The reply is a
     /// single-field document with the result.

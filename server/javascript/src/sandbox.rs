@@ -43,7 +43,8 @@ pub(crate) fn prepare() -> io::Result<()> {
     Ok(())
 }
 
-/// Irreversibly confines this process. Returns the reason if system calls cannot be filtered.
+/// Sandboxes this process irreversibly. Returns `Some(reason)` if system call filtering is
+/// unavailable.
 pub(crate) fn enter(socket: &UnixStream, heap_bytes: usize) -> io::Result<Option<String>> {
     // Some service managers forbid `nice`; the worker then keeps the server's priority.
     let _ = rustix::process::nice(NICENESS);

@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 const HEAP_BYTES_MAX: usize = 64 << 20;
 const HEAP_BYTES_MIN: usize = 4 << 20;
 
-/// Divisor of the free request memory that gives one operation's maximum reservation.
+/// One operation may reserve at most `1 / MEMORY_PARTS` of the free request memory.
 const MEMORY_PARTS: usize = 4;
 
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
@@ -151,8 +151,9 @@ impl Session {
         request: Option<(FrameKind, &[u8])>,
     ) -> Result<Option<ScriptFrame>> {
         let check = self.check.lock().clone();
-        let check =
-            check.ok_or_else(|| CommandError::internal("script called on an idle cursor"))?;
+        let check = check.ok_or_else(|| {
+            CommandError::internal("cannot run a JavaScript function while its cursor is idle")
+        })?;
         check()?;
         let limits = CallLimits { check, started: Instant::now(), timeout: self.call_timeout };
         let mut slot = self.worker.lock();
@@ -199,8 +200,7 @@ impl Scripts for Session {
     }
 }
 
-/// Stops a script call on interruption or timeout, with an `io::Error` that wraps the
-/// `CommandError`.
+/// Checks a script call for interruption and timeout. Errors wrap a `CommandError`.
 struct CallLimits {
     check: Check,
     started: Instant,
@@ -305,7 +305,7 @@ fn script_error(reply: &ScriptFrame) -> CommandError {
 
 fn worker_failure(error: io::Error) -> CommandError {
     error.downcast().unwrap_or_else(|error| {
-        tracing::info!(target: "QUERY", id = 7_100_062, error = %error, "A script worker failed");
+        tracing::info!(target: "QUERY", id = 7_100_062, error = %error, "A JavaScript worker process failed");
         CommandError::new(
             Code::JSInterpreterFailure,
             "the script crashed the JavaScript engine or exceeded its memory limit",

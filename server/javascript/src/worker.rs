@@ -25,7 +25,7 @@ pub fn worker_main() -> ExitCode {
     if run().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Serves one operation. Before reading any script, calls `confine` to enter the sandbox; it
+/// Serves one operation. Calls `confine` to enter the sandbox before reading any script. `confine`
 /// returns a warning if the sandbox is incomplete.
 pub(crate) fn serve(
     socket: UnixStream,
@@ -63,7 +63,6 @@ pub(crate) fn serve(
     }
 }
 
-/// Executes a request and returns the reply frame's `number` and `payload`.
 fn execute(machine: &Machine, request: &ScriptFrame) -> Result<(u32, Vec<u8>)> {
     let ScriptFrame { kind, number, payload } = request;
     match kind {

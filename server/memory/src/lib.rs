@@ -150,7 +150,7 @@ impl MemoryBudget {
         if bytes == 0 {
             return;
         }
-        // Decrement the category first, so that the categories never sum to more than the total.
+        // Decrement the per-category usage first, so that its sum never exceeds the total.
         self.share(user).map(|share| share.used.fetch_sub(bytes, Ordering::AcqRel));
         self.used.fetch_sub(bytes, Ordering::AcqRel);
     }

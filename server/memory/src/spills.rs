@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A kind of stage that can spill to disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SpillingStage {
     Sort,

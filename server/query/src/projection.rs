@@ -136,8 +136,8 @@ impl Projection {
         self.positional
     }
 
-    /// Projects a document, for a projection without unbound variables. `position` is the array
-    /// position that the filter matched.
+    /// Projects a document. The projection must have no unbound variables. `position` is the array
+    /// index that the filter matched.
     pub fn apply(&self, doc: RawDoc<'_>, position: Option<usize>) -> Result<DocBuf> {
         let mut out = DocBuilder::in_buffer(Vec::with_capacity(doc.as_bytes().len()));
         self.apply_into(Env::of(doc), position, &mut out)?;

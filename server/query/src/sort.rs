@@ -184,7 +184,6 @@ impl SortPattern {
         key::values(self, row)
     }
 
-    /// Appends the sort key of a document or row to `out`.
     pub fn write_key<'a>(&self, row: impl Into<PipelineRow<'a>>, out: &mut Vec<u8>) -> Result<()> {
         key::write(self, row.into(), out)
     }

@@ -144,8 +144,8 @@ impl Comparison<'_> {
         self.documents(expected, found, REPLY_METADATA_FIELDS)
     }
 
-    /// Records how the two servers' cursor ids and operation times correspond. Runs before the
-    /// comparison, since later commands need the mapping even if the replies differ.
+    /// Maps one server's cursor ids and operation times to the other's. Later commands need the
+    /// mapping even if these replies differ.
     fn learn_beforehand(&mut self, expected: &Document, found: &Document) {
         let [own, other] = [expected, found].map(|reply| {
             reply.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).unwrap_or(0)
@@ -280,7 +280,6 @@ fn wording(text: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
 }
 
-/// Returns a reply's error code, or `None` on success.
 fn code(reply: &Document) -> Option<i32> {
     let is_ok = match reply.get("ok") {
         Some(Bson::Double(ok)) => *ok == 1.0,
@@ -291,7 +290,6 @@ fn code(reply: &Document) -> Option<i32> {
     (!is_ok).then(|| reply.get_i32("code").unwrap_or_default())
 }
 
-/// Summarises a reply as "ok" or as its error.
 fn summarise(reply: &Document) -> String {
     match code(reply) {
         None => "ok".to_owned(),

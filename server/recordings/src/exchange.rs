@@ -71,7 +71,7 @@ pub enum ExchangeOutcome<T> {
     HangUp,
 }
 
-/// A request and its reply as the server has just handled them, ready to be written to a recording.
+/// A request and its reply, ready to be recorded.
 #[derive(Debug)]
 pub struct ServedExchange<'a> {
     pub at_millis: i64,

@@ -13,11 +13,10 @@ pub struct Finding {
     pub request_text: String,
     /// Number of requests in this group.
     pub times: u64,
-    /// The difference between the replies to the first request of this shape.
+    /// How the two servers' replies differed for the first request in this group.
     pub difference: ReplyDifference,
 }
 
-/// The number of replayed requests and the differences found, in request order.
 #[derive(Debug, Default)]
 pub struct Findings {
     pub request_count: u64,

@@ -80,8 +80,8 @@ impl IdMapping {
         self.times.entry(own).or_insert(other);
     }
 
-    /// Maps the command's session to a new id, if it has no mapping yet. Otherwise a second replay
-    /// against the same server would treat retryable writes as retries.
+    /// Assigns a new id to a session on first use. Otherwise a second replay against the same
+    /// server would look like retries of the first replay's writes.
     pub(crate) fn renew_session(&mut self, command: &Document, salt: u64) {
         let session = command.get_document("lsid").ok().and_then(|lsid| lsid.get("id"));
         let Some(own) = session.and_then(|id| GeneratedId::of("id", id)) else { return };

@@ -1,5 +1,4 @@
-//! Compares timestamps from two runs. They are equivalent if both could have been read from the
-//! clock at the same step.
+//! Decides whether timestamps from two runs could have been taken at the same step.
 
 /// Tolerance when comparing times, since a server reads its clock slightly before or after the
 /// event that it timestamps.
@@ -13,9 +12,8 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Returns whether a timestamp from this run and one from another run could come from the same
-    /// step. Allows for one run being much slower, and for a test that set both clocks to the same
-    /// value.
+    /// Returns whether `own` (from this run) and `time` (from `other`) could be clock readings at
+    /// the same step. Tolerates a much slower run, and clocks that a test has set.
     pub(crate) fn matches(self, own: i64, other: RunTime, time: i64) -> bool {
         if own == time {
             return true;
@@ -43,8 +41,7 @@ mod tests {
             (5, 5, true),
             (HOUR + 59_000, 50 * HOUR + 800, true),
             (HOUR - 900, 50 * HOUR, true),
-            // Times outside the run, such as constants sent by a client, do not match if they
-            // differ.
+            // Times outside the run, such as client constants, are compared directly.
             (5, 6, false),
             (HOUR - 2_000, 50 * HOUR, false),
             (2 * HOUR, 50 * HOUR, false),

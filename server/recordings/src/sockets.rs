@@ -165,8 +165,7 @@ mod tests {
         assert_eq!(request.sequences().count(), 0);
     }
 
-    /// Acts as a fake server that replies to every command, and closes the connection when it
-    /// receives the command named `last`.
+    /// A fake server that replies to each command, but disconnects on one named `last`.
     fn serve(mut stream: TcpStream) {
         let mut frames = FrameBuffer::new();
         let mut part = [0; 1000];

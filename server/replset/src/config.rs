@@ -159,7 +159,6 @@ fn parse_members(list: RawDoc<'_>) -> Result<Vec<MemberConfig>> {
         .collect()
 }
 
-/// Returns an int32 if `n` fits, otherwise an int64.
 fn number(n: i64) -> Bson {
     i32::try_from(n).map_or(Bson::Int64(n), Bson::Int32)
 }

@@ -14,11 +14,6 @@ use std::cmp::Ordering;
 use std::fmt;
 use thiserror::Error;
 
-/// A member's election timeout grows by this percentage for each live member with a higher
-/// priority. This exceeds the timeout's random jitter of 15 %, so the live member with the highest
-/// priority campaigns first.
-const RANK_STEP_PERCENT: u64 = 25;
-
 /// After this many elections without a winner, voters that cannot be primary also run for Raft
 /// leader, because one of them may be the only member with the newest entries.
 pub const FAILED_ELECTIONS_BEFORE_FALLBACK: u32 = 2;
@@ -75,7 +70,7 @@ pub enum Abstention {
     Arbiter,
     #[error("member has zero priority")]
     NoPriority,
-    #[error("I stepped down recently or was frozen")]
+    #[error("member stepped down recently or was frozen by replSetFreeze")]
     Frozen,
     #[error("member is in maintenance mode")]
     Maintenance,
@@ -131,14 +126,6 @@ pub fn rank(
             && is_up(member.id)
     });
     u32::try_from(better.count()).unwrap_or(u32::MAX)
-}
-
-/// Returns a member's election timeout, excluding jitter. `rank` is the number of live members with
-/// a higher priority.
-pub fn timeout_millis(config: &ReplicaSetConfig, rank: u32) -> u64 {
-    let base = u64::try_from(config.settings.election_timeout_millis).unwrap_or(1);
-    let percent = u64::from(rank).saturating_mul(RANK_STEP_PERCENT).saturating_add(100);
-    base.saturating_mul(percent) / 100
 }
 
 /// Returns the delay before a priority takeover, or `None` if this member does not outrank the

@@ -142,7 +142,7 @@ impl HelloMember<'_> {
     }
 }
 
-/// The `hello` list in which a member appears.
+/// Whether `hello` lists a member under `hosts`, `passives` or `arbiters`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Host,

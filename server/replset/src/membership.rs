@@ -39,13 +39,12 @@ pub enum BindError {
     NoSuchMember(MemberId),
     #[error("this Raft node id is already assigned to the replica set member with _id {0}")]
     BoundElsewhere(MemberId),
-    #[error("the last voter cannot be replaced")]
+    #[error("the only voting member of the replica set cannot be replaced")]
     LastVoter,
 }
 
 impl BoundConfig {
-    /// Pairs a configuration with its members' Raft node ids, dropping the ids of members that it
-    /// does not list.
+    /// Discards the entries of `nodes` for members that are not in `config`.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
         let mut detail = BoundConfig { config, nodes };
         detail.drop_removed_members();

@@ -1,6 +1,6 @@
 //! MongoDB's `OpTime`: a position in the replica set's history.
 
-use quire_bson::{Bson, Document, RawDoc, RawValue, Timestamp, doc};
+use quire_bson::{Bson, Document, Timestamp, doc};
 use std::cmp::Ordering;
 
 /// The timestamp of a log entry and the term in which it was written.
@@ -37,13 +37,6 @@ impl OpTime {
     pub fn to_document(self) -> Document {
         doc! { "ts": self.ts, "t": self.t }
     }
-
-    /// Parses a `{ts, t}` document. Returns `None` if it is malformed.
-    pub fn from_raw(doc: RawDoc<'_>) -> Option<OpTime> {
-        let RawValue::Timestamp { time, increment } = doc.get("ts")? else { return None };
-        let term = quire_bson::as_exact_i64(doc.get("t")?)?;
-        Some(OpTime::new(time, increment, term))
-    }
 }
 
 impl From<OpTime> for Bson {
@@ -69,7 +62,6 @@ impl PartialOrd for OpTime {
 #[cfg(test)]
 mod tests {
     use super::OpTime;
-    use quire_bson::{DocBuf, doc};
 
     #[test]
     fn op_times_sort_by_term_first() {
@@ -81,14 +73,5 @@ mod tests {
             OpTime::new(6, 0, 2),
         ];
         assert!(ascending.windows(2).all(|pair| pair[0] < pair[1]));
-    }
-
-    #[test]
-    fn op_time_round_trips() {
-        let op_time = OpTime::new(1_700_000_000, 7, 3);
-        let buf = DocBuf::from(&op_time.to_document());
-        assert_eq!(OpTime::from_raw(buf.as_raw()), Some(op_time));
-        let other = DocBuf::from(&doc! { "ts": 1, "t": 1 });
-        assert_eq!(OpTime::from_raw(other.as_raw()), None);
     }
 }

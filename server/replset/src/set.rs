@@ -154,8 +154,7 @@ struct Inner {
     /// Lets tests override the order in which members of equal priority stand for election.
     candidate_order: Option<CandidateOrder>,
     elected: Option<Elected>,
-    /// The last applied optime, updated only while this member is not the leader. On a leader it is
-    /// the optime from before the election.
+    /// The last optime applied while this member was not the leader.
     newest_before: OpTime,
     last_gossip: Option<Instant>,
     gossip_is_due: bool,
@@ -239,7 +238,7 @@ impl ReplicaSet {
         self.parts.get().ok_or_else(crate::status::not_initialized)
     }
 
-    /// Waits until the state change counter exceeds `seen`, or until the timeout.
+    /// Waits for a state change or the timeout.
     async fn wait_for_change(&self, seen: u64, timeout: Duration) {
         let changed = self.progressed.changed_since(seen);
         let _ = quire_execution::wait::race(changed, self.host_env.sleep(timeout)).await;

@@ -116,12 +116,10 @@ fn append_source(reply: &mut Document, source: Option<&MemberConfig>) {
     reply.insert("syncSourceId", source.map_or(-1, |m| m.id));
 }
 
-/// Returns the error for a server started without `--replSet`.
 pub fn not_replicated() -> CommandError {
     CommandError::new(Code::NoReplicationEnabled, "not running with --replSet")
 }
 
-/// Returns the error for a member that has no configuration yet.
 pub fn not_initialized() -> CommandError {
     CommandError::new(Code::NotYetInitialized, "no replset config has been received")
 }

@@ -38,7 +38,7 @@ pub struct ReplicationProgress {
     pub member: MemberId,
     /// The last index synced to the member's disk.
     pub durable: u64,
-    /// The last index visible to the member's readers.
+    /// The last log index applied on the member.
     pub applied: u64,
 }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockSetting {
     Real,
-    /// The wall clock was set to this time and keeps running.
+    /// The wall clock advances from the given time.
     Running(i64),
     /// The wall clock is stopped at the given time.
     Frozen(i64),
@@ -36,7 +36,6 @@ impl AdjustableClock {
         }
     }
 
-    /// Returns the current setting. Reads the system clock only if needed.
     pub fn setting(&self, system_millis: impl FnOnce() -> i64) -> ClockSetting {
         match self.0.load(Ordering::Relaxed) {
             0 => ClockSetting::Real,

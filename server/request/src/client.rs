@@ -40,7 +40,8 @@ pub struct Client {
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
-    /// When this client's use of each Stable API version (none, 1, 2) was last recorded.
+    /// For each declared Stable API version (none, 1, 2), the last time that this client's use of
+    /// it was recorded.
     declared: [AtomicI64; 3],
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
@@ -208,7 +209,6 @@ impl Client {
         *self.outcome.lock() = Some(Box::new(outcome));
     }
 
-    /// Passes the outcome of the last command to `visit`.
     pub fn with_outcome<T>(&self, visit: impl FnOnce(&LastOutcome) -> T) -> T {
         match self.outcome.lock().as_deref() {
             Some(outcome) => visit(outcome),

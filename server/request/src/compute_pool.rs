@@ -32,9 +32,9 @@ pub trait ComputePool: Send + Sync {
     /// Marks the start of a computation on this thread.
     fn on_start(&self);
 
-    /// Called periodically during a computation. Once it runs long, moves this thread's connections
-    /// to another thread and may wait for a permit. Fails if `check` does. Returns false if no
-    /// thread is available.
+    /// Called periodically during a computation. During a long one, moves this thread's connections
+    /// to another thread and may wait for a permit. Returns false if no thread is available, and
+    /// propagates errors from `check`.
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool>;
 
     /// Marks that the computation has finished or is about to wait.
@@ -79,7 +79,7 @@ impl ComputePool for InlineComputePool {
     }
 }
 
-/// The supervisor for background work. Such work has no client and cannot be interrupted.
+/// Supervises background work, which has no client and cannot be interrupted.
 pub struct BackgroundSupervisor(pub Arc<dyn ComputePool>);
 
 impl Supervisor for BackgroundSupervisor {

@@ -89,21 +89,19 @@ fn subtype_name(subtype: u8) -> &'static str {
     }
 }
 
-/// Returns a session id as clients send it: `{id}`.
 pub fn lsid_of(key: &SessionKey) -> Bson {
     let binary = Binary { subtype: BinarySubtype::Uuid, bytes: key.id.to_vec() };
     Bson::Document(doc! { "id": binary })
 }
 
-/// Returns a full session id: `{id, uid}`.
 pub fn full_lsid(key: &SessionKey) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: key.id.to_vec() };
     let user = Binary { subtype: BinarySubtype::Generic, bytes: key.user.to_vec() };
     doc! { "id": id, "uid": user }
 }
 
-/// Formats a session id as in MongoDB's error messages. The last two parts are empty, because only
-/// internal sessions have them.
+/// Formats a session id as in MongoDB's error messages, leaving the fields for internal sessions
+/// empty.
 pub fn format_session(key: &SessionKey) -> String {
     format!("{} - {} -  - ", uuid_text(&key.id), STANDARD.encode(key.user))
 }

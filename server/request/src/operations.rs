@@ -238,7 +238,6 @@ impl Operation {
         if has_begun { error } else { error.with_label("RetryableError") }
     }
 
-    /// Returns the time until the deadline, if there is one.
     pub fn time_left(&self) -> Option<Duration> {
         self.deadline.get().map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
@@ -260,8 +259,7 @@ impl OperationStats {
         let _ = self.transaction.set(transaction.clone());
     }
 
-    /// Awaits something that the client asked to wait for, excluding that time from the operation's
-    /// duration.
+    /// Awaits a client-requested event. The wait does not count towards the operation's duration.
     pub async fn wait<T>(&self, event: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let output = event.await;
@@ -336,8 +334,7 @@ impl Supervisor for Operation {
 /// Maximum size of a command retained for `currentOp` and for its cursor.
 pub const RETAINED_BODY_BYTES: usize = 16 << 10;
 
-/// Returns a copy of a command for `currentOp`, with secrets redacted and truncated to the size
-/// limit.
+/// Returns a redacted and truncated copy of a command for `currentOp`.
 pub fn retained_body(body: RawDoc<'_>) -> DocBuf {
     match body.as_bytes().len() <= RETAINED_BODY_BYTES && !redaction::has_secrets(body) {
         true => body.into(),
@@ -420,8 +417,8 @@ impl Operations {
         }
     }
 
-    /// Interrupts running writes on step-down. If this member is still the Raft leader, proposed
-    /// writes may wait for their commit, which avoids needless retries.
+    /// Interrupts running writes on step-down. While this member still leads, proposed writes may
+    /// finish committing, which avoids retries.
     pub fn stop_writes(&self, still_leads: bool) {
         for operation in self.list().iter().filter(|operation| operation.needs_primary()) {
             match still_leads {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 pub struct TransactionInfo {
     /// The read concern as sent by the client.
     pub read_concern: Option<DocBuf>,
-    /// The timestamp at which the transaction's snapshot reads, or a slightly earlier timestamp.
+    /// The transaction's read timestamp, or a slightly earlier one.
     pub read_at: Timestamp,
     /// Start and expiry time of the transaction, in milliseconds since the Unix epoch.
     pub started_millis: i64,

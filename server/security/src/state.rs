@@ -8,7 +8,6 @@ use quire_groups::GroupRouter;
 use quire_request::host::Host;
 use std::sync::Arc;
 
-/// The access control and the audit log of one server.
 pub struct SecurityState {
     pub(crate) access: AccessControl,
     pub(crate) audit_log: Option<AuditLog>,

@@ -99,7 +99,6 @@ impl Counters {
         }
     }
 
-    /// Returns the total number of operations of all classes.
     pub fn operations(&self) -> u64 {
         let classes =
             [&self.insert, &self.query, &self.update, &self.delete, &self.getmore, &self.command];

@@ -88,8 +88,7 @@ impl<'a> FinishedStatement<'a> {
 }
 
 pub struct OperationReport<'a> {
-    /// The operation type as `currentOp` and the profiler name it. `log_type` is its name in the
-    /// slow query log.
+    /// The operation type, as reported by `currentOp` and the profiler.
     pub operation: &'static str,
     pub log_type: &'static str,
     pub namespace: Cow<'a, str>,

@@ -21,7 +21,7 @@ pub enum ProfilingLevel {
 }
 
 impl ProfilingLevel {
-    /// Returns `None` for numbers other than 0, 1 or 2, with which `profile` only reads the
+    /// Returns `None` unless `level` is 0, 1 or 2. The `profile` command then only reads the
     /// settings.
     pub fn of_number(level: i64) -> Option<ProfilingLevel> {
         match level {

@@ -121,7 +121,6 @@ impl Top {
         self.collections.lock().retain(|namespace, _| !is_of(namespace));
     }
 
-    /// Returns the counters of one collection or view.
     pub fn of(&self, namespace: &str) -> CollectionUsage {
         self.collections.lock().get(namespace).copied().unwrap_or_default()
     }

@@ -24,7 +24,6 @@ use std::sync::atomic::Ordering;
 /// reflects every write.
 const IDLE_MAX: usize = 65_536;
 
-/// What a transaction number (`txnNumber`) is used for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TxnNumberUse {
     #[default]
@@ -44,14 +43,13 @@ struct Slot {
     unresolved: Option<UnresolvedProposals>,
     /// The session's open transaction, stored here while no command is using it.
     transaction: Option<Box<SessionTransaction>>,
-    /// The highest transaction number for which this session started a transaction. `committed` is
-    /// the highest for which it committed one.
+    /// The session's highest started and committed transaction numbers.
     started: Option<i64>,
     committed: Option<i64>,
 }
 
-/// A session's proposed writes whose outcome is unknown: their transaction number and last possible
-/// log position.
+/// A session's proposed writes whose outcome is unknown, identified by transaction number and the
+/// highest log position they can occupy.
 #[derive(Clone, Copy, Debug)]
 struct UnresolvedProposals {
     number: i64,
@@ -158,8 +156,7 @@ impl Checkouts {
 }
 
 impl CheckedOutSession<'_> {
-    /// Starts a write with this transaction number. Returns the previously open transaction, if
-    /// any, which the write supersedes.
+    /// Starts a retryable write. Returns the open transaction that the write supersedes, if any.
     pub fn begin(&mut self) -> Option<Box<SessionTransaction>> {
         self.is_unresolved = true;
         let number = Some(self.number);
@@ -185,8 +182,8 @@ impl CheckedOutSession<'_> {
         self.with_slot(|slot| slot.number)
     }
 
-    /// Returns whether an earlier transaction with this number committed on this member; `None` if
-    /// no such transaction ran.
+    /// Returns whether an earlier attempt with this transaction number committed on this member, or
+    /// `None` if there was no attempt.
     pub fn prior_outcome(&self) -> Option<bool> {
         self.prior_outcome
     }
@@ -240,7 +237,6 @@ impl Drop for CheckedOutSession<'_> {
     }
 }
 
-/// Returns the `TransactionTooOld` error for a transaction number below the session's current one.
 pub fn too_old(
     session: &SessionKey,
     (number, wanted): (i64, TxnNumberUse),

@@ -25,8 +25,7 @@ use quire_request::command::CommandProperties;
 use quire_request::generic_arguments::GenericArguments;
 use std::sync::{Arc, OnceLock};
 
-/// The read and write concern of one request. Empty on a standalone server, which never has to
-/// wait.
+/// The read and write concern of one request. Empty on a standalone server.
 #[derive(Default)]
 pub struct Concerns {
     write: Option<write::EffectiveWriteConcern>,
@@ -96,7 +95,7 @@ impl Concerns {
         }
     }
 
-    /// Returns whether the command must wait for a concern before or after it runs.
+    /// Returns whether the command must wait for its read or write concern.
     pub fn needs_wait(&self, groups: &GroupRouter) -> bool {
         let set = groups.replica_set();
         let write = set.zip(self.write.as_ref());

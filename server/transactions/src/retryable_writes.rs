@@ -81,8 +81,8 @@ impl<'a> RetryableWrite<'a> {
         }
     }
 
-    /// Returns the session, transaction number and statement id of a retryable `findAndModify`,
-    /// with a callback that builds the reply to store for retries.
+    /// Returns the statement of a retryable `findAndModify`. `record_result` builds the reply
+    /// stored for retries.
     pub fn recording_result<'s>(
         &'s self,
         record_result: &'s RecordResult<'s>,
@@ -95,8 +95,8 @@ impl<'a> RetryableWrite<'a> {
         self.command.result(position)
     }
 
-    /// Call after awaiting all writes. Marks their outcome as known, unless the commit timed out; a
-    /// retry then waits for the outcome.
+    /// Call after awaiting all writes. If the commit timed out, their outcome stays unknown and a
+    /// retry must wait for it.
     pub fn finish(self) -> FinishedRetryableWrite<'a> {
         if !self.deadline.has_expired() {
             self.session.resolve();
@@ -124,7 +124,6 @@ impl FinishedRetryableWrite<'_> {
         });
     }
 
-    /// Appends `retriedStmtId`, for a command with a single statement.
     pub fn append_retried_one(&self, reply: &mut DocBuilder) {
         self.counters.retried(1);
         reply.append_i32("retriedStmtId", self.command.ids.at(0));

@@ -177,8 +177,8 @@ impl Sessions {
         ended.extend(changes.ended.into_iter().take(capacity));
     }
 
-    /// Evicts sessions unused since they were last written to `config.system.sessions`, except
-    /// those in `kept`.
+    /// Evicts sessions that have no changes to write to `config.system.sessions`, except those in
+    /// `kept`.
     fn evict_stored(&self, kept: &HashSet<SessionKey>) {
         self.sessions.lock().retain(|key, session| session.is_dirty || kept.contains(key));
     }

@@ -152,8 +152,8 @@ fn find(
 enum SessionTxnOutcome {
     Committed,
     Aborted,
-    /// The transaction never ran on this member and has no commit record. Holds the session's
-    /// current transaction number.
+    /// The transaction never ran on this member and has no commit record. The value is the
+    /// session's highest transaction number.
     Unknown(Option<i64>),
 }
 
@@ -178,8 +178,8 @@ fn outcome(
     })
 }
 
-/// Commits the command's transaction; repeating a commit succeeds. If the transaction has writes,
-/// the `may_write` check must pass first.
+/// Commits the command's transaction (idempotent). Calls `may_write` first if the transaction has
+/// writes.
 pub async fn commit(
     context: &SessionContext<'_>,
     may_write: fn(&GroupRouter) -> Result<()>,

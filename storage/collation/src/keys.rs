@@ -14,7 +14,6 @@ pub enum CollatedValue<'a> {
     Same(RawValue<'a>),
     Text(String),
     Document(DocBuf),
-    /// The array's elements, encoded as a document.
     Array(DocBuf),
 }
 

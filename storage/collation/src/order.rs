@@ -44,7 +44,7 @@ impl ValueOrder {
         }
     }
 
-    /// Returns a key for `value`. Comparing keys without a collation gives this order.
+    /// Returns the collation key of `value`, which can be compared without a collation.
     #[inline]
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
         match &self.0 {

@@ -73,8 +73,7 @@ impl Catalog {
         self.find_by_name(namespace.database(), namespace.collection())
     }
 
-    /// Looks up a collection or view by its database name and collection name. The names need not
-    /// form a valid namespace.
+    /// Looks up a collection or view without validating the names.
     pub fn find_by_name(&self, database: &str, collection: &str) -> Option<&Arc<Collection>> {
         self.databases.get(database)?.collections.get(collection)
     }
@@ -112,7 +111,7 @@ impl Catalog {
         self.ids
     }
 
-    /// Marks all ids below `ids` as used.
+    /// Advances the next collection and index ids to at least `ids`.
     pub fn reserve(&mut self, ids: NextIds) {
         self.ids.collection = self.ids.collection.max(ids.collection);
         self.ids.index = self.ids.index.max(ids.index);

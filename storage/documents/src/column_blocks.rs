@@ -46,8 +46,7 @@ fn is_block(value: &[u8]) -> bool {
     value.first() == Some(&BLOCK_MARKER)
 }
 
-/// Returns the key range (of a collection or index) that contains `key`, if that range is stored in
-/// compressed column blocks.
+/// Returns the collection or index that `key` belongs to, if it is stored in column blocks.
 fn block_layer(block_layers: &BlockLayers, space: Space, key: &[u8]) -> Option<KeyLayer> {
     let (layer, _) = KeyLayer::of(space, key)?;
     block_layers.contains(&layer).then_some(layer)

@@ -46,8 +46,7 @@ pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, id_document};
 pub struct Effects {
     /// The leader's wall clock time, in milliseconds since the Unix epoch. Reported in the oplog.
     pub wall_millis: i64,
-    /// The names of the collections and indexes that the effects refer to by id. Only oplog readers
-    /// need them.
+    /// The names for the collection and index ids in `effects`. Only oplog readers need them.
     pub names: EntryNames,
     pub effects: Vec<Effect>,
 }
@@ -148,18 +147,18 @@ pub enum Effect {
         id: Option<DocBuf>,
         before: Option<PriorRow>,
     },
-    /// The pre-image for the next change, or a `collMod` request with the old options. Changes no
-    /// data; logged only for change streams.
+    /// The next change's pre-image, or a `collMod` request and the old options. Used only by change
+    /// streams; changes no data.
     PreImage {
         collection: CollectionId,
         doc: SharedDoc,
     },
-    /// Creates a hidden index of documents by insertion time, which preserves natural order in a
-    /// collection stored by `_id`. It is logged before the first insert that is out of `_id` order.
+    /// Creates a hidden insertion-time index, which preserves natural order in a collection stored
+    /// by `_id`. Logged before the first insert that is out of `_id` order.
     ///
-    /// `earlier` lists existing documents to index now, with their insertion timestamps.
-    /// `unindexed` is the key range of the documents that remain. Later log entries with the same
-    /// `since` timestamp index that range, working backwards from its end.
+    /// The field `earlier` lists the existing documents to index now. The field `unindexed` is the
+    /// remaining key range, which later log entries with the same `since` value index from its end
+    /// backwards.
     IndexInsertionOrder {
         collection: CollectionId,
         since: Timestamp,
@@ -246,9 +245,8 @@ pub enum Effect {
         session: SessionKey,
         revision: Timestamp,
     },
-    /// Creates a named snapshot of collections. The name must not be in use. The collections'
-    /// existing data is frozen, and later writes go to new key ranges, whose ids are allocated from
-    /// `free`.
+    /// Creates a named snapshot; the name must be unused. Freezes the collections' data, so later
+    /// writes go to new key ranges with ids starting at `free`.
     CreateSnapshot {
         name: Arc<str>,
         collections: Vec<CollectionId>,
@@ -259,7 +257,7 @@ pub enum Effect {
     DropSnapshot {
         name: Arc<str>,
     },
-    /// Changes nothing. Provides a log position to wait for, or an oplog note.
+    /// A no-op, used to obtain a log position to wait for or to record a note in the oplog.
     Noop {
         note: DocBuf,
     },
@@ -295,8 +293,9 @@ impl Effect {
         }
     }
 
-    /// Returns whether this change creates, drops or forks from a named snapshot. A log entry with
-    /// such a change must also end with one, and is applied in its own write batch.
+    /// Returns whether this change creates, drops or forks a named snapshot. If a log entry
+    /// contains such a change, its last change must be one too. The entry is applied in its own
+    /// write batch.
     pub fn changes_snapshots(&self) -> bool {
         matches!(
             self,
@@ -329,8 +328,8 @@ impl Effect {
         }
     }
 
-    /// Returns whether this change is part of freeing disk space, and takes very little space to
-    /// apply.
+    /// Returns whether this change frees disk space, or is a small change that accompanies a
+    /// deletion.
     pub fn frees_space(&self) -> bool {
         matches!(
             self,

@@ -98,7 +98,8 @@ pub(crate) struct LayerMap {
 }
 
 impl LayerMap {
-    /// Builds the map from ids to copy-on-write layers, or returns `None` if no collection has any.
+    /// Builds the map from the layers of the live collections and of the named snapshots. Returns
+    /// `None` if there are no layers.
     pub(crate) fn of<'a>(
         live: impl Iterator<Item = &'a Layers>,
         saved: impl Iterator<Item = &'a Layers>,

@@ -65,8 +65,7 @@ pub struct Documents {
     /// Set after a storage write returned an error, since the write may nevertheless have taken
     /// effect.
     is_write_uncertain: AtomicBool,
-    /// The applied index before a batch that failed. The retry uses it to skip entries that did
-    /// take effect.
+    /// The applied index before a failed batch, so that a retry can skip entries already applied.
     retry_from: Mutex<Option<LogIndex>>,
     proposed: ProposedEffects,
     recent_blocks: Arc<DecodedBlockCache>,
@@ -406,11 +405,11 @@ impl Documents {
             step.with_physical_reader(&*self.engine).with_session_cache(&self.recent_sessions);
         let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
-            // The commit of a transaction that spans several log entries reads the earlier entries
-            // from storage, so the batch that stores them must be written first.
+            // Committing a multi-entry transaction reads its earlier entries from storage, so the
+            // current batch must be written first.
             let reads_staged = content.published_parts().is_some() && written > 0;
-            // An entry that changes named snapshots needs its own batch: it captures the stored
-            // data, and later writes go to new copy-on-write layers.
+            // An entry that changes named snapshots needs its own batch, because it freezes the
+            // data written so far.
             let is_between = written > 0 && (is_isolated || content.changes_snapshots());
             if reads_staged || is_between || step.bytes() > BATCH_BYTES_MAX {
                 break;
@@ -545,8 +544,8 @@ impl StateMachine for Documents {
                 && Effects::decode(&entry.payload)
                     .is_ok_and(|content| content.published_parts().is_some())
         };
-        // A large transaction spans several log entries. On commit, also count those stored by
-        // earlier batches.
+        // When a multi-entry transaction commits, include the size of its previously staged
+        // entries.
         let more = if staged > 0 && entries.iter().any(publishes) { staged } else { 0 };
         payload_bytes(entries).saturating_add(more)
     }

@@ -44,8 +44,8 @@ pub struct IndexEntry<'a> {
 
 pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 
-/// A callback that a scan calls periodically while it skips deleted keys. It receives a key after
-/// which the scan can resume, and can stop the scan.
+/// Called periodically while a scan skips deleted keys, with the key to resume after. May stop the
+/// scan.
 pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
 impl ReadView {
@@ -61,7 +61,6 @@ impl ReadView {
         read_applied(self.reader.as_ref())
     }
 
-    /// Calls `visit` with the row for this key. Returns false if there is none.
     pub fn get_row(
         &self,
         collection: CollectionId,
@@ -298,7 +297,8 @@ impl ReadView {
         match self.reader.get(space(KeySpace::Meta), &key)? {
             Some(bytes) => CollectionCounts::decode(&bytes).map_err(|why| {
                 EngineError::Corruption(format!(
-                    "corrupt counts for collection {collection}: {why}"
+                    "the stored document count and data size of collection {collection} are \
+                     corrupt: {why}"
                 ))
             }),
             None => Ok(CollectionCounts::default()),

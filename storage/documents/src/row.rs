@@ -15,7 +15,6 @@ const AS_INSERTED: u8 = 1;
 const UPDATED: u8 = 2;
 const HEADER_BYTES_MAX: usize = 17;
 
-/// A stored document with the timestamps of its last write (its revision) and of its insertion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row<'a> {
     /// The timestamp of the row's last write, identical on all members.
@@ -47,8 +46,8 @@ impl<'a> Row<'a> {
             _ => return None,
         };
         let parsed = RawDoc::from_validated(doc);
-        // `from_validated` returns a static empty document for malformed bytes, so compare the
-        // pointers.
+        // Detect malformed bytes by pointer comparison: `from_validated` replaces them with a
+        // static empty document.
         let whole = std::ptr::eq(parsed.as_bytes(), doc);
         whole.then_some(Row { revision, inserted_at, doc: parsed })
     }

@@ -65,7 +65,7 @@ pub enum StatementResult {
     /// An upsert inserted a document. Holds only the document's `_id`.
     Upserted(DocBuf),
     Deleted,
-    /// The session's transaction committed. This is then the record's only result.
+    /// The transaction committed. The session record holds no other result.
     Committed,
     /// A `findAndModify` changed a document; holds the reply.
     FindAndModify {
@@ -129,8 +129,7 @@ impl Statements {
         list.push(Statements { first: id, count: 1, result });
     }
 
-    /// Returns the special statement list that a session record holds after its transaction
-    /// commits.
+    /// Returns the statement list that marks a transaction as committed.
     pub fn commit_marker() -> Vec<Statements> {
         vec![Statements { first: 0, count: 1, result: StatementResult::Committed }]
     }
@@ -213,7 +212,8 @@ fn read_one(input: &mut BinaryReader<'_>) -> Result<Statements, MalformedRecord>
     Ok(Statements { first, count, result })
 }
 
-/// The header of a session record. It usually holds all of the executed statements.
+/// The main part of a session record. Executed statements that do not fit are stored under
+/// additional keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionHeader {
     pub txn_number: i64,

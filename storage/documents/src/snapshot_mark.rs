@@ -9,8 +9,8 @@ use quire_log::Completeness;
 const INSTALLING: u8 = 1;
 const INSTALLED: u8 = 2;
 
-/// Adds to a batch the on-disk marker that records how far a Raft snapshot installation has got.
-/// Deletes the marker if the state is complete.
+/// Writes the snapshot installation progress marker to `batch`, or deletes it if installation is
+/// complete.
 pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
     let (meta, key) = (space(KeySpace::Meta), Key::InstallProgress.encode());
     let mark = match completeness {

@@ -1,8 +1,8 @@
-//! The log entries of a large transaction that spans several entries and has not committed yet.
+//! The log entries of an uncommitted multi-entry transaction.
 //!
-//! The entries are stored verbatim under hidden keys and count as applied, so they survive
-//! restarts, are included in Raft snapshots, and can be purged from the log. The next entry that is
-//! not part of the transaction's data commits or aborts it.
+//! They are stored under hidden keys and count as applied, so they survive restarts and log
+//! purging, and are included in Raft snapshots. The first following entry without transaction data
+//! commits or aborts the transaction.
 
 use crate::engine_keys::{key_range, space};
 use quire_engine::{Direction, EngineError, Read};
@@ -10,7 +10,7 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{Entry, LogIndex};
 use std::ops::ControlFlow;
 
-/// The contiguous range of log entries stored so far for an uncommitted multi-entry transaction.
+/// The log index range of an uncommitted transaction that spans several entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StagedEntries {
     first: u64,
@@ -41,7 +41,7 @@ impl StagedEntries {
         StagedEntries { first, last: index, bytes: before.saturating_add(bytes) }
     }
 
-    /// Returns whether exactly `count` entries are staged, ending just before `index`.
+    /// Returns whether these are exactly the `count` log entries just before `index`.
     pub(crate) fn directly_precede(&self, index: LogIndex, count: u32) -> bool {
         self.last.checked_add(1) == Some(index.0)
             && index.0.checked_sub(u64::from(count)) == Some(self.first)

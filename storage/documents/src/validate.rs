@@ -169,8 +169,8 @@ impl ReadView {
                 let why = match stored {
                     None if *is_required => "missing index entry",
                     Some(stored) if *stored != **types => {
-                        "index entry records other types (BSON types of the key values) than its \
-                         document has"
+                        "the BSON types recorded in the index entry differ from those in the \
+                         document"
                     }
                     _ => return,
                 };
@@ -233,9 +233,9 @@ impl ReadView {
                     keys.as_ref().is_some_and(|keys| keys.contains(fields))
                 };
                 let finding = match row {
-                    None => "index entry refers to a missing row (stored document)",
+                    None => "index entry refers to a missing document",
                     Some(row) if !has_key(row.doc) => {
-                        "index entry matches no key of the row (stored document) that it refers to"
+                        "index entry does not match any key of the document that it refers to"
                     }
                     Some(row) if is_wanted(index, row.doc, partial_test) == Some(false) => {
                         "index entry refers to a document that does not match the partial filter"
@@ -295,7 +295,13 @@ fn check_row(
         let is_required = wanted == Some(true) && index.state == IndexState::Ready;
         let Some(keys) = keys.ok().filter(|_| wanted != Some(false)) else {
             if is_required {
-                report.add(Some(index), format!("row {} cannot be indexed", abbreviated(row_key)));
+                report.add(
+                    Some(index),
+                    format!(
+                        "the document with storage key {} cannot be indexed",
+                        abbreviated(row_key)
+                    ),
+                );
             }
             continue;
         };

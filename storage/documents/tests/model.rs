@@ -20,8 +20,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// An action of the simulated leader. Each index selects an existing object, modulo the number of
-/// objects.
+/// An action of the simulated leader. Its `usize` fields pick an existing collection, row or index,
+/// modulo their count.
 #[derive(Clone, Debug)]
 enum Action {
     Create {
@@ -64,8 +64,7 @@ enum Action {
         session: u8,
         record: Option<u8>,
     },
-    /// Backfills the insertion-order (`$natural`) index with some of the rows that it lacks,
-    /// starting from the last.
+    /// Adds some missing rows to the insertion-order (`$natural`) index, last row first.
     Backfill {
         collection: usize,
         rows: usize,
@@ -197,8 +196,7 @@ impl Leader {
         Some((**id, (*key).clone(), (*row).clone()))
     }
 
-    /// Returns `None` half of the time, to test applying entries with and without the prior row's
-    /// metadata.
+    /// Returns `None` half of the time, to test entries that lack the previous row's metadata.
     fn prior_row(&self, before: &ModelRow) -> Option<PriorRow> {
         let (bytes, inserted_at) = (DocBuf::from(&before.doc).as_bytes().len(), before.inserted_at);
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, inserted_at })
@@ -375,8 +373,6 @@ impl Leader {
         secondary.map(move |index| plain(&index))
     }
 
-    /// Indexes the rows scanned by the oldest unfinished index build. If `ready` is set, also
-    /// indexes the current rows and completes the build.
     fn build(&mut self, ready: bool) {
         if self.builds.is_empty() {
             return;

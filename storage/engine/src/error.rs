@@ -13,7 +13,6 @@ pub enum EngineError {
     /// Another process holds the store's lock.
     #[error("data files are locked by another process: {0}")]
     InUse(String),
-    /// Any other operating system or engine error.
     #[error("storage engine I/O error: {0}")]
     Io(String),
 }

@@ -21,7 +21,7 @@ pub enum EngineCall {
     Flush,
 }
 
-/// The effect that a write or flush has despite returning an error.
+/// The effect of a failed write or flush on the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailedCallEffect {
     Nothing,
@@ -55,8 +55,7 @@ pub trait FaultSource: Send + Sync + 'static {
     /// optimised scans.
     const FAILS_READS: bool;
 
-    /// Called before each engine call. If the call must fail, returns the error and whether the
-    /// call still takes effect.
+    /// If the engine call must fail, returns the error and whether the call still takes effect.
     fn next_fault(&self, call: EngineCall) -> Option<(EngineError, FailedCallEffect)>;
 }
 
@@ -142,8 +141,7 @@ impl<T: ?Sized, S: FaultSource> Faulty<T, S> {
         }
     }
 
-    /// Executes a write or flush, injecting any scheduled fault. `work` receives the durability to
-    /// apply.
+    /// Executes a write or flush, injecting any scheduled fault.
     fn change(
         &self,
         call: EngineCall,

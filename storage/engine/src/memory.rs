@@ -49,8 +49,7 @@ impl MemoryEngine {
         self.state.lock().unsynced.len()
     }
 
-    /// Returns the store after a power failure that loses all but the given number of unsynced
-    /// batches.
+    /// Simulates a power failure that only the first `kept` unsynced batches survive.
     #[must_use]
     pub fn after_crash(&self, kept: usize) -> MemoryEngine {
         let state = self.state.lock();
@@ -246,7 +245,6 @@ fn unknown_space(space: Space) -> EngineError {
     EngineError::Io(format!("key space {} does not exist", space.0))
 }
 
-/// Iterates over the entries in `range`. A range with reversed bounds is empty.
 pub(crate) fn in_range<'a, V>(
     keys: &'a RedBlackTreeMapSync<Vec<u8>, V>,
     range: KeyRange<'a>,

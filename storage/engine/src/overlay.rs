@@ -35,7 +35,7 @@ impl Overlay {
         Overlay { base, changes: BTreeMap::new(), bytes: 0 }
     }
 
-    /// Returns a point-in-time reader, which is the base state itself if no changes are buffered.
+    /// Returns a point-in-time reader that includes the buffered changes.
     pub fn reader(&self) -> Arc<dyn Read> {
         if self.changes.is_empty() { Arc::clone(&self.base) } else { Arc::new(self.clone()) }
     }

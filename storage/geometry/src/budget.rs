@@ -8,8 +8,8 @@ use crate::{FlatPoint, GeometryError, Result};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap};
 
-/// The default budget, a few seconds of CPU time: enough for 1,000 holes among 250,000 vertices, or
-/// 7,000 square holes.
+/// The default budget: a few seconds of CPU time, enough to validate a polygon with 7,000 square
+/// holes.
 const COMPARISONS_MAX: usize = 1 << 28;
 
 /// The cost of adding one vertex to an S2 shape index, in comparisons.
@@ -21,7 +21,7 @@ const COVERING_COMPARISONS: usize = 16_384;
 /// The cost of testing two nearby polygon edges for a crossing, in comparisons.
 const CROSSING_COMPARISONS: usize = 4;
 
-/// Divisor for the cost of nearby edge pairs in a line, which needs no self-intersection test.
+/// Nearby edge pairs cost this many times less in a line, which needs no self-intersection test.
 const LINE_DISCOUNT: usize = 32;
 
 /// Up to this many edges, quadratic work is negligible.
@@ -97,8 +97,8 @@ fn nearby_edge_pairs(chains: &[impl AsRef<[FlatPoint]>]) -> usize {
         }
         let level = ((1.0 / length) as u32).clamp(1, 1 << 30).ilog2();
         levels.insert(level);
-        // Widen the edge's bounding box, because the edge is curved, and because a vertex close to
-        // it may lie just inside a neighbouring cube of the 3D grid.
+        // Widen the bounding box: the edge is curved, and a nearby vertex may lie in an adjacent
+        // grid cube.
         let (low, high) = (|n: usize| a[n].min(b[n]), |n: usize| a[n].max(b[n]));
         let span = |n| cube(level, low(n) - length / 4.0)..=cube(level, high(n) + length / 4.0);
         for x in span(0) {

@@ -41,8 +41,7 @@ impl GeoCellFilter {
             CheckedArea::Plane(region) => region.may_contain(cell),
             CheckedArea::Sphere(SphereRing { within, beyond }) => {
                 let cell = CellId(cell.cast_unsigned());
-                // Non-leaf cells belong to lines and polygons and cannot be ruled out; neither can
-                // invalid ids.
+                // Keep invalid cells, and non-leaf cells, which belong to lines and polygons.
                 if !cell.is_leaf() || !cell.is_valid() {
                     return true;
                 }

@@ -12,11 +12,10 @@ const STRICT_WINDING: &str = "urn:x-mongodb:crs:strictwinding:EPSG:4326";
 /// Names of the default CRS, in which a polygon's interior is the smaller side of its boundary.
 const DEFAULT_CRS_NAMES: &[&str] = &["urn:ogc:def:crs:OGC:1.3:CRS84", "EPSG:4326"];
 
-/// Parses the GeoJSON geometry of a query. In shapes with several points, each point must be an
-/// array.
+/// Parses a query's GeoJSON geometry. In shapes with several points, each point must be an array.
 ///
-/// Stored geometries are exempt from this rule. If an existing document no longer parsed, updating
-/// or deleting it would leave its index entries behind.
+/// Stored geometries are exempt: they must stay parseable so that their index entries can be
+/// removed.
 pub(crate) fn query_shape(doc: RawDoc<'_>) -> Result<SphereShape> {
     let shape = shape(doc, &GeometryBudget::default())?;
     check_points(doc)?;

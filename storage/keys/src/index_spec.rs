@@ -29,7 +29,7 @@ pub enum FieldOrder {
     /// The field of a text index key that holds the search term. The key has one such field,
     /// however many document fields are indexed.
     Terms,
-    /// The field path in a wildcard index entry; the next key field holds the value.
+    /// The field of a wildcard index key that holds the path. The next field holds the value.
     Paths,
     /// A `2dsphere` cell id.
     Sphere,
@@ -50,7 +50,7 @@ pub struct IndexSpec {
     /// The specification as returned by `listIndexes`.
     pub document: DocBuf,
     pub name: String,
-    /// The fields of the key pattern, with a path field inserted before each wildcard.
+    /// The key pattern's fields. Each wildcard adds a preceding field that holds the matched path.
     pub fields: Vec<IndexField>,
     pub kind: IndexKind,
     pub unique: bool,
@@ -75,7 +75,7 @@ pub enum SpecError {
     Key,
     #[error("the key pattern has more than {FIELDS_MAX} fields")]
     Fields,
-    #[error("the collation of the index is {0}")]
+    #[error("invalid index collation: {0}")]
     Collation(#[from] CollationError),
 }
 

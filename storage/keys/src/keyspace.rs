@@ -43,7 +43,7 @@ impl KeySpace {
     pub const ALL: [KeySpace; 4] =
         [KeySpace::Meta, KeySpace::Rows, KeySpace::Index, KeySpace::Sessions];
 
-    /// Returns the index of this space in the list that the engine is opened with.
+    /// Returns the column family number.
     pub const fn number(self) -> u8 {
         match self {
             KeySpace::Meta => 0,
@@ -84,8 +84,7 @@ pub enum Key<'a> {
     Counters,
     Configuration,
     InstallProgress,
-    /// A marker key that is present if the store skipped the data changes of some log entries, and
-    /// so is incomplete.
+    /// Marks the store as incomplete: the data changes of some log entries were skipped.
     NoData,
     /// A log entry of a large transaction, stored unapplied until the transaction ends.
     StagedEntry {

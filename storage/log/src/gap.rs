@@ -13,7 +13,7 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// An unknown number of lost entries. The log can never catch up to this position.
+    /// A gap of unknown length, which can never be closed.
     pub const UNKNOWN: Gap = Gap { through: LogIndex(u64::MAX), term: Term(u64::MAX) };
 
     /// Returns whether a log that ends at this index and term has recovered all lost entries, or

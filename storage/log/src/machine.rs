@@ -82,9 +82,8 @@ pub trait StateMachine: Send + Sync {
         entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }
 
-    /// Returns the total size of the entries stored so far for an uncommitted multi-entry
-    /// transaction. They are all applied with the commit entry, so even a small commit entry can be
-    /// expensive to apply.
+    /// Returns the bytes staged for an uncommitted multi-entry transaction. Its commit entry
+    /// applies them all, so even a small entry can be expensive.
     fn staged_bytes(&self) -> usize {
         0
     }

@@ -69,8 +69,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// segment.
 pub const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// The maximum size of the write buffer that is kept between log appends. It is enough for a
-/// thousand 1 KB documents.
+/// Write buffer capacity retained between appends: enough for a thousand 1 KB documents.
 const MAX_RETAINED_BUFFER_BYTES: usize = 2 << 20;
 
 /// A log stored in segment files, to which it needs exclusive access.
@@ -88,7 +87,7 @@ pub struct SegmentLog {
 
 struct Writer {
     frame: Vec<u8>,
-    /// The log position last written to `ack_file`, which records the last acknowledged append.
+    /// The log position last written to `ack_file`.
     last_recorded: FramePosition,
     /// Offset of the next frame in the active segment.
     end: usize,
@@ -135,9 +134,8 @@ impl SegmentLog {
         };
         log.persist_reconciled_state(reconciled)?;
         if is_copy {
-            // The log files were copied from elsewhere, so they may lack acknowledged entries.
-            // Durably record that possible loss before removing the marker that identifies the
-            // files as a copy.
+            // Copied log files may lack acknowledged entries. Persist that fact before removing the
+            // copy marker.
             log.ack_file.sync()?;
             files.mark_original()?;
         }
@@ -232,8 +230,8 @@ impl SegmentLog {
         }
     }
 
-    /// Handles a failed write or sync, deleting any segment that it created. A crash could bring
-    /// that segment back, so later writes must go to a higher-numbered segment.
+    /// Handles a failed write or sync, deleting any new segment. The deletion may not survive a
+    /// crash, so later writes must go to a higher-numbered segment.
     fn handle_write_error(
         &self,
         writer: &mut Writer,

@@ -57,8 +57,8 @@ pub trait LogStore: Send + Sync {
     /// Returns the entries in `range`, up to `bytes_max` in total but at least one if any exists.
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError>;
 
-    /// Returns the index after the last retained entry older than `time`, possibly one past the end
-    /// of the log. The result may also skip entries without a timestamp.
+    /// Returns the index from which to read entries at or after `time`, possibly one past the end
+    /// of the log. Entries without a timestamp may be skipped.
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     /// Returns a lower bound on the index of the first entry at or after `time`, without reading

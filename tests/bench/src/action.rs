@@ -13,7 +13,6 @@ pub(crate) const BATCH_DOCUMENTS: u16 = 1000;
 #[derive(Clone, Copy)]
 pub(crate) enum BenchAction {
     Find(i64),
-    /// Reads a range of documents in `_id` order.
     Range {
         from: i64,
         count: u16,
@@ -30,14 +29,12 @@ pub(crate) enum BenchAction {
     },
     /// Increments the field `n` of a document.
     Increment(i64),
-    /// Replaces one of a document's ten text fields.
     SetText {
         id: i64,
         field: u8,
     },
     /// One step of a transaction. The remaining steps follow immediately, in order.
     Transaction(TransactionStep),
-    /// An analytical query over a whole collection.
     Analysis(&'static Analysis),
 }
 
@@ -50,9 +47,7 @@ pub(crate) enum GeoSurface {
 
 #[derive(Clone, Copy)]
 pub(crate) enum TransactionStep {
-    /// Starts the transaction and increments the field `n` of a document.
     First(i64),
-    /// Increments the field `n` of a document in the second collection.
     Second(i64),
     Commit,
 }
@@ -72,11 +67,10 @@ pub(crate) enum Ids {
     Numbers,
 }
 
-/// An analytical query over a whole collection.
 pub(crate) struct Analysis {
     pub(crate) dataset: Dataset,
     pub(crate) command: &'static str,
-    /// The command's fields after its name, encoded once.
+    /// The BSON fields that follow the command name.
     pub(crate) fields: LazyLock<DocBuf>,
     /// The minimum number of documents in a correct result.
     pub(crate) documents_min: usize,

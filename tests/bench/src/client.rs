@@ -13,7 +13,6 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Reply timeout, long enough for a large index build.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(600);
 
 const LOAD_BATCH_DOCUMENTS: usize = 2000;
@@ -41,7 +40,6 @@ impl BenchClient {
         self.run(DocBuf::from(&command).as_raw(), &[])
     }
 
-    /// Sends a command without waiting for its reply.
     pub(crate) fn send(&mut self, database: &str, mut command: Document) -> TestResult<()> {
         command.insert("$db", database);
         self.write(DocBuf::from(&command).as_raw(), &[])
@@ -75,7 +73,6 @@ impl BenchClient {
         Ok(reply.to_document())
     }
 
-    /// Loads a dataset into its collection and creates its indexes.
     pub(crate) fn load(&mut self, dataset: Dataset, records: u64) -> TestResult<()> {
         let mut batch: Vec<DocBuf> = Vec::new();
         dataset.for_each_document(records, &mut |_, document| {

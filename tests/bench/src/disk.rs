@@ -21,7 +21,6 @@ pub(crate) enum WritePattern {
     Overwrite,
 }
 
-/// Writes and syncs `bytes` at a time for `duration`. Returns the latencies and the elapsed time.
 pub(crate) fn measure(
     parent: &Path,
     pattern: WritePattern,

@@ -35,7 +35,6 @@ impl BenchDocuments {
         BenchDocuments { templates: (0..TEMPLATES).map(|_| template(id, &mut random)).collect() }
     }
 
-    /// Appends a document whose `_id` value has the given bytes.
     pub(crate) fn append(&self, out: &mut Vec<u8>, random: &mut Random, id: &[u8]) {
         self.append_with(out, random, id, 0);
     }

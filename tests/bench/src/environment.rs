@@ -30,7 +30,6 @@ pub(crate) struct BenchEnvironment<'a> {
     /// Servers for workloads on a preloaded dataset, one for each build or configuration that is
     /// measured.
     filled: Vec<Subject>,
-    /// Servers for workloads that start with an empty store.
     growing: Vec<Subject>,
     sets: Vec<Subject>,
     /// Servers for the TLS workloads.
@@ -195,7 +194,6 @@ impl<'a> BenchEnvironment<'a> {
         Store::new(self.options.records, self.zipf.clone())
     }
 
-    /// Returns a baseline server that sends the same canned reply to every request.
     pub(crate) fn wire(&mut self, workload: &BenchWorkload) -> TestResult<BenchTarget> {
         let running = match self.wire.take() {
             Some(running) => running,

@@ -14,13 +14,12 @@ pub(crate) struct Goal {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GoalMetric {
-    /// The goal compares the server's operations per second with the baseline's, as a ratio; higher
-    /// is better.
+    /// The ratio of the server's throughput to the baseline's; higher is better.
     Throughput,
     /// The goal compares the server's CPU time per operation with the baseline's, as a ratio; lower
     /// is better.
     Cpu,
-    /// The goal limits how far the server's median latency exceeds the baseline's, in microseconds.
+    /// The server's median latency minus the baseline's, in microseconds.
     Median,
 }
 

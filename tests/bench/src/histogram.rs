@@ -56,8 +56,7 @@ impl Histogram {
 fn bucket(nanos: u64) -> usize {
     let magnitude = nanos.checked_ilog2().unwrap_or(0);
     let shift = magnitude.saturating_sub(SUB_BITS);
-    // Values below 64 each have their own bucket. Larger values share one with those that have the
-    // same seven leading bits.
+    // Values with the same seven most significant bits share a bucket.
     let within = usize::try_from(nanos >> shift).unwrap_or(0);
     shift as usize * SUB_BUCKETS + within
 }

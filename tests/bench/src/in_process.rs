@@ -38,7 +38,6 @@ pub(crate) enum MeasuredWork {
     /// batch.
     Commit(u16),
     Scan,
-    /// A full scan that counts rows by the value of a field.
     ScanAndGroup(&'static str),
 }
 
@@ -84,7 +83,6 @@ impl<'a> InProcess<'a> {
         Ok(())
     }
 
-    /// Repeats an operation for `duration`. Returns the latencies and the elapsed time.
     pub(crate) fn measure(
         &self,
         work: MeasuredWork,
@@ -182,7 +180,6 @@ fn scan(
     engine.scan(ROWS, range, Direction::Forward, &mut each).map_err(failure)
 }
 
-/// Measures appending to the log and applying to the engine, in a new store.
 fn commits(
     parent: &Path,
     cache_bytes: usize,

@@ -110,8 +110,8 @@ impl MachineTicks {
             .ok_or_else(|| TestFailure::new("cannot parse the cpu line of /proc/stat"))
     }
 
-    /// Returns the CPU load caused by other processes since `before`. `own` is the benchmark's own
-    /// CPU time.
+    /// Returns the CPU load of other processes since an earlier sample, excluding the benchmark's
+    /// own CPU time.
     pub(crate) fn disturbance_since(self, before: MachineTicks, own: Duration) -> Disturbance {
         let total = self.total.saturating_sub(before.total).max(1) as f64;
         let busy = duration_of(self.processes.saturating_sub(before.processes));

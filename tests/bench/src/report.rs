@@ -86,7 +86,6 @@ pub(crate) fn workload(
     Ok(())
 }
 
-/// Prints the results of a measurement other than a load test, with their goals.
 pub(crate) fn measure(measure: &Measure, values: &[MeasuredValue]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "\n{}: {}", measure.name, measure.summary)?;

@@ -11,7 +11,6 @@ pub(crate) struct ScratchDirectory {
 }
 
 impl ScratchDirectory {
-    /// Creates an empty directory in `parent`, named after this process's id.
     pub(crate) fn new(parent: &Path, purpose: &str) -> TestResult<ScratchDirectory> {
         fs::create_dir_all(parent)
             .map_err(TestFailure::during(format!("creating {}", parent.display())))?;

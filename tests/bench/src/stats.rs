@@ -50,12 +50,9 @@ impl Window {
     }
 }
 
-/// The measurements of the server and its baselines in one benchmark round, at one connection
-/// count.
 #[derive(Clone, Debug)]
 pub(crate) struct MeasuredRound {
     pub(crate) subject: Window,
-    /// The name and measurement of each baseline server, in the same order in every round.
     pub(crate) baselines: Vec<(&'static str, Window)>,
     pub(crate) disturbances: Vec<Disturbance>,
 }
@@ -157,7 +154,6 @@ fn median_window(windows: &[Window]) -> Window {
     }
 }
 
-/// Returns the median; for an even count, the mean of the two middle values.
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;

@@ -24,8 +24,7 @@ pub(crate) struct Stream {
 pub(crate) struct Store {
     pub(crate) records: u64,
     tail: AtomicU64,
-    /// The next `_id` for inserted orders. Separate from `tail`, so that `tail` yields `_id`s
-    /// without gaps.
+    /// The next order `_id`. Orders have their own counter so that other `_id`s have no gaps.
     orders_tail: AtomicU64,
     zipf: Arc<Zipf>,
 }
@@ -49,8 +48,7 @@ impl Store {
         random.below_u64(self.records).cast_signed()
     }
 
-    /// Returns a loaded `_id` from a scrambled Zipfian distribution, in which the hot keys are far
-    /// apart.
+    /// Returns an existing `_id` from a scrambled Zipfian distribution.
     pub(crate) fn popular(&self, random: &mut Random) -> i64 {
         let rank = self.zipf.rank(random);
         let spread = rank.wrapping_mul(0x9E37_79B9_7F4A_7C15);

@@ -25,14 +25,13 @@ pub(crate) struct BenchWorkload {
     pub(crate) goals: &'static [Goal],
 }
 
-/// The unit in which a workload's metrics are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CountingUnit {
     Request,
     /// Metrics are counted per transaction, which consists of several requests.
     Transaction,
     Documents(u64),
-    /// Metrics are counted per document in the scanned collection.
+    /// Each request counts as many documents as the collection has.
     Collection,
 }
 
@@ -41,13 +40,11 @@ pub(crate) enum BenchBaseline {
     /// A server that sends fixed replies, which shows the highest throughput that the network layer
     /// allows.
     Wire,
-    /// A baseline without a server: one thread calls the storage engine directly, and also the log
-    /// for writes.
+    /// A baseline without a server: one thread calls the storage engine and the log directly.
     InProcess(MeasuredWork),
     /// Writes and syncs (`fdatasync`) as many bytes as one benchmark request makes durable.
     Disk,
-    /// A baseline in which the same server runs another workload. It is reported under that
-    /// workload's name.
+    /// A baseline in which the same server runs a different workload.
     Own(&'static BenchWorkload),
 }
 
@@ -86,8 +83,6 @@ impl BenchWorkload {
 }
 
 impl BenchBaseline {
-    /// Returns the names under which the baseline appears in the report. The disk baseline has one
-    /// name per write pattern.
     pub(crate) fn names(&self) -> &'static [&'static str] {
         match self {
             BenchBaseline::Wire => &["wire"],

@@ -25,7 +25,6 @@ pub use chaos::{Chaos, ChaosReport};
 pub use failover::{Failover, FailoverStats};
 pub use quire_tests::{TestFailure, TestResult};
 
-/// Runs a test to completion on a new runtime.
 pub fn block_on<T>(test: impl Future<Output = TestResult<T>>) -> TestResult<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let outcome = runtime.block_on(async {

@@ -21,16 +21,14 @@ pub(crate) struct ClusterMember {
 
 pub(crate) enum MemberCommandResult {
     Ok(Document),
-    /// The command failed with this code and message.
     Rejected(i32, String),
 }
 
-/// The relevant fields of a member's `hello` reply.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberHello {
     pub(crate) primary: bool,
     pub(crate) secondary: bool,
-    /// The `electionId`, which orders members that both claim to be primary.
+    /// The `electionId`. If two members claim to be primary, the higher id is newer.
     election: Option<[u8; 12]>,
 }
 

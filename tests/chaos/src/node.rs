@@ -19,7 +19,7 @@ const READY_MARKER: &str = "\"id\":23016,";
 /// Identifies log lines with severity error or fatal, which include panics.
 const ERROR_MARKERS: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 
-/// Identifies the errors that the server is expected to log when its disk is full.
+/// Matches the error messages expected when the disk is full.
 const DISK_FULL_ERRORS: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
@@ -61,7 +61,6 @@ impl ChaosNode {
         self.child.is_some()
     }
 
-    /// Starts the node unless it is running, and waits until it accepts connections.
     pub(crate) async fn start(&mut self) -> TestResult<()> {
         if self.is_started() {
             return Ok(());

@@ -32,7 +32,6 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if !self.keep {
-            // A failed cleanup should not fail the test.
             let _ = fs::remove_dir_all(&self.path);
         }
     }

@@ -37,7 +37,6 @@ impl ClusterSecurity {
         doc! { "createUser": USER, "pwd": PASSWORD, "roles": roles.to_vec() }
     }
 
-    /// Configures a client to log in as the workload user.
     pub(crate) fn configure_worker(&self, options: &mut ClientOptions) {
         self.configure(options, "admin", USER, PASSWORD);
     }

@@ -11,7 +11,6 @@ mod transactions;
 
 use std::process::ExitCode;
 
-/// A benchmark, which takes the number of iterations to run.
 type Case = fn(u32) -> Result<(), String>;
 
 const CASES: &[(&str, Case)] = &[

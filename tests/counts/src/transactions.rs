@@ -9,7 +9,6 @@ use quire_rig::Rig;
 
 const DOCUMENTS: i64 = 100;
 
-/// Runs transactions of two `updateOne` calls with `$inc`, and commits each.
 pub(crate) fn transaction(times: u32) -> Result<(), String> {
     let rig = Rig::primary();
     for collection in ["first", "second"] {

@@ -68,8 +68,8 @@ impl ForeignCollections for InMemoryForeignCollections {
         Ok(ForeignCursor { id, is_collection_scan, is_in_id_order: false })
     }
 
-    /// Hides the size unless cursors yield, so that both join strategies are tested: a stage that
-    /// knows the size may load the whole collection.
+    /// Returns the size in only some runs, to test joins both with and without loading the whole
+    /// collection.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
         Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.yielding))
     }

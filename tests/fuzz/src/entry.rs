@@ -40,8 +40,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Returns whether the entry drops a collection. A leader never reuses a collection id, but the
-/// generator may, and a batched apply would then attribute old rows to the new collection.
+/// Returns whether the entry drops a collection. Unlike a real leader, the fuzzer may reuse a
+/// dropped collection's id, which is unsafe within one applied batch.
 fn frees_an_id(entry: &Entry) -> bool {
     let effects = Effects::decode(&entry.payload).expect("it was encoded").effects;
     effects.iter().any(|effect| {
@@ -52,7 +52,6 @@ fn frees_an_id(entry: &Entry) -> bool {
     })
 }
 
-/// Applies arbitrary bytes as an entry payload.
 fn check_bytes(payload: &[u8]) {
     let documents = open(&engine());
     let payload = Bytes::copy_from_slice(payload);
@@ -71,8 +70,6 @@ fn assert_decoded(payload: &Bytes) {
     assert_eq!(Effects::decode(&effects.encode()).as_ref(), Ok(&effects));
 }
 
-/// Copies `documents` into a new store by installing a snapshot chunk by chunk, as a new member
-/// would.
 fn install_snapshot(documents: &Documents) -> Documents {
     let copy = open(&engine());
     let mut export = documents.export().expect("memory");

@@ -54,7 +54,6 @@ fn evaluate(
     parsed.evaluate(Env::of(DocBuf::from(document).as_raw())).ok()
 }
 
-/// Moves number and string literals into `operands` and replaces them with field paths.
 fn move_operands(written: &mut Bson, operands: &mut Document) {
     match written {
         Bson::Document(call) => {

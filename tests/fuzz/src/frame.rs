@@ -44,7 +44,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Splits a byte stream into messages. If `cut` is set, it seeds the sizes of the input chunks.
+/// Splits a byte stream into messages. If `cut` is set, feeds the stream in chunks whose sizes
+/// depend on that value.
 fn messages(
     stream: &[u8],
     message_bytes_max: usize,
@@ -96,7 +97,6 @@ fn check_request(request: &Request) {
     }
 }
 
-/// Asserts that a client can decode the reply to the request.
 fn check_reply(request: &Request) {
     let mut out = Vec::new();
     let written = write_reply(&mut out, request.reply_to(), 3, MESSAGE_BYTES_MAX, |reply| {

@@ -36,15 +36,13 @@ pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
     })
 }
 
-/// Interrupts a computation after a fixed number of interruption checks.
 struct StepLimit {
     left: AtomicU32,
 }
 
 impl StepLimit {
     fn step(&self) -> Result<()> {
-        // Simulate a timer tick, so that the next interruption check also counts against the step
-        // limit.
+        // Simulate a timer tick, so that the next interruption check counts as a step.
         advance_epoch();
         let left = self
             .left

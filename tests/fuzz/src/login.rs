@@ -10,7 +10,6 @@ use quire_auth::{
 };
 use quire_bson::{DocumentLimits, RawDoc, validate};
 
-/// A public key whose private key was discarded.
 const KEYS: &str = r#"{"keys":[{"kty":"EC","crv":"P-256",
     "x":"OQj9xGPKSD3d_54oOLo927sWrLfnH_fTOp9TqhFQvDE",
     "y":"Rm9E6-gJDeBRS9fnGTa70EEOFl-6bwQvwsMtHkZz7Dw"}]}"#;

@@ -69,8 +69,8 @@ impl PipelineCase<'_> {
         let one_by_one = run(&pipeline, documents, 1, others, in_turns);
         self.compare(one_by_one, &expected, false, "batch size 1");
 
-        // The optimiser may move a predicate earlier, where it can raise an error on a document
-        // that it would otherwise never see.
+        // Predicate pushdown may raise errors on documents that the predicate would otherwise never
+        // see.
         let may_fail = ["$expr", "$where"].iter().any(|name| text.contains(name));
         let optimised = ForeignReadMode { optimised: true, ..unoptimised };
         let Ok((front, rest)) = pipeline.split_pushdown_prefix() else { return };

@@ -121,7 +121,6 @@ fn fill(
     Some(held)
 }
 
-/// Returns whether `index` is a partial index whose filter matches the document.
 fn matches_partial_filter(index: &Index, row: RawDoc<'_>) -> bool {
     let constants = Constants { order: index.spec.order.clone(), ..Constants::default() };
     index.spec.partial_filter.as_ref().is_some_and(|partial| {

@@ -91,13 +91,11 @@ pub(crate) fn check(input: &[u8]) {
     SERVER.host.audited.lock().clear();
 }
 
-/// Sends the bytes to the server if they decode as a request.
 fn send_raw(connection: &Rig, bytes: &[u8]) -> Option<Document> {
     let request = decode(bytes.to_vec(), DecodeLimits::default()).ok()?;
     Some(connection.respond(&request).body.as_raw().to_document())
 }
 
-/// Extracts the SCRAM nonce from a server reply.
 fn nonce_in(reply: &Document) -> Option<String> {
     let payload = std::str::from_utf8(reply.get_binary_generic("payload").ok()?).ok()?;
     Some(payload.strip_prefix("r=")?.split_once(',')?.0.to_owned())

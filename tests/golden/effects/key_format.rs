@@ -44,8 +44,7 @@ impl KeyValueNames {
     }
 }
 
-/// Formats keys using the state before and after a change. Deleted objects are named from the
-/// earlier state.
+/// Formats storage keys, looking up the names of deleted objects in `before`.
 pub struct KeyFormatter<'a> {
     pub before: &'a ReadView,
     pub after: &'a ReadView,

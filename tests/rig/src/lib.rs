@@ -47,7 +47,6 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// An in-process test server and one client connection to it.
 pub struct Rig {
     pub server: Arc<Server>,
     pub client: Arc<Client>,
@@ -121,7 +120,6 @@ impl Rig {
         }
     }
 
-    /// Opens another connection that arrives at the given server address.
     pub fn connect_at(&self, reached: SocketAddr) -> Rig {
         let client =
             Client::new(self.client.id + 1, Some(reached)).with_local_address(Some(reached));
@@ -152,7 +150,6 @@ impl Rig {
         answer(block_on(quire_dispatch::run(&self.server, &self.client, request)))
     }
 
-    /// Runs a command and returns its reply, or `None` if the server closes the connection.
     pub fn try_run(&self, database: &str, command: Document) -> Option<Document> {
         match block_on(quire_dispatch::run(
             &self.server,
@@ -199,7 +196,6 @@ impl Rig {
         (code, failed.get_str("errmsg").unwrap_or_default().to_owned())
     }
 
-    /// Creates a collection or view directly, bypassing the command layer.
     pub fn create(&self, database: &str, collection: &str, options: Document) {
         let layout = match (options.get("viewOn"), options.get("capped")) {
             (Some(_), _) => Layout::View,
@@ -377,7 +373,6 @@ pub struct FakeHost {
     pub retention: Mutex<Option<Retention>>,
     pub audited: Mutex<Vec<Document>>,
     pub tls: OnceLock<Box<dyn TlsHost>>,
-    /// The HTTP response bodies to serve, by URL.
     pub web: Mutex<HashMap<String, String>>,
 }
 

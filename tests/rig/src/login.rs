@@ -6,7 +6,6 @@ use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 
 impl Rig {
-    /// Authenticates this connection. Returns the error code on failure.
     pub fn log_in(
         &self,
         mechanism: ScramMechanism,

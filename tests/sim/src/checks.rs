@@ -172,7 +172,6 @@ impl Checks {
         self.history.acknowledged(id, forced, seen);
     }
 
-    /// Records a read served by the leader of `term`.
     pub fn read(&mut self, key: i32, begun: u64, seen: Vec<i64>, term: Term) {
         let forced = self.is_forced(term);
         self.history.read(key, begun, seen, forced);
@@ -219,8 +218,7 @@ impl Checks {
             let verdict = self.commit.leads(node, term, &self.durable, self.is_forced(term));
             self.note(verdict);
         }
-        // If the member was leader at any point while processing, attribute its commits to the term
-        // in which it led.
+        // If the member led at any point in this step, attribute its commits to that term.
         let forced = self.is_forced(observation.led.unwrap_or(term));
         let verdict = self.commit.committed(observation, &self.durable, forced);
         self.note(verdict);

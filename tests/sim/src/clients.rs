@@ -17,7 +17,6 @@ struct Operation {
     id: OperationId,
     key: i32,
     started: u64,
-    /// The process that evaluated the write, and the result.
     evaluated: Option<((u64, u64), Box<EvaluatedStatement>)>,
 }
 
@@ -25,7 +24,6 @@ struct Waiting {
     slot: usize,
     ticket: Ticket,
     since: Micros,
-    /// The append-only lists that the transaction read before it began to commit.
     seen: SeenLists,
 }
 
@@ -48,8 +46,6 @@ impl RunClient {
         self.operation.as_ref().map(|operation| (operation.id, operation.key))
     }
 
-    /// Makes the simulated client wait for a transaction to commit. `seen` holds the data that the
-    /// transaction read.
     pub fn wait_for(&mut self, slot: usize, ticket: Ticket, since: Micros, seen: SeenLists) {
         self.waiting = Some(Waiting { slot, ticket, since, seen });
     }
@@ -157,8 +153,8 @@ impl World {
         self.step_node(slot);
     }
 
-    /// Evaluates the client's append, then submits it either now or, to provoke write conflicts, on
-    /// the next attempt.
+    /// Evaluates the client's append and submits it. Submission may be delayed to provoke write
+    /// conflicts.
     fn request_append(&mut self, client: usize, slot: usize) {
         let now = self.now;
         let (state, node) = (&mut self.clients[client], &mut self.nodes[slot]);

@@ -122,8 +122,8 @@ impl RunDisk {
         let once = |call, error| EngineFault { effect, ..EngineFault::once(call, nth, error) };
         let complete = effect == FailedCallEffect::Complete;
         let of_file = FileFault {
-            // Doubled because a log append makes two file calls (write and sync), while a data
-            // write makes one.
+            // Double the call number: a log append makes two I/O calls (write and sync), a data
+            // write only one.
             nth: nth.saturating_mul(2).saturating_sub(random.below(2)),
             times: 1,
             error: ErrorKind::StorageFull,

@@ -81,8 +81,7 @@ impl World {
             return false;
         };
         if let Some(running) = &node.running {
-            // The reconfiguration triggered an election, so the forced configuration began in the
-            // previous term.
+            // The forced configuration began in the term before the election that it triggered.
             let from = Term(running.member.term().0 - 1);
             let applied = running.documents.applied().index;
             let committed = running.member.committed();

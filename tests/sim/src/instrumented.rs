@@ -152,8 +152,8 @@ impl StateMachine for InstrumentedState {
             }
             self.checks.lock().applying(self.node, part);
             self.below.apply(part).inspect_err(|error| {
-                // Report a log entry that does not match the member's data as a violation.
-                // Otherwise the member would hide the bug by resynchronising.
+                // Fail the test if a log entry does not match the member's data. Otherwise a resync
+                // would hide the bug.
                 if error.kind == FatalKind::Corruption {
                     self.checks.lock().note(Err(format!(
                         "effects did not match the state of {}: {error}",

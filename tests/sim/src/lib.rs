@@ -53,7 +53,6 @@ pub struct RunStats {
     /// Number of proposals to delete the record of an expired session.
     pub expired_sessions: u64,
     pub transactions: u64,
-    /// Number of transactions split across several log entries.
     pub split_transactions: u64,
 }
 

@@ -31,8 +31,6 @@ pub struct WorkloadCollections {
 }
 
 impl WorkloadCollections {
-    /// Looks up the workload's collections. Returns `None` until the changes from [`set_up`] have
-    /// been applied.
     pub fn find(catalog: &Catalog) -> Option<WorkloadCollections> {
         let [lists, notes, accounts] = [LISTS, NOTES, ACCOUNTS].map(|name| find(catalog, name));
         Some(WorkloadCollections { lists: lists?, notes: notes?, accounts: accounts? })
@@ -76,8 +74,6 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
     })
 }
 
-/// Returns the changes for the next step in a cycle that creates, builds and drops an index.
-/// Returns none if the collection is missing or cannot be read.
 pub fn next_index_step(documents: &Documents) -> Vec<Effect> {
     let view = documents.view();
     let Some(notes) = find(view.catalog(), NOTES) else { return Vec::new() };
@@ -128,8 +124,7 @@ pub fn total_balance(view: &ReadView) -> Result<i64, EngineError> {
     Ok(sum)
 }
 
-/// List documents are written concurrently in groups. Returns the keys of the other lists in the
-/// group of `key`.
+/// Returns the keys of the other lists that are written concurrently with `key`.
 pub fn sibling_keys(key: i32) -> impl Iterator<Item = i32> {
     let first = key - key % CONCURRENT_LISTS;
     (first..first + CONCURRENT_LISTS).filter(move |other| *other != key)
@@ -163,8 +158,6 @@ impl Statement {
         Statement { session, command: i64::from(before / STATEMENTS) + 1, id }
     }
 
-    /// Returns the statement for a client operation that runs as a transaction. Each such operation
-    /// has its own transaction number.
     pub fn of_transaction(OperationId(session, number): OperationId) -> Statement {
         Statement { session, command: i64::from(number), id: 0 }
     }
@@ -179,8 +172,7 @@ impl Statement {
         StatementRecord { session, txn_number: self.command, epoch, statements }
     }
 
-    /// Returns whether the session record shows that the statement took effect. A higher
-    /// transaction number in the record implies that it did.
+    /// Returns whether the session record contains this statement or a higher transaction number.
     pub fn is_recorded(self, view: &ReadView) -> Result<bool, EngineError> {
         let session = session_key(self.session);
         let Some(header) = view.session_header(&session)? else { return Ok(false) };
@@ -203,7 +195,6 @@ pub fn session_number(session: &SessionKey) -> u32 {
     session.id.first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes))
 }
 
-/// Reads the list under `key`. Returns `None` if the collection does not exist.
 pub fn read_list(view: &ReadView, key: i32) -> Result<Option<Vec<i64>>, EngineError> {
     let Some(lists) = find(view.catalog(), LISTS) else { return Ok(None) };
     let mut list = Vec::new();
@@ -233,8 +224,7 @@ pub fn find_partial_operation(documents: &Documents) -> Option<i64> {
         noted.extend(doc.get("_id").and_then(|id| id.to_bson().as_i64()));
     })
     .ok()?;
-    // Require a marker document only for each session's newest operation, since each operation
-    // deletes the previous marker.
+    // Each operation deletes the previous marker document, so only a session's newest one exists.
     let newest: BTreeMap<i64, i64> = listed.iter().map(|id| (id >> 32, *id)).collect();
     let not_noted = newest.into_values().find(|id| !noted.contains(id));
     not_noted.or_else(|| noted.difference(&listed).next().copied())

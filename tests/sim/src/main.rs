@@ -50,7 +50,6 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs one seed and prints its events.
 fn replay(seed: u64) -> Result<(), String> {
     let outcome = run(seed, None, true);
     print_line(&format!("seed {seed}: trace {:016x}, {:?}", outcome.trace, outcome.stats));

@@ -43,7 +43,6 @@ impl World {
         Some(running.member.view().membership.clone())
     }
 
-    /// Returns the time until which the node is blocked, if it is.
     pub fn busy(&mut self, slot: usize) -> Option<Micros> {
         let until = self.nodes.get(slot)?.busy_until;
         (until > self.now).then_some(until)
@@ -146,8 +145,6 @@ impl World {
         self.step_node(slot);
     }
 
-    /// Runs a closure on a node. Returns `None` if the node is down, or crashes because a log read
-    /// fails.
     pub fn run_or_crash<T>(
         &mut self,
         slot: usize,
@@ -250,8 +247,8 @@ impl World {
             return self.crash(slot, None);
         }
         if has_voted && planted == Some(Planted::ForgetVote) {
-            // With the planted bug that forgets votes, crash right after a vote, since a random
-            // crash rarely hits that moment.
+            // Expose the planted lost-vote bug by crashing right after a vote. Random crashes
+            // rarely do.
             self.crash(slot, None);
             return self.start(slot);
         }
@@ -273,7 +270,6 @@ impl World {
         }
     }
 
-    /// Crashes a node and schedules its restart.
     pub fn crash(&mut self, slot: usize, power: Option<u64>) {
         let Some(node) = self.nodes.get_mut(slot) else { return };
         if node.running.is_none() {

@@ -1,7 +1,7 @@
 //! Simulated operator that changes the replica set's membership.
 //!
-//! Stands in for the server's layer above consensus: it leaves joint configurations, removes
-//! members whose disks were lost, and randomly adds, promotes and removes members.
+//! It completes joint consensus changes, removes members whose disks were lost, and randomly adds,
+//! promotes and removes members.
 
 use crate::clients::RunClient;
 use crate::options::MILLI;

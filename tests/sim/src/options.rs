@@ -110,8 +110,7 @@ impl RunOptions {
     }
 
     pub fn has_transactions(&self, session: u32) -> bool {
-        // Multiply so that even a run with few sessions has both transactional and
-        // non-transactional ones.
+        // Multiply so that even the first few session numbers give both results.
         session.wrapping_mul(7) % 10 < self.transactions
     }
 

@@ -61,7 +61,6 @@ pub struct EvaluatedStatement {
 pub enum Delay {
     /// A concurrent write changed a row, so the statement must be evaluated again.
     Conflict,
-    /// Writes are not accepted at the moment.
     Busy,
 }
 
@@ -82,8 +81,8 @@ impl Primary {
         split_transactions: bool,
     ) -> Primary {
         let mut control = ConcurrencyControl::new(progress(&documents, 0));
-        // Keep each transaction in one log entry if the `SplitTransaction` bug is planted, because
-        // that bug splits the entry itself.
+        // The injected `SplitTransaction` bug needs each transaction in one entry, which it then
+        // splits itself.
         let sizes = match split_transactions && planted != Some(Planted::SplitTransaction) {
             true => EntrySizes { unsplit_bytes_max: 0, part_bytes: 0 },
             false => EntrySizes::default(),
@@ -93,7 +92,6 @@ impl Primary {
         Primary { documents, control, epoch: 0, in_flight, open, planted, sizes }
     }
 
-    /// Records that all pending entries were lost.
     pub fn note_loss(&mut self) {
         self.epoch += 1;
     }
@@ -106,7 +104,7 @@ impl Primary {
         self.in_flight.retain(|_, last| last.epoch == epoch && last.revision > applied);
     }
 
-    /// Discards all pending writes, to emulate a planted bug.
+    /// Discards all pending writes, to inject a bug.
     fn discard_pending(&mut self) {
         let last = self.control.last_proposed().revision;
         self.control = ConcurrencyControl::new(self.control.progress());
@@ -204,8 +202,7 @@ impl Primary {
     }
 
     fn propose(&mut self, member: &mut Member, entry: &PlannedEntry) -> Ticket {
-        // Marking the entry as pending first is safe: Raft reports a rejection before it accepts
-        // another entry.
+        // Safe before submitting: Raft reports a rejected proposal before accepting the next one.
         self.control.note_proposed(entry);
         for (time, part) in &entry.parts {
             drop(member.submit(*time, part.encode()));

@@ -10,7 +10,7 @@ use crate::world::World;
 use quire_consensus::{Candidacy, Role};
 use quire_log::{LogStore, StateMachine};
 
-/// Deadlines, in election timeouts, for serving all clients and then for convergence.
+/// Deadlines for serving all clients and for converging, in multiples of the election timeout.
 const SERVED_WITHIN: u64 = 20;
 const CONVERGED_WITHIN: u64 = 40;
 

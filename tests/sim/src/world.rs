@@ -47,7 +47,6 @@ pub struct World {
     pub stats: RunStats,
     /// Whether fault injection is disabled.
     pub calm: bool,
-    /// Whether clients have stopped starting new operations.
     pub closing: bool,
     narrate: bool,
 }
@@ -84,7 +83,6 @@ impl World {
         world
     }
 
-    /// Prints a line of the event log if `narrate` is set.
     pub fn log_event(&self, line: impl FnOnce(&World) -> String) {
         if self.narrate {
             use std::io::Write;
@@ -126,7 +124,6 @@ impl World {
         }
     }
 
-    /// Runs the whole simulation and returns the first violation.
     pub fn run(&mut self) -> Option<String> {
         self.bootstrap();
         if self.violation().is_none() {
@@ -143,7 +140,6 @@ impl World {
         self.violation()
     }
 
-    /// Starts all nodes and forms a replica set of the voters.
     fn bootstrap(&mut self) {
         for slot in 0..self.nodes.len() {
             self.start(slot);

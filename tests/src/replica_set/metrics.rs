@@ -21,7 +21,6 @@ impl TestReplicaSet {
         text.parse().expect("an address")
     }
 
-    /// Returns the value of one of a member's Prometheus metrics.
     pub fn metric(&self, slot: usize, name: &str) -> i64 {
         let page = get(self.admin_address(slot), "GET", "/metrics").body;
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));

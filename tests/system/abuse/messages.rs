@@ -8,7 +8,6 @@ use quire_tests::message;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum AbuseOutcome {
     Closed,
-    /// Replies with this error code and keeps the connection open.
     Code(i32),
 }
 

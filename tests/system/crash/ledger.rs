@@ -47,8 +47,8 @@ impl WriteLedger {
         }
     }
 
-    /// Verifies the documents in `all` that belong to this writer, and returns how many there are.
-    /// Also determines whether the write that was awaiting a reply at the crash took effect.
+    /// Verifies this writer's documents and returns their count. Also resolves the write that was
+    /// in flight at the crash.
     pub(super) fn verify(&mut self, all: &[Document], when: &str) -> usize {
         let mut found: BTreeMap<i64, &Document> = all
             .iter()

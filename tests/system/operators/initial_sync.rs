@@ -1,7 +1,7 @@
 //! Tests of initial sync by Raft snapshot: progress reporting and interrupted transfers.
 //!
-//! The log is kept too short for a new member to catch up from it. The receiver is paused before a
-//! crash is simulated, so that its server log can prove that the transfer had not finished.
+//! Log retention is short, so a new member needs a snapshot. Tests pause that member before a
+//! crash, to check in its server log that the transfer is unfinished.
 
 use super::write_load::while_writing;
 use quire_bson::{Document, doc};
@@ -57,7 +57,6 @@ fn bytes_copied(set: &TestReplicaSet, slot: usize) -> Option<i64> {
     status.get_document("initialSyncStatus").ok()?.get_i64("approxTotalBytesCopied").ok()
 }
 
-/// Waits until a snapshot transfer starts, then pauses the receiver.
 fn pause_during_snapshot(set: &mut TestReplicaSet, receiver: usize) {
     set.daemon(receiver).logged(SNAPSHOT_STARTED);
     // Wait long enough for some snapshot chunks to arrive, but not all.

@@ -164,8 +164,8 @@ fn restored_backup_cannot_elect_stale_primary() {
     }
 }
 
-/// If every member's data directory is copied, each member suspects that it was restored from a
-/// backup. None has lost data, so they must still elect a primary.
+/// After all data directories are copied, every member suspects a restore from backup. No data was
+/// lost, so a primary must still be elected.
 #[test]
 fn replica_set_survives_copying_all_directories() {
     let mut set = TestReplicaSet::started(3);

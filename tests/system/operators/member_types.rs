@@ -76,7 +76,6 @@ fn add(set: &TestReplicaSet, primary: usize, index: usize, id: i32, fields: &Doc
     assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
 }
 
-/// Waits until the primary counts three voters.
 fn wait_for_vote(set: &TestReplicaSet, primary: usize) {
     let mark = format!("\"id\":{VOTERS_PROMOTED},");
     set.wait_until("the new member becomes a voter", |set| {
@@ -97,7 +96,7 @@ fn remove(set: &TestReplicaSet, primary: usize, index: usize) {
 
 const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
 
-/// Identifies the primary's message that new members have caught up and become voters.
+/// The id of the server log message that reports new members becoming voters.
 const VOTERS_PROMOTED: i64 = 7_200_042;
 
 const MEGABYTE: u64 = 1 << 20;

@@ -7,7 +7,7 @@ use quire_tests::{TestReplicaSet, members_of};
 /// The id of the server log message for the start of a snapshot transfer.
 const SNAPSHOT_STARTED: i64 = 7_200_010;
 
-/// Id of the server log message for a different node answering at a member's address.
+/// The id of the server log message "a different node answers at a member's address".
 const NODE_REPLACED: i64 = 7_200_043;
 
 #[test]

@@ -5,7 +5,6 @@ use quire_tests::{Connection, TestReplicaSet, failure, members_of};
 
 const WEST: usize = 2;
 
-/// Starts two members tagged `east` and one non-electable member tagged `west`.
 fn coasts() -> TestReplicaSet {
     let set = TestReplicaSet::started_with(3, &[], |config| {
         let mut members = members_of(config);
@@ -42,7 +41,6 @@ fn tag_write_concern_waits_for_distinct_tags() {
         );
     }
 
-    // With the west member paused, the write concern times out but the write persists.
     set.pause(WEST);
     for (id, w) in [(2, Bson::from("both")), (3, Bson::from(doc! { "coast": 2 }))] {
         let reply = insert(&mut client, id, w, 300);

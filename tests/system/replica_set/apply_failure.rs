@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 const STATE_CHANGED: i32 = 11602;
 
-/// The test checks the number of log entries only if it ran within this time, because an idle
-/// primary adds a no-op entry after ten seconds.
+/// Entry counts are reliable only within this time: an idle primary logs a no-op after ten seconds.
 const IDLE: Duration = Duration::from_secs(8);
 
 fn insert(id: i32) -> Document {

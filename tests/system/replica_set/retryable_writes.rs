@@ -5,7 +5,7 @@ use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet, failure, members_of}
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// The id of the message that a member logs when it starts to install a Raft snapshot.
+/// The `id` of the server log line "Starting to install a snapshot".
 const SNAPSHOT_STARTED: i64 = 7_200_010;
 
 fn retryable(mut command: Document, session: u8, number: i64) -> Document {

@@ -3,7 +3,6 @@
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::{Connection, TestReplicaSet, failure};
 
-/// Makes a command part of a session's first transaction.
 fn within(mut command: Document, session: u8, starts: bool) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![session; 16] };
     command.insert("lsid", doc! { "id": id });
@@ -95,7 +94,7 @@ fn stale_primary_does_not_deny_commit() {
     );
 }
 
-/// Number of 1 MiB documents, enough for a transaction of hundreds of log entries.
+/// Enough 1 MiB documents for a transaction to span hundreds of log entries.
 const LARGE: i32 = 200;
 
 /// Within the session's transaction, increments the two small test documents and inserts `LARGE`

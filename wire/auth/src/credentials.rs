@@ -30,7 +30,7 @@ impl ScramCredentials {
         ScramCredentials::from_prepared(mechanism, &prepared, salt, iterations)
     }
 
-    /// Derives credentials from the output of [`ScramMechanism::prepare`].
+    /// Derives credentials from a password that [`ScramMechanism::prepare`] has normalised.
     pub fn from_prepared(
         mechanism: ScramMechanism,
         prepared: &str,

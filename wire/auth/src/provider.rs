@@ -21,7 +21,6 @@ impl TestProvider {
         TestProvider { key, key_name }
     }
 
-    /// Returns the provider's JSON Web Key Set.
     pub fn keys(&self) -> String {
         // An uncompressed point is a format byte followed by the x and y coordinates.
         let point: &[u8] = self.key.public_key().as_ref();
@@ -31,7 +30,6 @@ impl TestProvider {
         json!({ "keys": [key] }).to_string()
     }
 
-    /// Returns a signed JWT with the given JSON claims.
     pub fn sign(&self, claims: &str) -> String {
         let header = json!({ "alg": "ES256", "kid": self.key_name }).to_string();
         let part = |text: &str| URL_SAFE_NO_PAD.encode(text);

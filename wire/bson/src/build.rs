@@ -318,7 +318,6 @@ impl ArrayBuilder {
         self.inner.elements()
     }
 
-    /// Returns the array's current size in bytes, including the terminator.
     pub fn len(&self) -> usize {
         self.inner.len()
     }
@@ -405,8 +404,8 @@ fn write_text(out: &mut Vec<u8>, text: &str) {
     out.push(0);
 }
 
-/// Writes a NUL-terminated field name or regex pattern. Client input with an embedded NUL is
-/// rejected earlier; any that reaches here is truncated, so the document stays well-formed.
+/// Writes a NUL-terminated field name or regex pattern. Truncates at an embedded NUL, so that the
+/// document stays well-formed.
 fn write_cstring(out: &mut Vec<u8>, text: &[u8]) {
     let end = memchr_nul(text).unwrap_or(text.len());
     out.extend_from_slice(text.get(..end).unwrap_or_default());

@@ -153,7 +153,6 @@ fn arrays_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
     if right.next().is_some() { Ordering::Less } else { Ordering::Equal }
 }
 
-/// Compares two decoded values in BSON comparison order.
 pub fn compare_bson(a: &Bson, b: &Bson) -> Ordering {
     bson_at(a, b, 0)
 }

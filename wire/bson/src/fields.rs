@@ -25,7 +25,6 @@ pub struct FieldReader<'a> {
 }
 
 impl<'a> FieldReader<'a> {
-    /// Reads a document and rejects duplicate fields.
     pub fn new(
         path: &'static str,
         fields: impl IntoIterator<Item = RawElement<'a>>,
@@ -187,7 +186,7 @@ impl<'a> FieldReader<'a> {
         self.optional(name, NUMERIC_TYPES, |value| Number::from_raw(value).map(Number::to_f64))
     }
 
-    /// Rejects the first remaining field that is not in `known`, before any value is checked.
+    /// Fails if an unconsumed field is not in `known`. Values are not checked.
     pub fn only(&self, known: &[&str]) -> Result<()> {
         let is_known = |key: &[u8]| known.iter().any(|name| name.as_bytes() == key);
         match self.fields.iter().find(|(key, _)| !is_known(key)) {
@@ -201,7 +200,7 @@ impl<'a> FieldReader<'a> {
         }
     }
 
-    /// Rejects the first field that was not taken.
+    /// Fails if any field was not consumed.
     pub fn finish(self) -> Result<()> {
         self.only(&[])
     }

@@ -35,7 +35,7 @@ pub fn key_word(key: &[u8]) -> u64 {
     }
 }
 
-/// Returns whether a field name fits in `word`, its zero-padded first eight bytes.
+/// Given a field name's zero-padded first eight bytes, returns whether they hold the whole name.
 #[inline]
 pub(crate) fn is_whole_key(word: u64) -> bool {
     word < 1 << 56
@@ -62,7 +62,6 @@ fn first_nul(word: u64) -> Option<usize> {
     (marks != 0).then(|| (marks.trailing_zeros() / 8) as usize)
 }
 
-/// Returns the offset of the first NUL.
 #[inline]
 pub(crate) fn memchr_nul(bytes: &[u8]) -> Option<usize> {
     let (words, rest) = bytes.as_chunks::<8>();

@@ -214,8 +214,8 @@ fn compare_i64_to_double(a: i64, b: f64) -> Ordering {
     if b >= I64_END {
         return Ordering::Less;
     }
-    // `b` is within the `i64` range here, so its integer part converts exactly. Its fraction breaks
-    // ties.
+    // `b` is within the `i64` range, so truncation is exact. Compare the fraction if the integer
+    // parts are equal.
     a.cmp(&(b.trunc() as i64)).then_with(|| compare_doubles(0.0, b.fract()))
 }
 

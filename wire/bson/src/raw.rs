@@ -120,8 +120,7 @@ impl<'a> RawElement<'a> {
         self.key_word
     }
 
-    /// Compares the element's key with the given one. The caller must already have matched their
-    /// first 8 bytes.
+    /// Compares keys whose first 8 bytes are already known to match.
     #[inline]
     pub fn has_key(self, key: &[u8]) -> bool {
         is_whole_key(self.key_word) || self.key == key
@@ -190,8 +189,7 @@ impl<'a> Iterator for Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
-    // Inlined: this is the core of most document loops, and a call per element would double its
-    // cost.
+    // Inlined, because a call per element would double the cost of iterating a document.
     #[inline(always)]
     fn step(&mut self) -> Option<RawElement<'a>> {
         let (&tag, after_tag) = self.rest.split_first()?;
@@ -357,7 +355,6 @@ impl<'a> RawValue<'a> {
         if let RawValue::Boolean(flag) = self { Some(flag) } else { None }
     }
 
-    /// Returns whether the value is an int32, int64, double or decimal128.
     pub fn is_number(self) -> bool {
         matches!(
             self,

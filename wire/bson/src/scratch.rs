@@ -19,7 +19,6 @@ impl ScratchBuffer {
         RawDoc::from_validated(&self.bytes)
     }
 
-    /// Like [`ScratchBuffer::make`], but propagates an error from `fill`.
     pub fn try_make<E>(
         &mut self,
         fill: impl FnOnce(&mut DocBuilder) -> Result<(), E>,

@@ -23,8 +23,7 @@ pub const USER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Maximum size of any document: a user document plus its envelope.
 pub const BYTES_MAX: usize = USER_BYTES_MAX + 16 * 1024;
 
-/// Minimum size of a nesting level: type tag, key terminator, length and terminator. Lets short
-/// documents skip the depth check.
+/// Minimum bytes per nesting level, used to skip the depth check for short documents.
 const LEVEL_BYTES_MIN: usize = 7;
 
 /// The high bit of each byte, which is clear in ASCII.
@@ -53,7 +52,7 @@ pub struct InvalidBson {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidReason {
-    /// The length prefix is below five or beyond the limit.
+    /// The length prefix is less than 5 or exceeds the size limit.
     Size {
         bytes: i32,
         bytes_max: usize,
@@ -275,7 +274,7 @@ impl Validator<'_> {
         Ok(())
     }
 
-    /// Reads a length prefix without advancing, and checks that the length plus `extra` fits in the
+    /// Peeks at a length prefix, and checks that this length plus `extra` bytes fits in the
     /// innermost document.
     fn length(&self, extra: usize) -> Result<usize, InvalidBson> {
         let available = self.end.saturating_sub(self.at);

@@ -14,7 +14,6 @@ macro_rules! codes {
         }
 
         impl Code {
-            /// Returns the value of the reply's `code` field.
             pub fn number(self) -> i32 {
                 match self {
                     $(Code::$name => $number,)+
@@ -22,7 +21,6 @@ macro_rules! codes {
                 }
             }
 
-            /// Returns the value of the reply's `codeName` field.
             pub fn name(self) -> std::borrow::Cow<'static, str> {
                 match self {
                     $(Code::$name => stringify!($name).into(),)+

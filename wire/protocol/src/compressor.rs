@@ -63,8 +63,7 @@ impl Compressor {
         !NEVER_COMPRESSED.contains(&command)
     }
 
-    /// Returns whether `input` bytes could decompress to `output` bytes, so that an impossible
-    /// declared size is rejected before allocating.
+    /// Checks that the declared decompressed size is possible, before memory is allocated for it.
     pub(crate) fn can_expand_to(self, input: usize, output: usize) -> bool {
         // At most, Snappy expands 3 bytes to 64, and deflate expands 2 bits to 258 bytes. Zstandard
         // has no such bound, but its output buffer uses no memory until it is written.

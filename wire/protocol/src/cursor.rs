@@ -7,7 +7,6 @@ use quire_bson::{DocumentLimits, validate};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::Range;
 
-/// Size of an empty document: length prefix and terminator.
 const DOCUMENT_BYTES_MIN: usize = 5;
 
 pub(crate) struct MessageCursor<'a> {

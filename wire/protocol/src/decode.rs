@@ -31,9 +31,8 @@ pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<Request, Rejecte
 }
 
 impl Request {
-    /// Returns the `getMore` that continues a legacy exhaust cursor, or `None` after the last
-    /// batch. Uses `response_id` as the request id, because the client expects it as the next
-    /// `responseTo`.
+    /// Returns the next `getMore` of a legacy exhaust cursor, or `None` after the last batch. Its
+    /// request id is `response_id`, which the client expects in the next `responseTo`.
     pub fn next_exhaust_request(&self, answer: RawDoc<'_>, response_id: i32) -> Option<Request> {
         let RequestKind::Documents { exhaust: true, returned } = self.kind else { return None };
         let (id, documents) = op_reply::batch(answer).filter(|(id, _)| *id != 0)?;

@@ -31,8 +31,8 @@ const FIRST_READ_BYTES: usize = 512;
 
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// Maximum buffer space reserved ahead for a partly received message, and maximum size of a buffer
-/// kept for reuse. See `FULL_RESERVE_BYTES` for the exception.
+/// Limits the read-ahead reservation (except as in `FULL_RESERVE_BYTES`) and the size of reused
+/// buffers.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Once this much of a message has arrived, its full length is reserved. That avoids further
@@ -41,8 +41,8 @@ const FULL_RESERVE_BYTES: usize = 1 << 20;
 
 /// The receive buffer of one connection.
 ///
-/// With one request at a time nothing is copied or allocated: the buffer is handed out as the
-/// message and returned by [`FrameBuffer::recycle`].
+/// Without pipelining, nothing is copied or allocated: the caller takes the buffer as the message
+/// and gives it back with [`FrameBuffer::recycle`].
 #[derive(Debug, Default)]
 pub struct FrameBuffer {
     bytes: Vec<u8>,

@@ -82,8 +82,7 @@ pub(crate) fn parse(message: &[u8], any_command: bool) -> Result<LegacyQuery> {
     }))
 }
 
-/// Returns the range of the command inside `{$query: command, $readPreference: ...}`, or `outer` if
-/// it is not wrapped.
+/// Returns the command's byte range, unwrapping `{$query: command, ...}` if present.
 fn unwrapped(message: &[u8], outer: Range<usize>) -> Range<usize> {
     let Some(first) = document(message, &outer).nth(0) else {
         return outer;

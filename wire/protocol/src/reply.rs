@@ -60,7 +60,8 @@ impl ReplyTo {
         self.compressor.is_some()
     }
 
-    /// Addresses the next reply of an exhaust stream. `response_id` is the previous reply's id.
+    /// Returns the `ReplyTo` for the next reply of an exhaust stream, given the previous reply's
+    /// id.
     #[must_use]
     pub fn next_in_stream(self, response_id: i32) -> ReplyTo {
         ReplyTo { response_to: response_id, ..self }

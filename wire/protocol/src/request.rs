@@ -124,7 +124,6 @@ impl Request {
         })
     }
 
-    /// Returns the documents of the sequence `name`.
     pub fn sequence(&self, name: &str) -> Option<SequenceDocuments<'_>> {
         let found = self.sequences.iter().find(|s| self.slice(&s.name) == name.as_bytes())?;
         Some(self.documents(found))
@@ -199,7 +198,6 @@ pub struct DocumentSequence<'a> {
     pub documents: SequenceDocuments<'a>,
 }
 
-/// An iterator over the documents of a sequence.
 #[derive(Clone, Debug)]
 pub struct SequenceDocuments<'a> {
     rest: &'a [u8],

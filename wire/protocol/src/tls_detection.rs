@@ -7,8 +7,8 @@ const HANDSHAKE_RECORD: [u8; 2] = [22, 3];
 /// Offset and allowed values of the record's minor version (TLS 1.0 and later).
 const MINOR: (usize, std::ops::RangeInclusive<u8>) = (2, 1..=3);
 
-/// (Offset, value) of a ClientHello's handshake type and major version. A MongoDB request cannot
-/// match: its byte 9, part of `responseTo`, is zero.
+/// Offsets and values of a ClientHello's handshake type and major version. In a MongoDB request,
+/// byte 9 (in `responseTo`) is zero, so it cannot match.
 const CLIENT_HELLO: (usize, u8) = (5, 1);
 const MAJOR: (usize, u8) = (9, 3);
 

@@ -19,7 +19,6 @@ pub struct TestSubject<'a> {
     /// Host names and IP addresses; empty for a client certificate.
     pub hosts: &'a [&'a str],
     pub serial: u8,
-    /// The year at whose end the certificate expires.
     pub expiry_year: i32,
 }
 
@@ -67,7 +66,6 @@ impl TestAuthority {
         certificate.pem() + &key.serialize_pem()
     }
 
-    /// Returns a PEM certificate revocation list for the given serial numbers.
     pub fn revoke(&self, serials: &[u8]) -> String {
         let revoked = |serial: &u8| RevokedCertParams {
             serial_number: SerialNumber::from_slice(&[*serial]),

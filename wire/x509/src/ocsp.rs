@@ -23,7 +23,7 @@ struct CertId {
     serial_number: SerialNumber<Raw>,
 }
 
-/// Other statuses are omitted: their responses have no body, so they fail to decode anyway.
+/// OCSP error statuses are omitted: such responses have no body and fail to decode anyway.
 #[derive(Clone, Copy, Enumerated)]
 #[repr(u8)]
 enum ResponseStatus {

@@ -94,7 +94,6 @@ fn new_id(context: &Context<'_>) -> Binary {
     Binary { subtype: BinarySubtype::Uuid, bytes }
 }
 
-/// Returns a field's value unless it is absent, null or undefined.
 pub fn present<'a>(body: RawDoc<'a>, name: &str) -> Option<RawValue<'a>> {
     body.get(name).filter(|value| !matches!(value, RawValue::Null | RawValue::Undefined))
 }

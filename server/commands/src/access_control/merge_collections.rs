@@ -22,7 +22,6 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// The arguments that name the temporary collections.
 const SOURCES: [(&str, Principals); 2] =
     [("tempUsersCollection", Principals::Users), ("tempRolesCollection", Principals::Roles)];
 

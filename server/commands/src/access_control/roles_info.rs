@@ -34,8 +34,7 @@ fn named(value: RawValue<'_>, database: &str) -> Result<Option<Vec<RoleName>>> {
     }
 }
 
-/// Adds `viewRole` to the privileges that `rolesInfo` requires, except for roles that the user
-/// holds.
+/// Requires `viewRole`, except for roles that the user holds.
 fn required_privileges(
     access: &AccessRequest<'_>,
     required: &mut RequiredPrivileges,

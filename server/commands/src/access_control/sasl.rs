@@ -97,9 +97,9 @@ async fn proceed(context: &Context<'_>) -> Result<Reply> {
 fn payload(arguments: &mut FieldReader<'_>) -> Result<Vec<u8>> {
     match arguments.take("payload") {
         Some(RawValue::Binary { bytes, .. }) => Ok(bytes.to_vec()),
-        Some(RawValue::String(text)) => {
-            STANDARD.decode(text).map_err(|_| CommandError::failed_to_parse("not a base64 payload"))
-        }
+        Some(RawValue::String(text)) => STANDARD
+            .decode(text)
+            .map_err(|_| CommandError::failed_to_parse("SASL 'payload' is not valid base64")),
         Some(wrong) => Err(arguments.wrong_type("payload", wrong, "[string, binData]")),
         None => Err(arguments.missing("payload")),
     }

@@ -47,7 +47,6 @@ impl Principals {
         }
     }
 
-    /// Updates the documents that match `filter` and returns how many matched.
     pub async fn update(
         self,
         context: &Context<'_>,
@@ -88,7 +87,6 @@ impl Principals {
         Ok(writes::update(&writer, &statement).await?.matched)
     }
 
-    /// Deletes the documents that match `filter` and returns how many were deleted.
     pub async fn delete(self, context: &Context<'_>, filter: &Document) -> Result<u64> {
         let namespace = namespace(DATABASE, self.collection())?;
         let constants = context.constants(None, ValueOrder::BYTES)?;
@@ -108,7 +106,6 @@ impl Principals {
     }
 }
 
-/// Returns the documents of an `admin` collection that satisfy `predicate`.
 pub fn documents_of(
     context: &Context<'_>,
     collection: &str,

@@ -389,7 +389,6 @@ fn listings_are_filtered_by_privileges() {
 #[test]
 fn imported_mongodb_users_keep_passwords() {
     let (_, root) = secured();
-    // The user from the SCRAM specification examples, with password `pencil`.
     let credentials = doc! {
         "SCRAM-SHA-1": {
             "iterationCount": 10_000, "salt": "rQ9ZY3MntBeuP3E1TDVC4w==",

@@ -26,7 +26,6 @@ pub const COMMAND: Command = Command::new(
     Handler::Sync(run),
 );
 
-/// The users that a `usersInfo` command selects.
 #[derive(Debug, PartialEq, Eq)]
 enum UserSelection {
     All,
@@ -42,8 +41,7 @@ impl UserSelection {
             RawValue::Document(all) if all.get("forAllDBs").is_some_and(is_true) => {
                 Ok(UserSelection::All)
             }
-            // MongoDB returns this error because it turns an empty array into an empty `$or`
-            // filter.
+            // MongoDB turns an empty array into an empty `$or`, hence the error message.
             RawValue::Array(names) if names.is_empty() => {
                 Err(CommandError::bad_value("$and/$or/$nor must be a nonempty array"))
             }

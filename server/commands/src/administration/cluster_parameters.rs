@@ -99,7 +99,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
                 RawValue::String(name) => find(name),
                 other => Err(wrong_type(other)),
             };
-            // An element of the wrong type is reported before an unknown parameter name.
+            // Report a non-string element in preference to an unknown parameter name.
             if let Some(wrong) = names.iter().find(|name| name.value().as_str().is_none()) {
                 return Err(wrong_type(wrong.value()));
             }

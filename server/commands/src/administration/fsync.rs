@@ -35,8 +35,7 @@ const DEFAULT_LOCK_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn fsync(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
-    // As in MongoDB, any truthy value of `lock` takes the fsync lock, and unknown fields are
-    // ignored.
+    // As in MongoDB, `lock` may be any truthy value, and unknown fields are ignored.
     let lock = args.take("lock").is_some_and(is_true);
     let timeout = args.optional_count("fsyncLockAcquisitionTimeoutMillis")?;
     let timeout = timeout.map_or(DEFAULT_LOCK_TIMEOUT, Duration::from_millis);

@@ -94,9 +94,8 @@ fn collect<'a>(
     Ok(())
 }
 
-/// Returns whether a command creates or drops `system.views` or `system.keys`, collections that
-/// mongod stores but Quire does not. Such commands can be skipped. Before dropping `system.views`,
-/// the oplog drops each view separately.
+/// Returns whether a command creates or drops `system.views` or `system.keys`. Quire stores
+/// neither, and the oplog drops each view separately, so such commands can be skipped.
 fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
     command.nth(0).is_some_and(|first| {
         matches!(first.key(), "create" | "drop")

@@ -57,8 +57,7 @@ impl ViewOperation {
 
     pub(super) async fn apply(&self, context: &Context<'_>) -> Result<()> {
         let catalog = context.group().documents.catalog();
-        // Skip a name that now belongs to a collection: a time series, or a newer one restored from
-        // the dump.
+        // Skip the view if a collection (such as a time series) now has its name.
         if catalog.find(&self.namespace).is_some_and(|found| !found.is_view()) {
             return Ok(());
         }

@@ -51,7 +51,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Appends the oplog's `collStats` fields, if this server has an oplog.
 pub fn append_oplog_stats(b: &mut DocBuilder, server: &Server) {
     if let Some(stats) = oplog_view::stats(server.groups()) {
         b.append_str("ns", &format!("{}.{}", oplog_view::DATABASE, oplog_view::NAME));

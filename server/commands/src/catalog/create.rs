@@ -175,7 +175,6 @@ fn rather_than(namespace: &Namespace, wanted: RawDoc<'_>) -> String {
     }
 }
 
-/// Compares collection options regardless of their order.
 fn same_options(a: RawDoc<'_>, b: RawDoc<'_>) -> bool {
     a.count() == b.count()
         && a.iter().all(|element| {

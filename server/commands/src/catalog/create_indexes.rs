@@ -99,8 +99,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let names = specs.iter().map(|spec| spec.name.clone()).collect();
     let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
-        // Read the change counter before the catalog, or a build that ends in between would not
-        // wake this request.
+        // Read the notification counter before the catalog, to avoid missing the end of a build.
         let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
@@ -128,8 +127,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// Parses the index specifications and commit quorum. `series` is set if the request names a time
-/// series' `system.buckets` collection.
 fn read(
     context: &Context<'_>,
     namespace: &Namespace,
@@ -304,7 +301,8 @@ fn plan_for<'a>(
     let watch = context.operation.as_ref();
     let Some(build) = context.server.index_builds().register(collection.id, ids, watch) else {
         return Err(CommandError::internal(
-            "a build is already registered for an index that does not exist yet",
+            "cannot start the index build: another build is already registered with the same \
+             index id",
         ));
     };
     let effects = effects.into_iter().map(|(_, effect)| effect).collect();

@@ -22,8 +22,7 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_api(Api::V1);
 
-/// The result of dropping a collection or view. `indexes`, the number of indexes dropped, is `None`
-/// for a view.
+/// `indexes` is the number of indexes dropped, or `None` for a view.
 struct Dropped {
     indexes: Option<usize>,
 }

@@ -75,8 +75,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     first_batch::cursor_reply(context, namespace, documents, batch_size)
 }
 
-/// Returns the `listCollections` entries of a database. Virtual collections (computed on demand)
-/// are included only for the database that the request addresses.
+/// Returns the `listCollections` entries of a database. Includes virtual collections only if it is
+/// the request's own database.
 pub(super) fn entries(
     context: &Context<'_>,
     catalog: &Catalog,

@@ -28,8 +28,8 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .in_api(Api::V1);
 
-/// The `listDatabases` privilege is required only with `authorizedDatabases: false`. Otherwise a
-/// user who lacks it sees only the databases that they can access.
+/// Only `authorizedDatabases: false` requires the `listDatabases` privilege. Users without the
+/// privilege see only the databases that they can access.
 fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,

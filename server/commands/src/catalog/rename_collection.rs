@@ -49,8 +49,8 @@ fn required_privileges(
     Ok(())
 }
 
-/// Privileges needed on the source. Together with `MOVE_TO` on the target, they allow a copy and
-/// drop, and therefore any rename.
+/// Privileges needed on the source. With `MOVE_TO` on the target, they suffice for any rename,
+/// which amounts to a copy and a drop.
 const MOVE_FROM: &[PrivilegeAction] = &[PrivilegeAction::Find, PrivilegeAction::DropCollection];
 const MOVE_TO: &[PrivilegeAction] = &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert];
 
@@ -87,7 +87,6 @@ fn open_catalog<'a>(
     context.catalog_writer(from, MOVE_FROM)
 }
 
-/// Whether to drop an existing collection that has the target name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DropTarget {
     No,

@@ -27,8 +27,7 @@ impl Sizes {
         let documents = &server.groups().of(collection.namespace.database()).documents;
         let mut stored = documents.stored_bytes(collection, counts);
         let shown = collection.visible_indexes();
-        // The sizes of internal indexes, which clients do not see, are listed first. They are added
-        // to the collection's storage size.
+        // Internal indexes come first in the list. Count them as collection storage.
         let first_shown = stored.indexes.len().saturating_sub(shown.len());
         let hidden: u64 = stored.indexes.drain(..first_shown).sum();
         let names = shown.iter().map(|index| index.spec.name.clone());

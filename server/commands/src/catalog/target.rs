@@ -10,7 +10,8 @@ use std::sync::Arc;
 pub fn reject_time_series(namespace: &Namespace, collection: Option<&Collection>) -> Result<()> {
     if namespace.collection().starts_with(BUCKETS) {
         return Err(CommandError::illegal_operation(format!(
-            "{namespace} belongs to a time-series collection"
+            "this command is not supported on {namespace}, the internal buckets collection of a \
+             time-series collection"
         )));
     }
     match collection.and_then(Collection::time_series) {

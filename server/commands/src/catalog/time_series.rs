@@ -209,7 +209,6 @@ fn check_fields(time_field: &str, meta_field: Option<&str>) -> Result<()> {
     Err(CommandError::invalid_options("'timeField' and 'metaField' must be valid index key fields"))
 }
 
-/// Returns the `timeseries` option after a `collMod`.
 pub fn apply_change(before: RawDoc<'_>, requested: RequestedBucketSpan) -> Result<DocBuf> {
     let Some(wanted) = requested.resolve()? else { return Ok(before.into()) };
     BucketSpan::from_option(before).check_change(wanted)?;

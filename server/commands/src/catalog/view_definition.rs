@@ -18,12 +18,12 @@ const DEPTH_MAX: usize = 20;
 #[derive(Clone, Debug)]
 pub struct ViewDefinition {
     pub view_on: String,
-    /// The stages, as a BSON array stored as a document.
+    /// The stages, as a BSON array.
     pub pipeline: DocBuf,
 }
 
-/// Adds the privileges required to define a view. If the user would be able to read the view, the
-/// user must also be able to read every collection that the view reads.
+/// Adds the privileges required to define a view. A user who can read the view must also be able to
+/// read its source collections.
 pub fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,

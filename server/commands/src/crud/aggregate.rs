@@ -285,8 +285,7 @@ fn sink(
     pipeline: &Pipeline,
     constants: &Arc<Constants>,
 ) -> Result<Option<Box<dyn Sink>>> {
-    // `bypass_validation` matters only when documents are written, not when `$out` or `$merge` is
-    // parsed.
+    // `bypass_validation` is unused during parsing.
     let access = SinkContext { context, constants, bypass_validation: false };
     pipeline.sink().map(|endpoint| sinks::parse(&access, endpoint)).transpose()
 }

@@ -133,8 +133,7 @@ pub async fn fill(
         batch.record_resume_token(query);
         return Ok(batch);
     }
-    // Only change streams need a time limit on filling a batch, because they never run out of
-    // input.
+    // A change stream never runs out of input, so limit the time spent filling a batch.
     let began = query.is_change_stream().then(Instant::now);
     let budget = &context.server.workspace().memory;
     if let Some(doc) = held_back.take()

@@ -167,7 +167,6 @@ impl<'a, 'c> Execution<'a, 'c> {
     fn writer<'w>(&'w self, step: Step<'w, 'c>) -> Result<WriteContext<'w>> {
         let target = step.operation.target;
         let known = self.request.targets.get(target).zip(self.constants.get(target));
-        // Unreachable: the parser has already checked the `nsInfo` index.
         let (namespace, constants) = known.ok_or_else(|| {
             CommandError::bad_value(
                 "bulkWrite operation has an invalid nsInfo index: it must be the position of an \

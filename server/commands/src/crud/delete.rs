@@ -61,7 +61,6 @@ impl<'a> DeleteArguments<'a> {
         Ok(statement)
     }
 
-    /// Formats the statement for the log and the profiler.
     fn to_log_document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("q", self.filter).append_i32("limit", i32::from(!self.multi));
@@ -114,8 +113,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Executes one statement and records it for the log and the profiler. `many` names the
-/// multi-delete option in error messages.
+/// Executes, logs and profiles one statement. `many` is the option name to use in multi-delete
+/// errors.
 pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

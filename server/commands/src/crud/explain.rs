@@ -100,7 +100,7 @@ struct ExplainedQuery<'a> {
     writes: bool,
     /// The update that would be applied to matching documents.
     update: Option<TriedUpdate>,
-    /// The target of an explained write, whose documents the user may not be allowed to read.
+    /// The target of an explained write. The user may lack read access to it.
     written: Option<ResolvedNamespace>,
     result: ClientResult,
     planning: Duration,

@@ -198,8 +198,7 @@ struct ResultBuilder<'a> {
 }
 
 impl ResultBuilder<'_> {
-    /// Takes the reply that was already built for retries. Returns `None` if the command changed
-    /// nothing.
+    /// Takes the reply that was stored for retries, or `None` if the command changed nothing.
     fn take_recorded(&self, found: &FoundAndModified) -> Option<DocBuf> {
         let is_deleted = found.before.is_some() && found.after.is_none();
         let is_recorded = found.modified || is_deleted || found.upserted.is_some();

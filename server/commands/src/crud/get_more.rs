@@ -195,8 +195,8 @@ async fn next_or_awaited(
     }
     let ends = Instant::now() + context.generic.time_limit().unwrap_or(AWAIT_DATA);
     let own = cursor.query.wake_signal();
-    // The oplog is in the unreplicated `local` database, but grows with the Raft log, so wait for
-    // replicated writes.
+    // Wait on the replicated group: the oplog reflects its log, despite being in the `local`
+    // database.
     let group = match cursor.namespace == oplog_view::NAMESPACE {
         true => context.server.groups().replicated(),
         false => context.group(),

@@ -19,8 +19,8 @@ use quire_query::{DiskUse, PipelineRow};
 /// An idle query that holds at most this many bytes of memory is not spilled to disk.
 const HELD_BYTES_MAX: usize = 4 << 10;
 
-/// Maximum ratio of an idle query's spill file size to the memory it held. Stages after a sort can
-/// output much more than they read.
+/// Limits an idle query's spill file to this multiple of the query's memory use. Stages after a
+/// sort can output much more than they read.
 const GROWTH_MAX: u64 = 4;
 
 /// Prepares a query to wait for `getMore`, spilling its remaining output if memory is short.

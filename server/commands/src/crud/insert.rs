@@ -79,7 +79,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Inserts documents into one collection and updates the metrics.
 pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

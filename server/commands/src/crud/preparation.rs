@@ -21,7 +21,6 @@ use quire_query::sort::SortPattern;
 use quire_query::{Constants, MetadataKind, NeededFields};
 use std::sync::Arc;
 
-/// An executable query with its plan summary and explain data.
 pub struct PreparedQuery {
     pub query: Query,
     pub summary: String,
@@ -32,7 +31,6 @@ pub struct ExplainData {
     /// The plan that the planner chose. Its explain tree is built only on demand, since most
     /// queries are never explained.
     chosen: Option<ExplainablePlan>,
-    /// A prebuilt explain tree, which takes precedence over `chosen`.
     built: Option<PlanNode>,
     pub filter: Arc<Filter>,
     /// The stages that run after the scan.
@@ -225,7 +223,7 @@ fn id_key() -> Vec<IndexKeyOutputField> {
     vec![IndexKeyOutputField { path: FieldPath::new("_id"), is_hashed: false }]
 }
 
-/// What a command needs from the matching documents.
+/// The kind of result that a command needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResultKind<'a> {
     Documents,
@@ -234,7 +232,6 @@ pub enum ResultKind<'a> {
     Values(&'a str),
 }
 
-/// Plans the client's aggregation pipeline on a collection or view.
 pub fn prepare_pipeline(
     context: &Context<'_>,
     resolved: &ResolvedNamespace,

@@ -45,7 +45,7 @@ pub(super) async fn insert(
     }
     if context.transaction.is_some() {
         let message =
-            "Cannot write to the buckets of a time series in a multi-document transaction";
+            "Cannot write to a time-series buckets collection in a multi-document transaction";
         return Err(CommandError::new(Code::OperationNotSupportedInTransaction, message));
     }
     let options = InsertOptions { keep_empty_timestamps: true, ..options };
@@ -137,9 +137,9 @@ pub(crate) async fn replay(
     records.replace(id, after.as_ref()).await
 }
 
-/// Applies an oplog diff to the saved copy of a time series bucket. A diff older than the dumped
-/// bucket can leave its compressed columns inconsistent. Later oplog entries repair them; until
-/// then the stored measurements stay unchanged.
+/// Applies an oplog diff to the saved copy of a bucket. If the diff predates the dump, it can leave
+/// the bucket inconsistent. The stored measurements then stay unchanged until later oplog entries
+/// repair the bucket.
 fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Result<BucketRecord> {
     let diff = update.get("diff").and_then(RawValue::as_document);
     let diff = diff.ok_or_else(|| {

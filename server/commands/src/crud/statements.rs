@@ -17,7 +17,7 @@ pub fn read<'a>(
     Ok(statements)
 }
 
-/// Rejects document sequences other than those in `known`.
+/// Rejects `OP_MSG` document sequences with unknown names.
 pub fn reject_unknown_sequences(context: &Context<'_>, known: &[&str]) -> Result<()> {
     let mut sequences = context.request.sequences();
     if let Some(unknown) = sequences.find(|sequence| !known.contains(&sequence.name)) {

@@ -12,7 +12,6 @@ use quire_request::operations::Stop;
 use quire_rig::{Rig, first_batch};
 use std::sync::atomic::Ordering;
 
-/// Runs `work` concurrently on several connections and returns their results.
 fn run_concurrently<T: Send>(
     rig: &Rig,
     threads: usize,

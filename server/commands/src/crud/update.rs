@@ -63,8 +63,7 @@ impl<'a> UpdateArguments<'a> {
         let mut arguments = FieldReader::arguments("update.updates", doc)?;
         let filter = arguments.doc("q")?;
         let update = take_modification(&mut arguments, "u")?;
-        // MongoDB reports an unknown stage before running any statement, but other errors only when
-        // their statement runs.
+        // As in MongoDB, reject unknown pipeline stages before running any statement.
         if let RawValue::Array(stages) = update {
             check_stage_names(vocabulary, stages)?;
         }
@@ -102,7 +101,6 @@ impl<'a> UpdateArguments<'a> {
         })
     }
 
-    /// Formats the statement for the log and the profiler.
     fn to_log_document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("q", self.filter).append("u", self.update);
@@ -111,7 +109,7 @@ impl<'a> UpdateArguments<'a> {
         b.finish()
     }
 
-    /// Returns the command's constants plus the statement's `c` variables, which are not evaluated.
+    /// Adds the variables of the statement's `c` field to the constants, as literals.
     fn with_variables(&self, constants: &Arc<Constants>) -> Result<Arc<Constants>> {
         let Some(variables) = self.variables else { return Ok(constants.clone()) };
         if !matches!(self.update, RawValue::Array(_)) {
@@ -128,7 +126,6 @@ impl<'a> UpdateArguments<'a> {
     }
 }
 
-/// Takes the update modification: an operator document, a replacement or a pipeline.
 pub(super) fn take_modification<'a>(
     arguments: &mut FieldReader<'a>,
     name: &str,

@@ -59,8 +59,8 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Rejects a `w` other than 0, 1 or `"majority"`, since only majority replication is known for a
-/// completed write.
+/// Rejects a `w` other than 0, 1 or `"majority"`. A completed write is only known to be on a
+/// majority.
 fn check_w(wanted: Option<RawValue<'_>>) -> Result<()> {
     let is_met = match wanted {
         None | Some(RawValue::Null | RawValue::String("majority" | "")) => true,

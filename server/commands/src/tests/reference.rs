@@ -208,7 +208,6 @@ fn accumulator_stage(name: &str) -> Document {
     doc! {"$group": {"_id": 1, "a": {name: 1}}}
 }
 
-/// Creates each example index and renders the table of index types.
 fn indexes(rig: &Rig) -> String {
     let mut text = String::from(
         "\n## Indexes\n\n| Index | Example for `createIndexes` | Indexed data |\n|---|---|---|\n",

@@ -34,8 +34,7 @@ pub(super) type TrackedValue = (u8, Vec<u8>);
 pub(super) struct DeltaStream<'a> {
     /// The most recently decoded value, ignoring missing ones.
     last: Option<TrackedValue>,
-    /// True if the most recently decoded value was stored in full (not as a delta) and has not been
-    /// returned yet.
+    /// True if the last decoded value is a literal (not a delta) that has not been returned yet.
     is_next: bool,
     /// Whether the current time series measurement has a value in this column.
     is_present: bool,

@@ -11,8 +11,7 @@ use quire_errors::Result;
 const REPEATED: u64 = 15;
 const REPEATED_TIMES: u32 = 120;
 
-/// Bits per packed value, indexed by a Simple-8b word's selector. For selectors 7 and 8, the
-/// `EXTENDED_*` tables are indexed by the second selector.
+/// Bits per packed value, by Simple-8b selector. Selectors 7 and 8 use the `EXTENDED_*` tables.
 const PLAIN: [u32; 15] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 30, 60];
 const EXTENDED_SEVEN: [u32; 10] = [0, 2, 3, 4, 5, 7, 10, 14, 24, 52];
 const EXTENDED_EIGHT: [u32; 14] = [0, 4, 5, 7, 10, 14, 24, 52, 4, 6, 9, 13, 23, 51];
@@ -24,8 +23,7 @@ pub(super) struct Simple8bDecoder<'a> {
     word: u64,
     left: u32,
     bits: u32,
-    /// The number of bits in each packed value that hold its count of trailing zeros. The stored
-    /// count is multiplied by `zeros_at_once`.
+    /// Width of each packed value's trailing-zero count, which is in units of `zeros_at_once`.
     zero_bits: u32,
     zeros_at_once: u64,
     repeats: u32,

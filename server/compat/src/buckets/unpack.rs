@@ -10,8 +10,7 @@ use quire_query::update::check_id;
 /// each measurement, can expand a bucket enormously.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Bytes counted against the unpacking memory limit for each measurement, in addition to its
-/// fields.
+/// Per-measurement overhead counted against the unpacking memory limit.
 const MEASUREMENT_BYTES: usize = 128;
 
 const COLUMN: u8 = 7;

@@ -68,15 +68,14 @@ static ARGUMENTS: &[VersionedArgument] = &[
     each("update", "updates", "sort", Behaviour::UpdateSort),
 ];
 
-/// Arguments common to all commands that only some MongoDB versions accept.
+/// Generic command arguments that only some MongoDB versions accept.
 static GENERIC: &[(&str, Behaviour)] = &[
     ("apiVersion", Behaviour::StableApi),
     ("apiStrict", Behaviour::StableApi),
     ("apiDeprecationErrors", Behaviour::StableApi),
 ];
 
-/// The oldest MongoDB version that accepts every version-dependent argument. The argument check is
-/// skipped when emulating that version or a later one.
+/// The oldest MongoDB version that accepts all the arguments listed above.
 const ALL_KNOWN: ServerVersion = newest(ARGUMENTS, GENERIC);
 
 const fn newest(rows: &[VersionedArgument], generic: &[(&str, Behaviour)]) -> ServerVersion {
@@ -115,7 +114,6 @@ pub fn check(version: EmulatedVersion, command: &str, request: &Request) -> Resu
     Ok(())
 }
 
-/// Returns a batch's statements, from the body or from a document sequence.
 fn statements<'a>(request: &'a Request, list: &'static str) -> impl Iterator<Item = RawDoc<'a>> {
     let inline = request.body().get(list).and_then(RawValue::as_array);
     let inline = inline.into_iter().flatten().filter_map(|element| element.value().as_document());

@@ -57,7 +57,7 @@ behaviours! {
     HintOnDelete: (4, 4), NEVER;
     /// `find` takes `allowDiskUse`.
     FindAllowDiskUse: (4, 4), NEVER;
-    /// Every command takes a comment, of any type.
+    /// Every command accepts a `comment` of any BSON type.
     Comments: (4, 4), NEVER;
     /// Indexes can be hidden.
     HiddenIndexes: (4, 4), NEVER;
@@ -113,8 +113,9 @@ behaviours! {
     Vocabulary8_1: (8, 1), NEVER;
     /// Query features of 8.2: `$currentDate`, `$minMaxScaler`, `$score` and `$scoreFusion`.
     Vocabulary8_2: (8, 2), NEVER;
-    /// Query features of 8.3: the array index in `$map` and similar, `$toArray`, `$toObject`,
-    /// `$convert` with a base, `$subtype`, `$hash`, `$createObjectId` and Extended JSON.
+    /// Query features added in 8.3: array index variables in `$map` and similar operators,
+    /// `$toArray`, `$toObject`, `$convert` with a base, `$subtype`, `$hash`, `$createObjectId` and
+    /// Extended JSON.
     Vocabulary8_3: (8, 3), NEVER;
     /// Query semantics of 9.0: `{"a.b": null}` also matches `{a: [1]}` and `{a: []}`.
     Vocabulary9_0: (9, 0), NEVER;

@@ -13,7 +13,6 @@ pub(super) fn is_fail_point(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
-/// Returns the parameter names of all fail points.
 pub(super) fn names() -> impl Iterator<Item = String> {
     registered().map(|known| format!("{PREFIX}{}", known.name))
 }

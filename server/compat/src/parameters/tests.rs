@@ -53,7 +53,7 @@ fn log_level_syncs_with_component_root() {
     assert_eq!(parameters.set("logLevel", value).0, Some(Bson::Int32(0)));
     let tree = parameters.get("logComponentVerbosity").unwrap();
     assert_eq!(tree.as_document().unwrap().get_i32("verbosity").ok(), Some(2));
-    assert_eq!(parameters.log_verbosity(), 2);
+    assert_eq!(parameters.get("logLevel"), Some(Bson::Int32(2)));
 }
 
 #[test]

@@ -99,7 +99,6 @@ fn invalid_component(path: &str) -> InvalidParameterValue {
     InvalidParameterValue::new(format!("Invalid component name specified: {path}"))
 }
 
-/// Returns the current verbosity of each log component, with the requested levels merged in.
 pub(super) fn merged(current: Option<Bson>, requested: Bson) -> Bson {
     let mut tree = match current.unwrap_or_else(defaults) {
         Bson::Document(tree) => tree,

@@ -17,9 +17,8 @@ pub(crate) enum RejectedRaftMessage {
     DivergedHistory(LogIndex),
 }
 
-/// Returns whether a message is a follower's request that the leader confirm its term. A follower
-/// asks this when the leader's term is far above its own. These requests bypass the `raft` crate,
-/// which would discard them as stale or mistake them for local messages.
+/// Returns whether a follower is asking the leader to confirm an unexpectedly high term. Such
+/// requests bypass the `raft` crate, which would treat them as stale or local.
 pub(super) fn is_term_confirmation_request(raft: &Raft<LogView>, message: &Consensus) -> bool {
     message.kind == ConsensusKind::AppendResponse
         && message.reject

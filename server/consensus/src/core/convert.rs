@@ -1,8 +1,8 @@
-//! Converts messages and entries to and from the `raft` crate's types.
+//! Converts messages and entries to and from the `raft` crate's types, which are never written to
+//! disk or sent to peers.
 //!
-//! An entry's timestamp is carried in its `context` field, as is a configuration payload, because
-//! the crate uses `data` for its own change record. The crate's encoding is never written to disk
-//! or sent to peers.
+//! An entry's `context` field holds its timestamp and any configuration payload, because `raft`
+//! uses `data` for configuration changes.
 
 use crate::message::{Consensus, ConsensusKind};
 use quire_log::{Bytes, Entry, EntryKind, LogIndex, Term, Timestamp};

@@ -22,14 +22,14 @@ const STEP_ENTRIES_MAX: usize = 128;
 /// The log is compacted once per this many applied entries.
 const COMPACT_EVERY: u64 = 10_000;
 
-/// Ticks for which applying must keep failing before the member counts as stalled. Allows a full or
+/// The member counts as stalled after failing to apply entries for this many ticks. Gives a full or
 /// slow disk time to recover.
 const STALLED_AFTER: usize = 5 * ELECTION_TICKS;
 
 #[derive(Default)]
 pub(super) struct Applier {
     backlog: Backlog,
-    /// On a delayed follower, the minimum age of the entries to apply.
+    /// The replication delay: entries are not applied until they are this old.
     delay_seconds: u32,
     failures: FailureCount,
     failing_ticks: usize,
@@ -70,8 +70,7 @@ impl Applier {
         self.delay_seconds = seconds;
     }
 
-    /// Returns whether there are entries to apply, including a failed batch whose data may already
-    /// be written.
+    /// Returns whether there are entries to apply or a failed batch to retry.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
         !self.backlog.failed.is_empty() || core.committed() > machine.applied().index
     }
@@ -132,7 +131,7 @@ impl Applier {
                 id = 7_100_004,
                 reason = fatal.reason,
                 times,
-                "Applying the log failed; trying again"
+                "Failed to apply committed log entries; retrying"
             );
         }
     }

@@ -1,7 +1,7 @@
-//! Rate limiting for the log lines of an operation that keeps failing.
+//! Rate-limits the logging of repeated failures.
 //!
-//! On a full disk an operation is retried hundreds of times a second, and the lines about it must not use
-//! up the remaining space.
+//! On a full disk, an operation is retried hundreds of times a second. Logging every attempt would
+//! use up the remaining space.
 
 #[derive(Debug, Default)]
 pub(super) struct FailureCount {

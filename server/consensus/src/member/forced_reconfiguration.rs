@@ -1,8 +1,8 @@
 //! Forced reconfiguration: an operator declares one member's log authoritative.
 //!
-//! That member continues as the only voter of a new incarnation (generation) of the replica set,
-//! and members with a different history discard theirs. Acknowledged writes can be lost this way,
-//! so discarded entries are archived. See `docs/src/design/0004-forced-reconfiguration.md`.
+//! That member becomes the only voter of a new incarnation of the replica set. Members with
+//! diverging logs discard their entries. These may include acknowledged writes, so they are
+//! archived. See `docs/src/design/0004-forced-reconfiguration.md`.
 
 use crate::Membership;
 use crate::core::Core;
@@ -44,8 +44,8 @@ impl DiscardArchive {
         }
     }
 
-    /// Archives the log before a snapshot replaces it, if a forced reconfiguration came after the
-    /// last entry. It is then unknown which entries survived.
+    /// Archives the log before a snapshot replaces it. Needed only after a forced reconfiguration,
+    /// which may have discarded any of the entries.
     pub(super) fn save_if_superseded(&self, term: Term, log: &dyn LogStore) {
         let last = log.term(log.last_index()).ok().flatten().unwrap_or_default();
         if incarnation_of(term) > incarnation_of(last) {
@@ -74,8 +74,7 @@ pub(super) fn begin_incarnation(
     Ok(Membership { incarnation, ..Membership::alone(node) })
 }
 
-/// Whether this member's membership predates the forced reconfiguration that started the current
-/// term.
+/// Whether the current term follows a forced reconfiguration that this member has not applied.
 pub(super) fn has_stale_incarnation(core: &Core) -> bool {
     incarnation_of(core.term()) > core.membership().incarnation
 }
@@ -97,8 +96,8 @@ pub(super) fn take_mark(message: &mut Consensus) -> u64 {
     <[u8; 8]>::try_from(std::mem::take(&mut message.context)).map_or(0, u64::from_be_bytes)
 }
 
-/// Returns the first index at which an append message conflicts with this log; zero if the logs
-/// diverge before the message's entries.
+/// Returns the first index at which an append message conflicts with this log, or zero if the logs
+/// diverge before the message's first entry.
 pub(super) fn first_difference(
     message: &Consensus,
     log: &dyn LogStore,

@@ -81,8 +81,8 @@ impl LogWriter {
         }
     }
 
-    /// Resets the commit index when this member discards its log. Also advances to the given term,
-    /// so that earlier leaders are ignored.
+    /// Resets the commit index when the log is discarded. Raises the term to at least `later`, so
+    /// that earlier leaders are ignored.
     pub(super) fn reset_commit(&self, later: Term, core: &Core) -> Result<(), LogError> {
         let HardState { term, vote, .. } = core.hard_state();
         let vote = if later > term { 0 } else { vote };
@@ -165,8 +165,8 @@ impl LogWriter {
         }
     }
 
-    /// Reduces the count of unapplied bytes. Resets it when caught up, because overwritten entries
-    /// are never applied.
+    /// Reduces the count of unapplied bytes. Resets it once all entries are applied, because it may
+    /// include overwritten entries.
     pub(super) fn note_applied(&mut self, bytes: usize, caught_up: bool) {
         self.unapplied_bytes =
             if caught_up { 0 } else { self.unapplied_bytes.saturating_sub(bytes) };

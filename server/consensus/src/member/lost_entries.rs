@@ -27,9 +27,9 @@ impl LostEntries {
         log.gap().or(claimed).filter(|gap| !gap.is_closed_by(core.end()))
     }
 
-    /// Returns whether to ignore a vote request, because the candidate may lack the entries that
-    /// this member has lost. A request from an earlier term is still answered, so that the
-    /// candidate learns the current term.
+    /// Returns whether to ignore a vote request because the candidate may lack entries that this
+    /// member lost. Requests from earlier terms are answered, so that the candidate learns the
+    /// current term.
     pub(super) fn withholds_vote(
         &self,
         message: &Consensus,

@@ -8,7 +8,7 @@ use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
 use quire_log::{AppliedPosition, LogIndex, Term, Timestamp};
 use std::collections::VecDeque;
 
-/// No more proposals enter the log while this many bytes are in flight.
+/// New proposals wait while this many bytes are proposed but not yet applied.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Default)]
@@ -66,8 +66,8 @@ impl Proposals {
         }
     }
 
-    /// Completes the proposals and linearizable reads that wait for log entries up to `applied`.
-    /// `term` is the current term.
+    /// Completes the proposals and linearizable reads whose log entries have been applied. `term`
+    /// is the current term.
     pub(super) fn answer_applied(
         &mut self,
         applied: AppliedPosition,

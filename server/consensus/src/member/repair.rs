@@ -37,8 +37,8 @@ impl Member {
     pub(super) fn recover_log(&mut self, settled: &mut ReadyOutcome) {
         let Some(PendingReopen { keep_through, reported }) = self.writer.reopen() else { return };
         if !reported {
-            // The entries of the failed append are known to be lost only in a single-node replica
-            // set. Otherwise another member may have received them.
+            // The failed entries are certainly lost only if there is no other member that could
+            // have received them.
             let alone = self.core.membership().members().count() <= 1;
             let cause = if alone { LostCause::NoSpace } else { LostCause::NotLeader };
             self.proposals.fail_keeping(keep_through, cause, settled);
@@ -267,8 +267,7 @@ impl Member {
         if !self.receiver.is_partial() {
             return;
         }
-        // Empty the log, because the new snapshot may be at an index that the log has already
-        // compacted.
+        // Empty the log, because the new snapshot may be older than the log's first entry.
         let membership = self.core.membership().clone();
         let emptied = self.log.restart_after(LogIndex::ZERO, Term(0)).map_err(RecoveryError::from);
         if let Err(error) =

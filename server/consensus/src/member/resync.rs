@@ -37,7 +37,8 @@ impl Resync {
             target: "STORAGE",
             id = 7_200_310,
             reason = fatal.reason,
-            "A log entry cannot be applied because the data is corrupt; this member stops serving"
+            "A log entry cannot be applied because the data is corrupt; this member stops serving \
+             clients"
         );
         self.corruption = Some((fatal.reason.as_str().into(), through));
     }
@@ -53,7 +54,7 @@ impl Resync {
         }
     }
 
-    /// Permits the corrupt member `to` to resynchronise, unless a permission was granted recently.
+    /// Permits a corrupt member to resync, unless a resync was granted recently.
     pub(super) fn grant(&mut self, to: u64, through: LogIndex, outbox: &mut MemberOutbox) {
         if self.pause == 0 {
             // Give the corrupt member time to start fetching its snapshot before permitting another

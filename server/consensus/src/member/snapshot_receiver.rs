@@ -21,8 +21,8 @@ use std::sync::Arc;
 /// Number of snapshot chunks between progress messages (64 MiB in total).
 const LOG_EVERY: u64 = 128;
 
-/// Ticks after which a chunk request is retried, and the number of attempts before the transfer
-/// starts over.
+/// The timeout of a chunk request in ticks, and the number of attempts before the transfer
+/// restarts.
 const FETCH_TIMEOUT: u32 = 20;
 const FETCH_ATTEMPTS: u32 = 10;
 
@@ -161,7 +161,7 @@ impl SnapshotReceiver {
             .take_if(|install| token != 0 && (install.from, install.token) == (from, token));
     }
 
-    /// Abandons the transfer if the predicate accepts its sender's node id.
+    /// Abandons the transfer if `is_obsolete` returns true for the sender's node id.
     pub(super) fn cancel_if(&mut self, is_obsolete: impl FnOnce(u64) -> bool) {
         self.install.take_if(|install| is_obsolete(install.from));
     }

@@ -96,8 +96,7 @@ impl SnapshotSender {
         is_current
     }
 
-    /// Expires idle snapshot transfers and snapshot offers that a peer has not answered, so that
-    /// Raft offers the snapshot again.
+    /// Expires idle transfers and unanswered offers, so that Raft offers the snapshot again.
     pub(super) fn tick(&mut self, core: &mut Core) {
         let mut expired = Vec::new();
         for (peer, transfer) in &mut self.transfers {

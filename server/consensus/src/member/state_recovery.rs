@@ -89,8 +89,8 @@ impl StateRecovery {
     }
 }
 
-/// Whether the member must recover its Raft state from peers before it takes part in Raft. A member
-/// that knows no voters has no peers to ask, and follows any leader.
+/// Whether this member must first recover its Raft state from peers. False if it knows no voters to
+/// ask.
 pub(super) fn is_needed(log: &dyn LogStore, core: &Core) -> bool {
     log.gap() == Some(Gap::UNKNOWN) && !core.membership().voters.is_empty()
 }
@@ -105,8 +105,8 @@ pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
     PeerLogPosition { term: core.term(), last, is_sure: lost != Some(Gap::UNKNOWN) }
 }
 
-/// Ends the recovery of lost Raft state on reaching a leader's commit index. Needed when the member
-/// knew no voters to ask.
+/// Ends Raft state recovery once this member reaches the leader's commit index. Needed if the
+/// member knows no voters to query.
 pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
     if log.gap() != Some(Gap::UNKNOWN) || !core.is_caught_up_follower() {
         return;

@@ -40,8 +40,8 @@ impl TermGuard {
         }
         if replicates || kind == ConsensusKind::Heartbeat {
             self.suspect(from, term, own);
-            // Reject the message to make the sender repeat its term. The rejection goes to the
-            // sender's configured address, so an impersonator never sees it.
+            // Reject the message so that the real peer confirms its term by resending. The
+            // rejection goes to the peer's configured address, so an impersonator never sees it.
             outbox.reject_append(from, own, index, LogIndex::ZERO);
         }
         false

@@ -10,7 +10,7 @@ use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
 use std::sync::Arc;
 
-/// Limits on the log entries applied at once, so that messages are not delayed.
+/// Limits on how much of the log is applied at once, so that Raft messages are not delayed.
 const MAX_BYTES_PER_CALL: usize = 16 << 20;
 const MAX_ENTRIES_PER_CALL: usize = 4_000;
 

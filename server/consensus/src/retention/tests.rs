@@ -7,8 +7,6 @@ use std::sync::Arc;
 
 const BYTES: usize = 1_000;
 
-/// Builds a log with one entry per second. Every tenth entry marks the start of a term and has no
-/// timestamp.
 fn log(count: u64) -> SegmentLog {
     let files = Arc::new(VolatileFiles::default());
     let log = SegmentLog::open(files, VOLATILE_SEGMENT_BYTES).unwrap();

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 const NO_SPACE: ErrorKind = ErrorKind::StorageFull;
 const BROKEN: ErrorKind = ErrorKind::Other;
 
-/// The positions of the write and the sync among a log append's file operations.
+/// A log append's first file operation is the write, and its second is the sync.
 const WRITE: u64 = 1;
 const SYNC: u64 = 2;
 

@@ -48,7 +48,6 @@ impl EntryLedger {
         self.changed.notify_all();
     }
 
-    /// Waits until an apply call is blocked.
     pub fn wait_until_blocked(&self) {
         wait_until(|| self.arrived.load(Ordering::SeqCst));
     }
@@ -192,7 +191,6 @@ impl ReplicaFixture {
         self.replica.propose_in_parts(self.replica.epoch(), parts, last).unwrap()
     }
 
-    /// Blocks the commit of `first` and queues the other payloads in the meantime.
     pub fn propose_while_busy(
         &self,
         first: &[u8],

@@ -58,7 +58,6 @@ fn deliver(replica: &Replica, message: Message) {
     replica.process_messages();
 }
 
-/// Waits for `count` responses and returns the name of the thread that sent the last.
 fn responder_thread(answers: &Answers, count: usize) -> String {
     wait_until(|| answers.0.lock().len() == count);
     let (kind, thread) = answers.0.lock().last().cloned().unwrap();

@@ -4,7 +4,6 @@ use crate::fixture::{RaftTestCluster, members};
 use quire_consensus::{ELECTION_TICKS, Message};
 use quire_log::{FileDamage, Gap, LogIndex, LogStore};
 
-/// Creates three voters with node 1 as leader and node 3 missing the last five entries.
 fn with_lagging_voter() -> RaftTestCluster {
     let mut set = RaftTestCluster::new(3);
     set.change(1, &members(&[1, 2, 3], &[1], &[]));

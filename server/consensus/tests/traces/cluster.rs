@@ -14,7 +14,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// A state machine that counts applied commands and has a fixed three-member configuration.
 #[derive(Default)]
 pub struct Counter {
     applied: Mutex<AppliedPosition>,
@@ -230,7 +229,6 @@ impl ThreeNodeCluster {
         ticket
     }
 
-    /// Returns each vote request as (term, last log index, last log term).
     pub fn vote_requests(&self) -> Vec<(u64, u64, u64)> {
         let mut requests = self.rules.vote_requests.clone();
         requests.dedup();

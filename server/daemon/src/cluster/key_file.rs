@@ -34,7 +34,6 @@ impl KeyFile {
         read_text(path).and_then(|text| KeyFile::parse(&text, path)).map_err(fatal_error)
     }
 
-    /// Parses key file content from the `security.key` setting.
     pub(crate) fn of_text(text: &str) -> Result<KeyFile, FatalError> {
         KeyFile::parse(text, Path::new("security.key")).map_err(fatal_error)
     }

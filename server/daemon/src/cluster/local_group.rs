@@ -53,7 +53,6 @@ pub(crate) fn of_member(
     Ok(Some(own))
 }
 
-/// Returns the storage settings for the `local` database's subdirectory.
 pub(crate) fn storage_within(storage: &Storage) -> Storage {
     Storage {
         db_path: storage.db_path.join(LOCAL),

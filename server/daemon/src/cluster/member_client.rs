@@ -79,7 +79,6 @@ pub(crate) async fn send_command(
     Ok(DocBuf::from(reply.body()))
 }
 
-/// The name and database of the internal user.
 const MEMBER: (&str, &str) = ("__system", "local");
 
 /// Authenticates with the connection's X.509 certificate. The peer's certificate was verified

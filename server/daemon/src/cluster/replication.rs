@@ -41,7 +41,7 @@ pub(crate) struct Replication {
     pub(crate) set: Arc<ReplicaSet>,
     pub(crate) links: Arc<PeerLinks>,
     points: NodeFailPoints,
-    /// The members for automatic initiation, which the first one performs.
+    /// The members for automatic initiation. The first member initiates the set.
     initiate: Arc<[HostPort]>,
 }
 

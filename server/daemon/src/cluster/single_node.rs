@@ -19,17 +19,15 @@ use std::time::Duration;
 
 const NODE: RaftId = 1;
 
-/// How long startup waits for the first entry to be written to an empty Raft log. That entry sets
-/// the cluster time. After this timeout, the server accepts clients anyway.
+/// Maximum wait at startup for the first Raft log entry, which sets the cluster time. The server
+/// then accepts clients anyway.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Creates the single-node replica set. Returns `None` for a standalone or read-only server.
-/// `loopback` is the server's address if it listens only on loopback.
+/// Creates the single-node replica set, or returns `None` for a standalone or read-only server.
+/// `loopback` is set if the server listens only on loopback.
 ///
-/// Remote clients may reach the server by a host name, a mapped port, or an address that changes on
-/// restart. The server knows none of these, so it advertises an address to remote clients only if
-/// the operator configures one. Clients behind a tunnel also need a configured address, because
-/// they look like local clients.
+/// The server cannot know its address behind a port mapping or tunnel, so remote clients are told
+/// an address only if the operator configures one.
 pub(crate) fn set(
     setting: &SingleNodeMode,
     server_info: &ServerInfo,

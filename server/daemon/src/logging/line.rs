@@ -50,7 +50,6 @@ impl LineParts {
         self.tag.as_deref() == Some(STARTUP_WARNINGS)
     }
 
-    /// Returns the log line, without a newline.
     pub(super) fn line(&self, level: Level, component: Component, time: SystemTime) -> String {
         let mut out = String::with_capacity(self.attributes.len() + self.message.len() + 160);
         out.push_str("{\"t\":{\"$date\":\"");

@@ -137,7 +137,6 @@ fn log_warning(warning: &Warning) {
     );
 }
 
-/// Logs that the server is accepting connections.
 pub(crate) fn log_listening(port: u16, encrypts: bool) {
     tracing::info!(
         target: "NETWORK",

@@ -4,7 +4,6 @@ use jiff::Timestamp;
 use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Appends a timestamp in the log line format.
 pub(crate) fn push(out: &mut String, time: SystemTime) {
     let _ = write!(out, "{}", clamped(time).strftime("%Y-%m-%dT%H:%M:%S%.3f+00:00"));
 }

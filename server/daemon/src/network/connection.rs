@@ -35,11 +35,13 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
 
-/// A connection's buffers are released after it has been idle for one to two times this duration.
+/// How often connections are checked for idleness. Buffers are released after one to two idle
+/// intervals.
 const IDLE: Duration = Duration::from_secs(1);
 
 /// Maximum bytes of pipelined requests to read while a command runs; the rest stays in the socket.
@@ -54,6 +56,9 @@ const REPLY_BYTES_RETAINED: usize = 64 << 10;
 /// A reply body above this size is sent from its own buffer instead of being copied into the output
 /// buffer.
 const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
+
+/// With at least this many open transactions, replies to their statements are sent in bursts.
+const BURST_TRANSACTIONS_MIN: u64 = 16;
 
 /// How long a client may stall reading a large reply while memory is short.
 const UNREAD_MAX: Duration = Duration::from_secs(20);
@@ -86,7 +91,7 @@ impl From<io::Error> for CloseReason {
     }
 }
 
-/// The replication connection manager, and the first request of a connection to hand over to it.
+/// The peer link manager and the first request of an incoming member connection.
 type MemberOpening = (Arc<PeerLinks>, Box<Request>);
 
 pub(crate) struct ServedConnection<S> {
@@ -103,7 +108,7 @@ pub(crate) struct ServedConnection<S> {
     intake: Intake,
     out: Vec<u8>,
     next_response: i32,
-    /// The idle timer. It fires periodically, which avoids resetting a timer for every request.
+    /// Fires periodically, which avoids resetting a timer for every request.
     idle_timer: Option<Pin<Box<Sleep>>>,
     /// A request that was read while the connection rate limit was still delaying this connection.
     held: Option<Request>,
@@ -148,7 +153,6 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Serves requests until either side closes the connection.
     pub(crate) async fn serve(mut self) -> CloseReason {
         loop {
             match self.serve_one().await {
@@ -183,8 +187,7 @@ impl<S: Socket> ServedConnection<S> {
         self.serve().await
     }
 
-    /// Serves a connection only if it comes from another replica set member, and returns whether it
-    /// did.
+    /// Serves the connection and returns true if the peer is a replica set member.
     pub(crate) async fn serve_member(mut self, undecided: Undecided) -> bool {
         let Some(links) = self.links.clone() else { return false };
         let first =
@@ -430,9 +433,8 @@ impl<S: Socket> ServedConnection<S> {
         next
     }
 
-    /// Runs a request and sends its replies. Returns the follow-up request of a legacy exhaust
-    /// cursor, if any. `shared` is set if the request may run JavaScript, which needs another
-    /// thread.
+    /// Runs a request and sends its replies. Returns the next request of a legacy exhaust cursor,
+    /// if any. Pass `shared` if the request may run JavaScript on another thread.
     async fn run(
         &mut self,
         request: &Request,
@@ -460,6 +462,9 @@ impl<S: Socket> ServedConnection<S> {
             if let Some(kept) = kept {
                 self.out.truncate(kept);
             }
+            if self.replies_in_burst(request) {
+                tokio::task::yield_now().await;
+            }
             self.send(body.filter(|_| kept.is_none()).unwrap_or_default()).await?;
             if kept.is_some() {
                 return Err(CloseReason::HungUp);
@@ -469,6 +474,14 @@ impl<S: Socket> ServedConnection<S> {
             }
             reply_to = reply_to.next_in_stream(id);
         }
+    }
+
+    /// Returns whether to run this worker's other ready requests before sending the reply. A reply
+    /// wakes its client, and replies that are sent together share the cost of the context switch.
+    /// This helps the short statements of many transactions, but slows finds by a few clients.
+    fn replies_in_burst(&self, request: &Request) -> bool {
+        let open = self.server.transactions().checkouts().transactions.open.load(Ordering::Relaxed);
+        open >= BURST_TRANSACTIONS_MIN && request.body().get("autocommit").is_some()
     }
 
     /// Executes a request, cancelling it if the client disconnects. Emulated versions before 4.2 do

@@ -84,7 +84,7 @@ impl Intake {
         *self.deadline.get_or_insert_with(|| Instant::now() + RECEIVE_TIMEOUT)
     }
 
-    /// Extends the expired deadline for receiving a message, unless other requests need the memory.
+    /// Restarts the timeout for receiving a message. Fails if other requests need the memory.
     pub(crate) fn extend_deadline(&mut self) -> Result<(), MemoryExhausted> {
         if self.overdraft.is_some() || self.memory.budget().is_short() {
             return Err(self.memory.reject());
@@ -93,7 +93,6 @@ impl Intake {
         Ok(())
     }
 
-    /// Holds a permit for a large authentication message until that message has been processed.
     pub(crate) fn hold_permit(&mut self, permit: SemaphorePermit<'static>) {
         self.permit = Some(permit);
     }

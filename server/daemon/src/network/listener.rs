@@ -381,8 +381,8 @@ impl Acceptor {
         }
     }
 
-    /// Performs the TLS handshake while a rate-limited connection is queued. Frees the queue slot
-    /// on time even if the handshake is unfinished, so that silent clients cannot fill the queue.
+    /// Performs the TLS handshake while a rate-limited connection is queued. The queue slot expires
+    /// even during the handshake, so that silent clients cannot fill the queue.
     async fn admit_queued<S: Socket>(
         &self,
         stream: S,
@@ -404,7 +404,7 @@ impl Acceptor {
         }
     }
 
-    /// Serves the connection only if it is from another member. Returns whether it was.
+    /// Serves the connection and returns true if the peer is a replica set member.
     async fn serve_member<S: Socket>(
         &self,
         stream: S,
@@ -431,7 +431,8 @@ impl Acceptor {
                 target: "NETWORK",
                 id = 7_100_240,
                 remote = client.remote_text(),
-                "Closing a connection that is not reading its reply while memory is short"
+                "Closing a connection because the server is low on memory and the client is not \
+                 reading its reply"
             ),
             CloseReason::IdleTimeout => tracing::debug!(
                 target: "NETWORK",

@@ -37,7 +37,6 @@ struct RecordingFile {
 }
 
 impl Recorder {
-    /// Creates a new recording file in the configured directory.
     pub(crate) fn begin(
         setting: &RecordingSetting,
         parameters: &Parameters,

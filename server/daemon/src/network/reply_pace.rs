@@ -17,7 +17,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 pub(crate) const FIELD: &str = "proxyTest";
 
-/// The delays and piece sizes with which to send one reply.
+/// A schedule for sending one reply in delayed chunks.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ReplyPace(Vec<PaceStep>);
 

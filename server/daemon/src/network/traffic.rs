@@ -113,7 +113,6 @@ impl Traffic {
     }
 }
 
-/// Returns the uncompressed size of a message.
 fn plain_bytes(bytes: usize, compression: Option<Compression>) -> u64 {
     compression.map_or(bytes, |output| output.plain_bytes.saturating_add(HEADER_BYTES)) as u64
 }

@@ -44,7 +44,6 @@ pub(crate) fn descriptors() -> (u64, Option<u64>) {
     (open, rustix::process::getrlimit(rustix::process::Resource::Nofile).current)
 }
 
-/// Returns the process's resident and virtual memory size.
 pub(crate) fn memory() -> MemoryUse {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib = |name: &str| {

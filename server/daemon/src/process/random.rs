@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::time::SystemTime;
 
-/// Numbers fetched per system call. `getrandom` never returns a short read for up to 256 bytes.
+/// Random numbers per system call. `getrandom` always fills requests of up to 256 bytes.
 const BATCH_SIZE: usize = 32;
 
 thread_local! {

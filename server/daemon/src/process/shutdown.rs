@@ -70,7 +70,8 @@ impl Shutdown {
         let _ = closed.wait_for(|closed| *closed).await;
     }
 
-    /// Starts the shutdown on SIGTERM or SIGINT. A second signal uses a fixed grace period.
+    /// Starts the shutdown on SIGTERM or SIGINT. A second signal restarts it with a fixed grace
+    /// period.
     pub(crate) async fn watch(
         &self,
         mut signals: Signals,

@@ -82,7 +82,6 @@ fn number(text: &str) -> Option<Bson> {
     text.parse().ok().map(Bson::Int64)
 }
 
-/// Parses lines of the form `name number`, keeping those in `names`.
 fn named_counters(text: &str, names: &[&str]) -> Document {
     let pair = |line: &str| {
         let (name, rest) = line.split_once(' ')?;

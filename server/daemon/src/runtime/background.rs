@@ -34,8 +34,8 @@ const RESERVE_BYTES: u64 = 256 << 20;
 /// already holds its own copy.
 const UNFLUSHED_COPIES: u64 = 2;
 
-/// When the disk is too full for other writes, deletes are still allowed while the free space
-/// exceeds the compaction reserve divided by this number.
+/// Deletes need only the compaction reserve divided by this number, so they still work when other
+/// writes are rejected.
 const RESERVE_FOR_DELETIONS: u64 = 2;
 
 /// On small disks, the free space reserved for compactions is capped at the disk size divided by
@@ -83,7 +83,6 @@ pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     }
 }
 
-/// Spawns a task that is cancelled at shutdown.
 pub(crate) fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + Send + 'static) {
     let shutdown = shutdown.clone();
     tokio::spawn(async move {
@@ -221,8 +220,8 @@ async fn refresh_sessions(server: Arc<Server>) {
             () = server.sessions().remote_reported.changed_since(seen) => {}
         }
         pause = server.parameters().session_refresh_interval();
-        // Read the counter first, so that session reports that other members send during the
-        // refresh trigger another refresh.
+        // Read the counter first, so that sessions reported during this refresh trigger another
+        // one.
         seen = server.sessions().remote_reported.generation();
         if let Err(error) = server.session_upkeep().refresh_sessions().await {
             pause = pause.min(SESSIONS_RETRY_DELAY);
@@ -245,7 +244,7 @@ async fn delete_expired(server: Arc<Server>) {
     }
 }
 
-/// Trims oversized capped collections, including work that a previous primary left.
+/// Trims oversized capped collections, including those left by a previous primary.
 async fn trim_capped(server: Arc<Server>) {
     loop {
         let seen = server.groups().capped_overflow_generation();
@@ -275,7 +274,7 @@ async fn resume_index_builds(server: Arc<Server>) {
     }
 }
 
-/// Drops orphaned temporary collections, including those that a restart left.
+/// Drops temporary collections orphaned by an interrupted command or a restart.
 async fn drop_orphans(server: Arc<Server>) {
     loop {
         let seen = server.orphans_generation();

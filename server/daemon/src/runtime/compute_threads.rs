@@ -74,7 +74,6 @@ impl Drop for Queued {
     }
 }
 
-/// The state of the computation on the current thread.
 #[derive(Default)]
 struct Computation {
     /// The timer tick at which the computation started or was last granted a CPU.
@@ -220,8 +219,8 @@ impl ComputePool for ComputeThreads {
 /// Moves this thread's Tokio worker to another thread, so that the computation does not delay other
 /// connections.
 fn leave_runtime() {
-    // Wait for a locally queued task to run, which proves that another thread has taken over this
-    // Tokio worker. Otherwise this thread would get the worker back after `block_in_place`.
+    // Wait until another thread has taken over this Tokio worker, as proved by a queued task
+    // running. Otherwise `block_in_place` would return the worker to this thread.
     let (is_served, served) = sync_channel(1);
     tokio::spawn(async move { is_served.send(()) });
     block_in_place(|| {
@@ -229,8 +228,8 @@ fn leave_runtime() {
     });
 }
 
-/// Runs `work` on `bytes` bytes of data. Large inputs run under `block_in_place`, so that they do
-/// not delay other connections.
+/// Runs the closure, under `block_in_place` if its input is large, so that it does not delay other
+/// connections.
 pub(crate) fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
 }

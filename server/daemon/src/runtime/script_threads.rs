@@ -94,7 +94,7 @@ impl Drop for InterruptOnDrop {
     }
 }
 
-/// Returns the request's `maxTimeMS`, which includes the wait for a thread.
+/// Returns the request's `maxTimeMS`. Waiting for a thread counts towards this limit.
 fn time_limit(request: &Request) -> Option<Duration> {
     let millis = as_exact_i64(request.body().get("maxTimeMS")?)?;
     u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis)

@@ -147,7 +147,6 @@ impl Initialisation {
     }
 }
 
-/// Returns an internal client with all privileges.
 fn internal_client() -> Arc<Client> {
     let client = Arc::new(Client::new(0, None));
     client.login.log_in_as_server();

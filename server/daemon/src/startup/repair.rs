@@ -130,7 +130,7 @@ fn discard_log(
         ctx = "initandlisten",
         first = first.0,
         last = last.0,
-        "Discarded the end of the log"
+        "Repair discarded the last entries of the Raft log"
     );
     Ok(())
 }

@@ -292,7 +292,6 @@ fn access(settings: &Settings, keys: Option<&KeyFile>) -> AccessControl {
     AccessControl::new(is_enforced, MemberKeys::new(keys.map_or(&[], KeyFile::keys)))
 }
 
-/// Builds the memory budget and spill directory shared by all requests.
 fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalError> {
     let disk = match &stores.directory {
         None => DiskUse::NoDisk,
@@ -315,7 +314,8 @@ fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalErr
 fn announce(settings: &Settings, logging: &Logging) -> Result<(), FatalError> {
     write_pid_file(settings)?;
     if fork::is_child() {
-        // Flush the log first: a script may read it as soon as the parent process exits.
+        // Flush the server log first: a script may read the file as soon as the parent process
+        // exits.
         logging.flush(LOG_FLUSH_TIMEOUT);
         fork::announce_ready();
     }

@@ -61,8 +61,8 @@ impl ChildServer {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// Seeds the child server's random generator, and returns a `Player` that replays recorded
-    /// requests against it.
+    /// Seeds the child server's random generator and returns a client that replays recorded
+    /// requests.
     pub(super) fn player(&self) -> Player<SocketServer> {
         let mut server = SocketServer::at(self.address());
         // Ignore an error here: if the server is down, the first replayed request reports it.

@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 
 pub(super) type OpenRecording = RecordingReader<BufReader<File>>;
 
-/// Expands directories to the recording files in them.
 pub(super) fn list(paths: &[PathBuf]) -> Result<Vec<PathBuf>, FatalError> {
     let mut files = Vec::new();
     for path in paths {

@@ -75,7 +75,6 @@ fn run_in(
     }
 }
 
-/// Runs the suite against a server that emulates `version`, and returns its exit status.
 fn run_suite(
     recordings: &Path,
     version: &str,
@@ -115,10 +114,9 @@ fn run_suite(
     suite.status().map_err(|error| failed(Path::new(program), &error))
 }
 
-/// Replays each MongoDB version's recorded traffic against both that version and the first version
-/// in `versions`, and reports replies that differ. The recordings cannot be compared directly,
-/// because each run of a suite generates new ids and timestamps, and its requests depend on earlier
-/// replies.
+/// Replays each version's recording against that version and against `versions[0]`, and reports
+/// differing replies. Recordings cannot be compared directly, because ids and timestamps differ
+/// between runs.
 fn compare(directory: &Path, versions: &[String]) -> Result<(), FatalError> {
     let Some((first, others)) = versions.split_first() else { return Ok(()) };
     for version in others {

@@ -64,8 +64,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // The connection may end before the response is read. If there is no response, `receive`
-    // reports the error.
+    // Keep waiting after the connection ends: `receive` returns the buffered response or an error.
     let driven = async {
         let _ = connection.await;
         std::future::pending::<Infallible>().await

@@ -3,7 +3,6 @@
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::Rig;
 
-/// Drains the audit log and returns the type, parameters and result of each event.
 fn audited(rig: &Rig) -> Vec<(String, Document, i32)> {
     let records = std::mem::take(&mut *rig.host.audited.lock());
     let audited = records.into_iter().map(|record| {

@@ -1,4 +1,4 @@
-//! Which clients may advance the cluster time.
+//! Tests of which clients may advance the cluster time.
 
 use quire_auth::ScramMechanism;
 use quire_bson::{Document, Timestamp, doc};

@@ -64,8 +64,8 @@ fn lost_leadership_closes_connections_before_4_2() {
             }
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
-        // A member's new role becomes visible before the listeners for role changes are called.
-        // Shutting down the replica waits for those calls.
+        // Shut down to wait for the role change listeners, which run after the new role becomes
+        // visible.
         rig.server.groups().replicated().replica().shut_down().unwrap();
         rig.host.closings.load(std::sync::atomic::Ordering::Relaxed)
     });

@@ -61,8 +61,7 @@ fn get_more_ignores_read_concern() {
         let id = cursor(opened).get_i64("id").unwrap();
         doc! {"getMore": id, "collection": "c", "batchSize": size, "readConcern": concern}
     };
-    // `getMore` must keep using the cursor's snapshot. Drivers send the same `atClusterTime` again,
-    // but a different one must be ignored too.
+    // `getMore` keeps the cursor's snapshot, whichever `atClusterTime` it is given.
     for concern in [snapshot_at(at), snapshot_at(fourth)] {
         let batch = rig.ok("db", more(&opened, 1, concern));
         assert_eq!(time(cursor(&batch), "atClusterTime"), at);

@@ -3,8 +3,6 @@
 use quire_bson::doc;
 use quire_rig::{Rig, first_batch};
 
-/// Creates a collection of four documents, a view `v` that filters on `a > 1`, and a view `w` over
-/// `v`.
 fn rig() -> Rig {
     let rig = Rig::new().with_documents((0..4).map(|n| doc! {"_id": n, "a": n, "b": -n}));
     let above = [doc! {"$match": {"a": {"$gt": 1}}}];

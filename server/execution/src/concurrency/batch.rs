@@ -81,8 +81,8 @@ pub struct WriteBatch<'a, 'c> {
 pub struct StatementRecord {
     pub session: SessionKey,
     pub txn_number: i64,
-    /// The epoch when the session's record was read. The epoch increases whenever proposed log
-    /// entries are lost, as in a leader change.
+    /// The epoch in which the session record was read. The epoch increases whenever proposed log
+    /// entries are lost, such as on a leader change.
     pub epoch: u64,
     /// For each change, its statement id and the result to return on retry. A statement with
     /// several changes is recorded at its first change.
@@ -138,8 +138,8 @@ pub struct PlannedEntry {
     pub epoch: u64,
     pub timestamp: Timestamp,
     pub effects: Effects,
-    /// For a transaction too large for one entry: the preceding entries and their timestamps. They
-    /// take effect together with this entry.
+    /// The earlier entries of a multi-entry transaction, with their timestamps. This entry commits
+    /// them.
     pub parts: Vec<(Timestamp, Effects)>,
     /// For each capped collection, the row key up to which this log entry evicts rows.
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
@@ -158,7 +158,8 @@ pub(super) struct Draft {
 }
 
 impl<'a> PreparedWrites<'a> {
-    /// Prepares row changes for validation. The view must include all writes up to `read_at`.
+    /// Prepares row changes for validation. The read view must include all writes up to the
+    /// timestamp `read_at`.
     pub fn new(
         read: &ReadView,
         read_at: Timestamp,

@@ -20,7 +20,7 @@ use quire_query::interruption::supervised;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// A batch evicts at most this many rows plus twice the number it writes.
+/// A write batch may evict this many rows, plus two for each row that it writes.
 const ROWS_MAX: usize = 1000;
 
 /// Maximum number of collections whose eviction position is cached.
@@ -50,9 +50,8 @@ impl Excess {
         }
     }
 
-    /// Raises this batch's eviction budget (rows and bytes) in proportion to its writes. The byte
-    /// budget grows less if change stream pre-images are enabled, because the log entry must then
-    /// hold the evicted rows too.
+    /// Raises the eviction budget in proportion to the batch's writes. The byte budget grows less
+    /// with change stream pre-images, because evicted rows are then logged too.
     fn after(mut self, effects: &[Effect], keeps_images: bool) -> Excess {
         let bytes = |effect: &Effect| match effect {
             Effect::InsertRow { doc, .. }
@@ -103,8 +102,7 @@ pub struct Surplus {
 }
 
 impl Surplus {
-    /// Returns deletes for the oldest rows, and the last key they cover. Never deletes the newest
-    /// row.
+    /// Returns deletes for the oldest rows, and the last deleted key. Never deletes the newest row.
     pub fn read(
         self,
         view: &ReadView,
@@ -139,8 +137,8 @@ impl Surplus {
 }
 
 impl ConcurrencyControl {
-    /// Evicts the oldest rows if the capped collection exceeds its limits. `first` is the index in
-    /// `draft.effects` of the first change to this collection.
+    /// Evicts the oldest rows if the capped collection exceeds its limits. The collection's changes
+    /// are `draft.effects[first..]`.
     pub(super) fn evict(
         &mut self,
         view: &ReadView,

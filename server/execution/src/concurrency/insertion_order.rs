@@ -42,8 +42,8 @@ enum OrderState {
 }
 
 impl GreatestKeys {
-    /// Records an insert. Returns whether the key is the greatest so far or insertion order is
-    /// already indexed; `None` if the collection is not cached.
+    /// Records an insert. Returns false if the key is out of order and there is no insertion-order
+    /// index, or `None` if the collection is not cached.
     fn keeps_order(&mut self, collection: CollectionId, row_key: &[u8]) -> Option<bool> {
         match self.known.get_mut(&collection)? {
             OrderState::Indexed(_) => Some(true),
@@ -70,8 +70,7 @@ impl GreatestKeys {
         self.known.insert(collection, known);
     }
 
-    /// Drops cached insertion-order state that may depend on changes after the given timestamp,
-    /// which never reached the log.
+    /// Drops cached state that may depend on rejected writes, which are those after `proposed`.
     pub(super) fn discard_above(&mut self, collection: CollectionId, proposed: Timestamp) {
         if !matches!(self.known.get(&collection), Some(OrderState::Indexed(at)) if *at <= proposed)
         {
@@ -109,8 +108,7 @@ pub(crate) struct BackfillRows {
 }
 
 impl ConcurrencyControl {
-    /// Starts the hidden index that records insertion order, if this is the first row inserted out
-    /// of key order.
+    /// Creates the hidden insertion-order index when a row is first inserted out of key order.
     pub(super) fn keep_natural_order(
         &mut self,
         read: &ReadView,
@@ -233,8 +231,8 @@ pub(super) fn last_key(view: &ReadView, collection: CollectionId) -> Result<Vec<
     end_of(view, collection, Direction::Backward)
 }
 
-/// Builds the log operation that starts indexing insertion order, for a collection whose existing
-/// rows were inserted in key order.
+/// Builds the log operation that creates the insertion-order index. Existing rows must have been
+/// inserted in key order.
 pub(super) fn start_order_index_after_all(
     view: &ReadView,
     collection: CollectionId,

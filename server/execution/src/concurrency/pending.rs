@@ -35,8 +35,8 @@ pub(super) struct AcceptedChange {
     pub(super) growth: (i64, i64),
 }
 
-/// The row and unique index values that one pending write touched, kept so that they can be
-/// forgotten when it is applied or rejected.
+/// The row and unique keys that one pending write touched. Used to remove them from the overlay
+/// once the write is applied or rejected.
 #[derive(Debug)]
 struct Trace {
     revision: Timestamp,
@@ -129,8 +129,8 @@ impl Pending {
         }
     }
 
-    /// Records that writes up to `applied` were not tracked as pending, for example because another
-    /// leader proposed them.
+    /// Records that untracked writes, such as another leader's, may have changed any row up to
+    /// `applied`.
     pub(super) fn note_external_writes(&mut self, applied: Timestamp) {
         self.recent.restart_at(applied);
     }
@@ -229,8 +229,7 @@ impl Pending {
         }
     }
 
-    /// Removes the pending writes later than `proposed`, which the log rejected. The earlier
-    /// versions of their rows become current again.
+    /// Rolls back the pending writes after timestamp `proposed`, because the log rejected them.
     pub(super) fn discard_above(&mut self, proposed: Timestamp) {
         while self.order.back().is_some_and(|newest| newest.revision > proposed) {
             if let Some(trace) = self.order.pop_back() {
@@ -351,8 +350,8 @@ mod tests {
     fn growth_stays_correct_after_summing_to_zero() {
         let growing = |revision, growth| AcceptedChange { growth, ..write(revision, Some(1)) };
         let mut pending = Pending::over(Timestamp::ZERO);
-        // The first batch inserts a document and evicts one from a capped collection. The second
-        // inserts before the first is applied.
+        // Simulate a capped collection: insert, evict, then insert again before any change is
+        // applied.
         pending.add(growing(1, (1, 10)));
         pending.add(growing(2, (-1, -10)));
         pending.add(growing(3, (1, 10)));

@@ -16,8 +16,8 @@ impl ConcurrencyControl {
         ProposedPosition { revision: self.proposed, epoch: self.progress.epoch }
     }
 
-    /// Returns the log position of the write at `revision`, or `None` if the write may have been
-    /// lost.
+    /// Returns the log position of the write with this timestamp, or `None` if the write may have
+    /// been lost.
     pub fn position_of(&self, revision: Timestamp) -> Option<ProposedPosition> {
         let is_lost = self
             .lost_ranges

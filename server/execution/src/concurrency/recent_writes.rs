@@ -24,7 +24,7 @@ impl RecentWrites {
         RecentWrites { since, last: vec![0; SLOTS] }
     }
 
-    /// Marks writes up to `since` as untracked.
+    /// Makes conflict checks inconclusive for reads before `since`.
     pub(super) fn restart_at(&mut self, since: Timestamp) {
         self.since = since.max(self.since);
     }

@@ -36,14 +36,14 @@ pub(super) struct RowTimestamps {
 pub struct Lookup {
     /// `None` if the row does not exist or has a pending delete.
     pub row: Option<CurrentRow>,
-    /// Timestamp of the uncommitted write that the lookup saw, or zero if it saw only applied data.
-    /// No reply based on the lookup, even for a no-op, may be sent until that write commits.
+    /// Timestamp of the uncommitted write that the lookup saw, or zero if none. Any reply based on
+    /// the lookup, even a no-op, must wait for that write to commit.
     pub depends_on: Timestamp,
 }
 
 impl Lookup {
-    /// Reads a row from storage. The caller must have found no pending write for it as of the
-    /// applied timestamp `read_at`.
+    /// Reads a row from storage. The row must have had no pending write at the applied timestamp
+    /// `read_at`.
     pub fn applied(
         read: &ReadView,
         read_at: Timestamp,
@@ -62,8 +62,7 @@ impl Lookup {
 }
 
 impl ConcurrencyControl {
-    /// Returns the result of the row's newest pending write, or `None` if the applied state is
-    /// current.
+    /// Returns the row as left by its newest pending write, or `None` if there is no pending write.
     pub fn pending_row(&self, collection: CollectionId, row_key: &[u8]) -> Option<Lookup> {
         let (depends_on, row) = self.pending.last_write(collection, row_key)?;
         Some(Lookup { row, depends_on })

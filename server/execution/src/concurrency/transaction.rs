@@ -35,9 +35,8 @@ const PROVISIONAL_BASE: Timestamp = Timestamp(0xffff_ffff_0000_0000);
 /// Approximate memory overhead of one change and its locks, excluding the document.
 const CHANGE_BYTES: usize = 512;
 
-/// A transaction reads its own writes through an in-memory overlay. This is the maximum number of
-/// writes buffered before they are added to the overlay. Every row lookup scans the buffer
-/// linearly.
+/// Maximum number of writes that a transaction buffers before adding them to its in-memory overlay.
+/// Row lookups scan this buffer linearly.
 const UNREAD_MAX: usize = 64;
 
 /// Approximate size limit for the index keys that a transaction adds and removes, since they are
@@ -60,20 +59,20 @@ pub struct Transaction {
     /// Number of recent writes not yet added to the read-your-writes overlay.
     unread: usize,
     unread_bytes: usize,
-    /// Each written collection's definition, as of the transaction's first write or latest index
-    /// creation there.
+    /// Each written collection's definition, captured at the first write and refreshed on index
+    /// creation.
     written: HashMap<CollectionId, Arc<Collection>>,
     /// The greatest `_id` key of each collection that the transaction has inserted into. Used to
     /// detect the first insert that is out of `_id` order.
     greatest: HashMap<CollectionId, Vec<u8>>,
-    /// Number of leading changes whose write locks are held.
+    /// The write locks are held for this many changes, counting from the first.
     locked: usize,
     /// The placeholder timestamp of the transaction's latest write. Real timestamps are assigned at
     /// commit.
     last: Timestamp,
     log_bytes: usize,
-    /// Total size of updated documents that are logged only as diffs, but stay in memory until the
-    /// commit is applied.
+    /// Bytes of updated documents held in memory until the commit is applied. The log stores only
+    /// their diffs.
     left_out_bytes: usize,
     /// The approximate size in bytes of the index keys that the transaction adds and removes.
     key_cost: usize,
@@ -156,8 +155,8 @@ impl Transaction {
         self.log_bytes.saturating_add(self.left_out_bytes)
     }
 
-    /// Fails if the index keys that the transaction adds and removes exceed `capacity` bytes or the
-    /// per-transaction limit.
+    /// Fails if the transaction's index changes exceed `capacity` bytes or the per-transaction
+    /// limit.
     pub fn check_key_cost(&self, capacity: usize) -> Result<()> {
         let limit = capacity.min(TRANSACTION_KEY_COST_MAX);
         if self.key_cost <= limit {
@@ -226,9 +225,9 @@ impl Transaction {
         last.map_or(Ok(()), |collection| self.recheck_changes(collection))
     }
 
-    /// Revalidates the transaction's buffered changes to a collection against its current indexes.
-    /// A commit creates indexes before it writes rows. Every buffered document must therefore be
-    /// indexable, even one that the transaction deleted before creating the index.
+    /// Revalidates a collection's buffered changes against its current indexes. A commit creates
+    /// indexes before writing rows, so every buffered document must be indexable, even if it was
+    /// later deleted.
     fn recheck_changes(&mut self, id: CollectionId) -> Result<()> {
         let Some(collection) = self.catalog().collection(id).cloned() else { return Ok(()) };
         for n in 0..self.changes.len() {
@@ -303,8 +302,8 @@ impl Transaction {
         // transaction's size.
         self.add_bytes(change.pre_image(collection).as_slice());
         change.drop_old_document(collection);
-        // Apply inserts immediately, so that later inserts detect duplicates. Likewise for writes
-        // that make an index multikey, since every statement reads the catalog.
+        // Apply inserts immediately, so that later inserts detect duplicates. Also apply writes
+        // that make an index multikey, since later statements read that flag.
         let may_wait = change.seen.is_some() && !change.marks_multikey;
         self.changes.push(UncommittedChange { collection: collection.clone(), revision, change });
         self.unread += 1;

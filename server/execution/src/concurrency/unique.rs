@@ -36,8 +36,7 @@ pub(super) struct PreparedChange {
     /// For an update, the diff from the old document.
     difference: Option<RowDifference>,
     partial: Vec<IndexId>,
-    /// The old document's unique index keys, sorted and without the row key. `held` has the new
-    /// document's.
+    /// The old document's unique index keys, sorted and without the row key.
     released: Vec<(IndexId, Vec<u8>)>,
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
 }
@@ -162,16 +161,14 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Generates the new document's index keys. Records any indexing error, the key size and the
-    /// unique index values.
+    /// Generates the new document's index keys, recording their size, unique values and any error.
     pub(super) fn compute_new_keys(&mut self, collection: &Collection) -> Result<()> {
         let Some(doc) = &self.doc else { return Ok(()) };
         let mut generator = self.key_generator(doc);
         self.held.clear();
         for index in indexes_with_entries(collection) {
-            // Count the cost of a partial index's keys even if the index excludes the document. A
-            // later delete generates these keys anyway, because applying a log entry does not
-            // evaluate partial filters.
+            // Generate keys even if a partial index excludes the document, to count their cost: a
+            // later delete generates them too.
             match generator.keys(index) {
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 _ if !is_member(index, &self.partial) => {}
@@ -202,8 +199,8 @@ impl PreparedChange {
         }
     }
 
-    /// Returns two sizes: this row change's estimated size in the log, and the size of the new
-    /// document. The second is 0 unless the log holds a diff instead of the document.
+    /// Returns the change's estimated size in the log, and the new document's size if only a diff
+    /// is logged (otherwise 0).
     pub(super) fn effect_bytes(&self) -> (usize, usize) {
         const FIXED: usize = 32;
         let length = |doc: &DocBuf| doc.as_bytes().len();
@@ -302,7 +299,6 @@ fn named<'a>(
     keys.iter().map(|key| (index.id, key.to_vec()))
 }
 
-/// Converts an index key generation error into the corresponding MongoDB error.
 pub fn key_error(error: &KeyError) -> CommandError {
     let code = match error {
         KeyError::ParallelArrays { .. } => Code::CannotIndexParallelArrays,
@@ -327,8 +323,8 @@ pub fn key_error(error: &KeyError) -> CommandError {
     CommandError::new(code, error.to_string())
 }
 
-/// Looks for duplicate `_id`s before the global write lock is taken. The check under the lock then
-/// covers only writes made after `read_at`.
+/// Checks for duplicate `_id`s before taking the global write lock, so that only later writes need
+/// checking under the lock.
 pub(super) fn check_rows_absent(
     read: &ReadView,
     read_at: Timestamp,

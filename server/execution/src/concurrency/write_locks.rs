@@ -37,6 +37,10 @@ impl WriteLocks {
         self.holders.is_empty()
     }
 
+    pub(super) fn holder_count(&self) -> usize {
+        self.holders.len()
+    }
+
     pub(super) fn has(&self, id: TransactionId) -> bool {
         self.holders.contains_key(&id)
     }

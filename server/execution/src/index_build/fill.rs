@@ -121,8 +121,7 @@ impl<'a> FillPhase<'a> {
         Ok(failure)
     }
 
-    /// Writes an index build batch as one log entry, or as one entry per index if its index keys
-    /// are too costly to generate in a single entry.
+    /// Logs a batch of rows as one entry, or as one entry per index if key generation is expensive.
     async fn log(&self, chunk: Chunk) -> Result<()> {
         let members = self.indexes.iter().zip(chunk.members);
         let effects = members.filter(|(_, rows)| !rows.is_empty()).map(|(index, rows)| {

@@ -39,7 +39,6 @@ pub struct PlanNode {
 }
 
 impl PlanNode {
-    /// Creates a stage with a single input.
     pub fn above(
         stage: &'static str,
         input: PlanNode,
@@ -148,7 +147,6 @@ pub enum EmptyResultReason {
 
 const FETCH: &str = "FETCH";
 
-/// Name of the stage that returns no documents.
 pub const NOTHING: &str = "EOF";
 
 /// Name of the `explain` stage that looks up one document by `_id`.
@@ -211,7 +209,6 @@ impl ExplainablePlan {
         }
     }
 
-    /// Builds the `explain` stage tree for `filter`.
     pub fn tree(&self, filter: &Filter) -> PlanNode {
         if self.is_fast_count {
             let (role, details) = (StageRole::Documents, DocBuf::new());

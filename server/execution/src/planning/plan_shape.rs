@@ -51,7 +51,6 @@ impl PlanShapeHash {
         PlanShapeHash(hash.0)
     }
 
-    /// Formats the hash as shown in logs and tools.
     pub fn text(self) -> String {
         format!("{:08X}", self.0)
     }

@@ -29,8 +29,8 @@ pub(super) struct StoredStatistics<'a> {
     pub(super) indexes: &'a UsableIndexes,
     pub(super) filter: &'a Filter,
     pub(super) sort: &'a [(String, i32)],
-    /// The plan cache entry for this query's shape, and how many keys and documents that shape
-    /// typically examines. Set only if there are several candidate plans.
+    /// The plan cache entry for this query shape, and its typical number of keys and documents
+    /// examined. Set only if there are several candidate plans.
     pub(super) cache_entry: OnceCell<(Arc<PlanCacheEntry>, Option<u64>)>,
 }
 

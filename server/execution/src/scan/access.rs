@@ -168,7 +168,6 @@ impl ScanAccess {
         ScanAccess::Rows { ranges: vec![Range::ALL], direction }
     }
 
-    /// Scans all rows in natural (insertion) order.
     pub fn natural(collection: &Collection, direction: Direction) -> ScanAccess {
         match collection.insertion_order.clone().zip(collection.insertion_order_index()) {
             Some((insertion_order, order)) => {

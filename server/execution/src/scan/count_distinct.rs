@@ -23,8 +23,8 @@ pub enum EntryUse {
     Fields(CoveredFields),
     /// A count scan: each index entry counts as one matching document.
     Count,
-    /// A distinct scan: returns one document per distinct value of the index's leading fields. With
-    /// `covered`, builds it from the index entry instead of fetching it.
+    /// A distinct scan: one document per distinct value of the leading index fields. If `covered`
+    /// is set, no documents are fetched.
     Distinct {
         fields: usize,
         covered: Option<CoveredFields>,
@@ -40,8 +40,7 @@ const PLACEHOLDER: Row<'static> =
     Row { revision: Timestamp::ZERO, inserted_at: Timestamp::ZERO, doc: RawDoc::EMPTY };
 
 impl ScanContext<'_> {
-    /// Emits as many empty placeholder rows as the collection's stored document count, without
-    /// reading any rows.
+    /// Emits one empty row per document, using the stored document count instead of a scan.
     pub(super) fn fast_count(&mut self, visit: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
         let documents = self.view.counts(self.collection).map_err(local_failure)?.documents;
         let after = self.after.as_deref().and_then(|after| after.try_into().ok());
@@ -147,8 +146,8 @@ impl ScanContext<'_> {
     }
 }
 
-/// Returns a key prefix of the given number of fields, or `None` if it ends in null, which may also
-/// stand for a missing field.
+/// Returns the first `fields` fields of `key`. Returns `None` if the last of them is null, which
+/// may mean a missing field.
 fn key_prefix(key: &[u8], fields: usize) -> Option<&[u8]> {
     let (mut start, mut end) = (0, 0);
     for _ in 0..fields {

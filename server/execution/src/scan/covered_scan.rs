@@ -101,8 +101,8 @@ impl<'w> EntryFilter<'w> {
     }
 }
 
-/// Appends index entry values to a result document or subdocument. The first `before` bytes of each
-/// field path are the path to that subdocument.
+/// Appends index entry values to a result document or subdocument. `before` is the length of that
+/// subdocument's path prefix.
 fn append(
     doc: &mut DocBuilder,
     (index, entry): (&Index, &IndexEntry<'_>),
@@ -176,7 +176,7 @@ impl ScanContext<'_> {
     }
 
     /// Calls `visit` with a document built from the index entry, or fetched if the entry lacks
-    /// data. `is_match` skips the filter.
+    /// data. If `is_match` is true, the filter is skipped.
     pub(super) fn visit_covered(
         &mut self,
         entry: &IndexEntry<'_>,

@@ -97,8 +97,8 @@ impl ScanContext<'_> {
                 return Ok(None);
             }
             if is_over {
-                // A scan resumes just after its saved key, so save `position` without its last
-                // byte. Otherwise the scan would skip `position`.
+                // A scan resumes after its saved key. Drop the last byte so that `position` is not
+                // skipped.
                 self.set_position(position.split_last().map_or(&[][..], |(_, before)| before));
                 return Ok(Some(Stopped::Yield));
             }
@@ -111,8 +111,7 @@ impl ScanContext<'_> {
 enum Progress {
     End,
     Found(KeySuffix),
-    /// No row common to all the index ranges was found yet. The caller must check whether to yield
-    /// before it continues.
+    /// No match yet. The caller must check whether to yield before continuing.
     Pending,
 }
 

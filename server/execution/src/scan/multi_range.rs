@@ -16,8 +16,8 @@ use std::ops::Bound;
 const RANGES_AT_ONCE: usize = 32;
 
 impl ScanContext<'_> {
-    /// Scans a batch of index ranges. Returns the reason if it stops early; otherwise advances `at`
-    /// to the last completed range.
+    /// Scans a batch of index ranges, starting at `ranges[*at]`. Returns the reason if it stops
+    /// early; otherwise advances `at`.
     pub(super) fn index_ranges(
         &mut self,
         (index, ranges, direction): (&Index, &[Range], Direction),

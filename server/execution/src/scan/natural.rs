@@ -29,8 +29,8 @@ pub(super) struct InsertionOrderScan {
     pub(super) limit: Option<NaturalOrderLimit>,
 }
 
-/// Before a natural-order scan may switch from index lookups to a sequential collection scan, it
-/// must examine this many rows and at least `1 / WALKED_PART` of the collection.
+/// A natural-order scan switches to a sequential scan only after examining this many rows and `1 /
+/// WALKED_PART` of the collection.
 const WALKED_MIN: u64 = 1000;
 const WALKED_PART: u64 = 32;
 
@@ -137,7 +137,6 @@ struct Sweep {
     earliest: BinaryHeap<Match>,
     /// True if matches were dropped because more than `SWEEP_MATCHES_MAX` were found.
     is_truncated: bool,
-    /// The row keys to return, and how many have been returned.
     results: Option<(Vec<Vec<u8>>, usize)>,
     last: Option<Timestamp>,
 }
@@ -255,8 +254,7 @@ impl Sweep {
         }
     }
 
-    /// Returns the key at which to resume in the insertion-time index after the full collection
-    /// scan.
+    /// Returns the key in the insertion-time index at which to resume after a full collection scan.
     fn end(&self, direction: Direction) -> Vec<u8> {
         let last = self.last.filter(|_| self.is_truncated);
         let end = match direction {

@@ -1,8 +1,8 @@
 //! Sort-merge scan (`SORT_MERGE`): merges several index ranges into one sort order.
 //!
-//! The keys of each range share a prefix, and their suffixes follow the requested sort order. The
-//! suffix of the last key is therefore the resume position for all ranges. Read-ahead keys are
-//! retained only within a batch, and only while no write is applied.
+//! Within a range, keys share a prefix and their suffixes are in the requested order, so all ranges
+//! can resume from the last suffix returned. Prefetched keys are discarded after each batch or
+//! write.
 
 use super::VisitHit;
 use super::interruptible::scan_index;

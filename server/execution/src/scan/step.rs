@@ -62,8 +62,7 @@ pub(super) struct ScanContext<'w> {
     pub(super) limit: u64,
 }
 
-/// A callback for each index entry. The flag says whether the key passes the checks beyond the key
-/// ranges.
+/// A callback for each index entry. The flag is true if the entry passes the scan's key filters.
 type VisitScanned<'v, W> = dyn FnMut(&mut W, IndexEntry<'_>, bool) -> ControlFlow<()> + 'v;
 
 /// Filters a scan's documents by whether they are in the hidden insertion-order index.
@@ -72,13 +71,13 @@ pub(super) enum RowSubset<'w> {
     All,
     Indexed(&'w InsertionOrderState),
     Unindexed(&'w InsertionOrderState),
-    /// Documents in the insertion-order index that follow this timestamp in scan order.
+    /// Documents whose insertion time comes after this timestamp in the scan direction.
     After(&'w InsertionOrderState, Timestamp, Direction),
 }
 
 impl<'w> RowSubset<'w> {
-    /// Returns the documents that a scan phase covers. `left_at` is the timestamp at which the scan
-    /// switched from insertion order to key order, if it did.
+    /// Returns the documents that `leaf` scans. If the scan switched from insertion order to key
+    /// order, `left_at` is the last timestamp reached before the switch.
     pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> RowSubset<'w> {
         match leaf {
             ScanLeaf::Rest { direction, insertion_order: arrivals } => {

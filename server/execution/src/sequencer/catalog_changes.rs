@@ -34,8 +34,8 @@ impl Sequencer {
         self.change_catalog_by_contents(deadline, |catalog, _| plan(catalog)).await
     }
 
-    /// Like [`Sequencer::change_catalog_within`], but the `plan` callback can also check that a
-    /// collection will stay empty until the change is applied.
+    /// Like [`Sequencer::change_catalog_within`], but `plan` also gets a function that tells
+    /// whether a collection will stay empty until the change is applied.
     pub async fn change_catalog_by_contents<T>(
         &self,
         deadline: &CommitDeadline,
@@ -70,8 +70,7 @@ impl Sequencer {
         let mut state = self.lock_for_writes()?;
         state.control.check_not_busy()?;
         let catalog = state.control.with_reserved_ids(self.documents.catalog());
-        // A count of zero proves that a collection is empty only if all writes are applied. Later
-        // writes are planned again with the new catalog.
+        // A collection's document count is reliable only if no writes are pending.
         let is_all_applied = state.control.is_all_applied();
         let live = self.documents.live();
         let is_empty = |collection| {
@@ -91,8 +90,7 @@ impl Sequencer {
         Ok((Some(submitted), value))
     }
 
-    /// Assigns new index ids from `first` onwards, so that ids from different Raft groups do not
-    /// collide.
+    /// Sets the first index id to assign, so that ids from different Raft groups do not collide.
     pub fn start_index_ids_at(&self, first: IndexId) {
         self.state.lock().control.start_index_ids_at(first);
     }

@@ -88,8 +88,8 @@ impl Sequencer {
             // Read the signal's generation counter before checking the log, so that no later
             // notification is missed.
             let generation = self.applied.generation();
-            // Read the timestamp before the epoch, so that the epoch check catches any proposal
-            // lost before that timestamp.
+            // Read the applied timestamp first, so that the epoch check detects any proposal lost
+            // up to that point.
             let applied = self.documents.applied().timestamp;
             if self.replica.epoch() != epoch {
                 return false;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) struct LongHolds {
     is_active: AtomicBool,
-    /// Fires when the long-held sequencer lock is released. It also fires for unrelated events.
+    /// Signalled when a long operation releases the lock, and also by unrelated events.
     signal: Arc<Signal>,
 }
 
@@ -27,11 +27,11 @@ impl LongHolds {
         LongHoldGuard(self)
     }
 
-    /// Returns the notification count to wait on, or `None` if no long operation holds the lock.
+    /// Returns the signal's notification count if a long operation holds the lock.
     pub(super) fn generation(&self) -> Option<u64> {
         let is_active = || self.is_active.load(Ordering::Acquire);
-        // Check again, because a release just before reading the generation would leave the caller
-        // waiting for a notification that was already sent.
+        // Check again after reading the counter, to avoid waiting for a notification that was
+        // already sent.
         is_active().then(|| self.signal.generation()).filter(|_| is_active())
     }
 

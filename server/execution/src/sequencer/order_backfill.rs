@@ -1,8 +1,8 @@
 //! Backfills the hidden insertion-order index, which provides natural order.
 //!
-//! Documents that predate the index may be missing from it, so a natural-order scan first reads
-//! their whole key range. Once they are no more than half of the collection, they are indexed, last
-//! to first. The backfill thus writes no more keys than the newer inserts did.
+//! Documents older than the index may be missing from it, so a natural-order scan first reads their
+//! whole key range. The backfill runs, last to first, once at least half of the collection is
+//! indexed. It therefore at most doubles the index writes.
 
 use super::{ProposalPace, Sequencer, lost};
 use crate::concurrency::{BackfillRows, BatchRejection};

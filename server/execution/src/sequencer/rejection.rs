@@ -16,7 +16,7 @@ pub fn lost(lost: ProposalLost) -> CommandError {
         LostCause::NoSpace => disk_full(),
         LostCause::Overloaded => CommandError::new(
             Code::IngressRequestRateLimitExceeded,
-            "too many writes are waiting for the log; try again later",
+            "too many writes are waiting to be appended to the replication log; try again later",
         )
         .with_label("SystemOverloadedError")
         .with_label("RetryableError"),

@@ -12,14 +12,14 @@ use quire_errors::Result;
 
 pub struct RetryableWriteRecord<'a> {
     pub record: StatementRecord,
-    /// The hook to call before proposing; `None` if this batch continues the previous batch's
+    /// Called before the write is proposed; `None` if this batch belongs to the previous batch's
     /// commit.
     pub gate: Option<&'a dyn CommitGate>,
 }
 
 /// Hook called just before retryable writes are proposed. Must not block.
 pub trait CommitGate: Send + Sync {
-    /// Returns an error to prevent the writes from being proposed.
+    /// An error from this hook prevents the writes from being proposed.
     fn pass(&self) -> Result<()>;
 }
 

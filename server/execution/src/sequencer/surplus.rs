@@ -7,8 +7,8 @@ use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
 
 impl Sequencer {
-    /// Returns deletes for a capped collection's oldest documents, and the last key they cover.
-    /// Scans without the sequencer's lock, and never deletes the newest document.
+    /// Returns deletes for a capped collection's oldest documents, and the last deleted key. Scans
+    /// without the sequencer's lock. Never deletes the newest document.
     pub(crate) fn surplus_of(
         &self,
         collection: &Collection,

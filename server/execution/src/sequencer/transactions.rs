@@ -11,24 +11,28 @@ use quire_documents::{CollectionId, NextIds, SessionKey, UncommittedState};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Committing a transaction larger than this holds the sequencer's lock for milliseconds or more.
+/// Transactions above this size hold the sequencer's lock for at least milliseconds at commit.
 const SHORT_BYTES_MAX: usize = 2 << 20;
+
+/// A commit is delayed if at least this many transactions have uncommitted writes, like
+/// PostgreSQL's `commit_siblings`.
+const COMMIT_SIBLINGS: usize = 16;
 
 /// The reason a transaction could not acquire its write locks.
 pub(crate) enum LockRejection {
-    /// A catalog change is in progress. Retry once the log's progress counter exceeds this value.
+    /// A catalog change is in progress. Retry once the generation counter exceeds this value.
     Busy {
         generation: u64,
     },
     /// A catalog change is waiting for one of the transaction's collections. Retry once the log's
-    /// progress counter exceeds `generation`.
+    /// progress counter exceeds this value.
     Closed {
         generation: u64,
     },
     Error(CommandError),
 }
 
-/// Prevents transactions from starting to write to a collection, until dropped.
+/// Guard that stops transactions from starting to write to a collection.
 pub(super) struct ClosedCollection<'a> {
     sequencer: &'a Sequencer,
     collection: CollectionId,
@@ -91,9 +95,12 @@ impl Sequencer {
             long_hold = (transaction.bytes() > SHORT_BYTES_MAX).then(|| self.long_holds.begin());
             let (live, now) = (self.documents.live(), self.clock.now_millis());
             let planned = state.control.commit(&live, transaction, now);
+            let pace = match state.control.lock_holder_count() >= COMMIT_SIBLINGS {
+                true => ProposalPace::Delayed,
+                false => ProposalPace::Immediate,
+            };
             let proposed = planned.and_then(|mut entry| {
-                let submitted =
-                    self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)?;
+                let submitted = self.propose(&mut state.control, &mut entry, None, pace)?;
                 let status = ProposalStatus::Submitted(submitted);
                 let depends_on = state.control.last_proposed();
                 Ok(Sequenced { verdicts: Vec::new(), status, depends_on, is_expensive: false })

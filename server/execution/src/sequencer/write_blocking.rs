@@ -34,8 +34,8 @@ impl State {
         if is_held { Err(self.busy()) } else { Ok(()) }
     }
 
-    /// Returns a rejection that tells the writer to wait for a signal and retry. No wakeup can be
-    /// lost, because the code that unblocks writes takes the lock held here.
+    /// Returns a rejection that tells the writer to wait and retry. The wakeup cannot be lost,
+    /// because unblocking writes takes the same lock.
     pub(super) fn busy(&self) -> BatchRejection {
         BatchRejection::CatalogBusy { generation: self.control.progress().generation }
     }

@@ -123,7 +123,6 @@ fn snapshot_is_unaffected_by_later_writes() {
     assert_eq!(log.history().newest().unwrap().at(), at(10, 2));
 }
 
-/// Writes enough entries within `second` to evict all recent snapshots.
 fn flood(log: &mut Log, second: u32) {
     let times: Vec<_> =
         (1..=u32::try_from(RECENT_MAX).unwrap() + 1).map(|n| at(second, n)).collect();

@@ -32,8 +32,8 @@ impl CommitBacklog {
         deadline: &CommitDeadline,
         sequenced: Sequenced,
     ) -> Result<Vec<ChangeVerdict>> {
-        // Other clients' writes queue behind this command's log entries, so allow only one
-        // slow-to-apply entry at a time.
+        // Allow only one expensive log entry at a time, because other clients' writes queue behind
+        // it.
         let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
         let verdicts = self.keep(sequenced);
         // If the command's deadline passes, this loop stops waiting for commits. The Raft log's own

@@ -28,7 +28,6 @@ impl Editor for DeleteEditor<'_> {
     }
 }
 
-/// Runs a delete statement and returns the number of documents deleted.
 pub async fn delete(writer: &WriteContext<'_>, statement: &DeleteStatement) -> Result<u64> {
     let selection = &statement.selection;
     let editor = DeleteEditor(selection);

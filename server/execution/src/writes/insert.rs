@@ -19,7 +19,6 @@ const BATCH_DOCUMENTS_MAX: usize = 1000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct InsertOptions {
-    /// Whether to stop at the first document that cannot be inserted.
     pub ordered: bool,
     /// Stores empty timestamps unchanged instead of replacing them with the current time.
     pub keep_empty_timestamps: bool,
@@ -85,7 +84,8 @@ async fn insert_all(
             }
         }
         if inserting.batch.is_full() {
-            // Fail points treat batches that were split by document count as one commit.
+            // If the batch ended at the document count limit, fail points count it and the next
+            // batch as one commit.
             let continues_commit = inserting.batch.bytes < ENTRY_BYTES_TARGET;
             inserting.flush().await?;
             inserting.continues_commit = continues_commit;
@@ -123,7 +123,7 @@ struct InsertState<'a, 'w> {
     writer: &'a WriteContext<'w>,
     options: InsertOptions,
     batch: Batch,
-    /// True if fail points should treat this batch and the previous batch as one commit.
+    /// True if fail points count this batch as part of the previous batch's commit.
     continues_commit: bool,
     done: InsertOutcome,
     details: ErrorDetailBudget,
@@ -163,7 +163,7 @@ impl InsertState<'_, '_> {
     }
 
     /// Inserts documents, using several log entries if indexing is expensive. On error, `rest`
-    /// holds those not inserted.
+    /// holds the remaining documents.
     async fn put(&mut self, rest: &mut &[(usize, Arc<DocBuf>)]) -> Result<()> {
         loop {
             let documents = *rest;
@@ -242,8 +242,8 @@ impl InsertState<'_, '_> {
                 ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
                     self.done.errors.push((position, self.details.limit(error)));
                 }
-                // An insert is never stale, because it reads no existing row. It is skipped only
-                // after another error, which is already recorded.
+                // `Stale` is impossible: an insert reads no row. `Skipped` follows an error that is
+                // already recorded.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
                 ChangeVerdict::Deferred => return Some(position),
             }
@@ -296,7 +296,6 @@ fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) 
 /// Properties of a document to insert, collected in a single pass over its fields.
 #[derive(Default)]
 struct DocumentSummary<'a> {
-    /// The first `_id` field and its position in the document.
     id: Option<(usize, RawElement<'a>)>,
     has_second_id: bool,
     nests: bool,

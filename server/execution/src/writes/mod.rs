@@ -44,7 +44,6 @@ use std::sync::Arc;
 #[derive(Clone, Copy)]
 pub struct WriteContext<'a> {
     pub sequencer: &'a Sequencer,
-    /// The transaction that this statement runs in, if any.
     pub transaction: Option<&'a OpenTransaction>,
     pub watch: &'a dyn Watch,
     pub identities: &'a dyn IdentitySource,
@@ -55,8 +54,7 @@ pub struct WriteContext<'a> {
     pub constants: &'a Arc<Constants>,
     /// Skips document validation (`bypassDocumentValidation`).
     pub bypass_validation: bool,
-    /// Deadline for waiting on commits. In a transaction, the deadline for waiting on catalog
-    /// changes.
+    /// Deadline for waiting on commits or, in a transaction, on catalog changes.
     pub deadline: &'a CommitDeadline,
     /// Collects the commits that a multi-statement command has not waited for yet. The command must
     /// wait for them before it replies.

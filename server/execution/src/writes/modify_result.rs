@@ -6,7 +6,6 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub struct FoundAndModified {
     pub before: Option<Arc<DocBuf>>,
-    /// The new document, or `None` for a delete.
     pub after: Option<Arc<DocBuf>>,
     pub modified: bool,
     /// The `_id` of the upserted document.

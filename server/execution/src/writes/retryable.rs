@@ -69,15 +69,14 @@ pub struct RetryableStatement<'a> {
 }
 
 impl<'a> RetryableStatement<'a> {
-    /// Returns true if an earlier attempt already executed the statement at `self.position +
-    /// offset`.
+    /// Returns whether an earlier attempt executed the statement at `offset` in this batch.
     pub(super) fn was_executed(&self, offset: usize) -> Result<bool> {
         let result = self.command.result(self.position.saturating_add(offset))?;
         Ok(result.is_some())
     }
 
-    /// Builds the retryable write record for inserted documents. `continues_commit` is true if fail
-    /// points should treat these documents and the previous batch as one commit.
+    /// Builds the retryable write record for inserts. If `continues_commit` is true, fail points
+    /// count them as part of the previous commit.
     pub(super) fn inserts(
         &self,
         positions: &[usize],

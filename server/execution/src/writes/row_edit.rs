@@ -20,12 +20,11 @@ use quire_query::interruption::checkpoint;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Maximum number of rows per chunk of a multi-document write, which also bounds its log entries.
+/// Maximum number of rows that a multi-document write changes in one batch.
 const CHUNK_ROWS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 pub(super) enum Edit {
-    /// The row does not match, or no longer matches.
     Unmatched,
     /// The row matches but needs no change.
     Unchanged,
@@ -81,8 +80,8 @@ pub(super) struct Tally {
 
 enum Attempt {
     Done(Edited),
-    /// The row is missing or does not match the filter. This result may rest on an uncommitted
-    /// write, so it is final only once the write at this timestamp commits.
+    /// The row is missing or does not match. The result is final only once the write at this
+    /// timestamp commits.
     Unmatched(Timestamp),
     Replan,
 }
@@ -320,8 +319,8 @@ impl EditAll<'_, '_> {
         }
     }
 
-    /// Edits a chunk's rows in order. A failed edit ends the statement, but earlier edits are still
-    /// written.
+    /// Edits a batch of rows in order. A failed edit ends the statement, but earlier edits are
+    /// still written.
     async fn edit_chunk(&mut self, mut chunk: VecDeque<Candidate>) -> Result<()> {
         let mut failed = None;
         while !chunk.is_empty() {

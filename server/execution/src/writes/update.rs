@@ -67,12 +67,12 @@ impl Editor for UpdateEditor<'_> {
     }
 }
 
-/// Returns true if the oplog and change streams report a pipeline update as a replacement. MongoDB
-/// does so unless the diff plus its entry overhead is smaller than the document.
+/// Returns whether a pipeline update is reported as a replacement. As in MongoDB, it is unless the
+/// diff plus overhead is smaller than the document.
 fn is_logged_as_replacement(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
     const OVERHEAD_BYTES: usize = 15;
-    // The bytes are equal only if the pipeline merely removed or moved `_id`. The diff would be
-    // empty, so log a replacement.
+    // If the pipeline only removed or moved `_id`, the document is unchanged. Log a replacement
+    // rather than an empty diff.
     before.as_bytes() == after.as_bytes()
         || difference::between(before, after).as_bytes().len() + OVERHEAD_BYTES
             >= after.as_bytes().len()

@@ -54,14 +54,13 @@ impl SeededRng {
     }
 }
 
-/// One run of a node, from start to crash.
 struct NodeRun<'d> {
     node: SequencingNode,
     rng: &'d mut SeededRng,
     history: BatchHistory,
     waiting: Vec<(usize, AwaitedBatch)>,
     log_faults: usize,
-    /// The write count at which the data store starts failing permanently.
+    /// The number of writes after which the data store fails permanently.
     data_ends: u64,
 }
 
@@ -369,7 +368,6 @@ impl NodeRun<'_> {
         }
     }
 
-    /// Returns true if no writes have been lost.
     fn all_are_known(&self) -> bool {
         let lost =
             self.history.batches.iter().filter(|(_, fate)| *fate == BatchOutcome::Lost).count();
@@ -385,8 +383,7 @@ impl NodeRun<'_> {
     ) {
         let sequenced = match self.node.sequence(name, changes) {
             Ok(sequenced) => sequenced,
-            // A write that made an index multikey changed the catalog after this batch was
-            // prepared.
+            // Another write made an index multikey after this batch was prepared.
             Err(BatchRejection::CatalogChanged) => return,
             Err(BatchRejection::CatalogBusy { .. }) => return self.drain(),
             Err(BatchRejection::Locked { .. }) => unreachable!("there are no transactions"),

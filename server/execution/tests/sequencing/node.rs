@@ -167,7 +167,6 @@ impl SequencingNode {
         Box::pin(async move { sequenced.committed(&sequencer).await })
     }
 
-    /// Writes a batch, waits for its commit and asserts that every change was accepted.
     pub fn write(&self, name: &str, changes: Vec<RowChange>) {
         let sequenced = self.sequence(name, changes).unwrap();
         let verdicts = block_on(self.wait_for(sequenced)).unwrap().unwrap();
@@ -199,7 +198,6 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
     block_on_unless(|| false, future).expect("the future should complete")
 }
 
-/// Blocks on a future, returning `None` once `is_cut` reports that storage has failed.
 pub fn block_on_unless<F: Future>(is_cut: impl Fn() -> bool, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     let begun = Instant::now();
@@ -221,7 +219,6 @@ pub fn node() -> SequencingNode {
     node
 }
 
-/// Blocks on a future, polling it only when woken, to detect lost wakeups.
 pub fn block_on_wakeup<F: Future>(future: F) -> F::Output {
     struct Unpark(std::thread::Thread, Mutex<bool>);
     impl std::task::Wake for Unpark {

@@ -186,8 +186,7 @@ fn statement_is_reevaluated_after_lost_write() {
     }
 }
 
-/// A write that a primary lost on stepdown may have reached other members. The next primary can
-/// then replicate it back to the old one.
+/// A write lost on stepdown may have reached the next primary, which replicates it back.
 #[test]
 fn lost_row_restored_by_replication_is_writable() {
     let node = node();

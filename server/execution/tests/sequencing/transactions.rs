@@ -166,15 +166,14 @@ fn large_commits_are_queued_one_at_a_time() {
     let transactions = [(large(), [1, 2]), (large(), [3, 4])];
     for (transaction, ids) in &transactions {
         for id in ids {
-            // Two of these documents do not fit in one log entry.
+            // A log entry can hold only one document of this size.
             let document = doc! {"_id": *id, "text": "x".repeat(9 << 20)};
             let inserted = block_on(insert_document_in(&node, transaction, &document)).unwrap();
             assert_eq!(inserted.count, 1, "{:?}", inserted.errors);
         }
     }
     let [(first, _), (second, _)] = &transactions;
-    // This write leads the next group commit, so later commits cannot reach the log until the test
-    // awaits it.
+    // Until the test awaits this write, it keeps later commits from reaching the log.
     let ahead = node.sequence("c", vec![insert(&doc! {"_id": 0})]).unwrap();
     let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::unlimited());
     let mut one = pin!(first.commit(&watches[0], &endless));

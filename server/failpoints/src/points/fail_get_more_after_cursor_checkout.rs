@@ -11,7 +11,6 @@ pub const NAME: &str = "failGetMoreAfterCursorCheckout";
 #[derive(Debug)]
 pub struct FailGetMore {
     requests: RequestFilter,
-    /// Whether to close the connection instead of replying.
     pub close_connection: bool,
     code: Code,
 }

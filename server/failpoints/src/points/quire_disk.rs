@@ -1,12 +1,14 @@
 //! The `quireDisk` fail point: makes this node's disk writes slow or fail. Specific to Quire.
 //!
+//!
 //! | field of `data` | meaning |
 //! |---|---|
-//! | `target` | `log`: the replicated log, which is synced before a write is acknowledged; `data`: the store that entries are applied to |
-//! | `action` | `delay`: each write takes `delayMS` longer; `fail`: I/O error; `full`: no space is left, so writers wait for the outcome until there is. A failed log stays failed until restart; all other faults end when the fail point is disabled |
-//! | `nth` | affect only every n-th write, counted from when the fail point was set |
+//! | `target` | `log`: the replicated log; `data`: the store that entries are applied to |
+//! | `action` | `delay`: each write takes `delayMS` longer; `fail`: I/O error; `full`: disk full, so writers wait for space |
+//! | `nth` | affect only every n-th write since the fail point was set |
 //!
-//! Entered by each affected write and flush.
+//! Each affected write or flush counts as one hit. A failed log stays failed until restart; other
+//! faults end when the fail point is disabled.
 
 use crate::fields::PointFields;
 use crate::point::FailPointData;
@@ -74,7 +76,6 @@ impl FailPointData for Disk {
 }
 
 impl Disk {
-    /// Counts a write and returns whether the fault applies to it.
     pub fn affects_write(&self, target: DiskTarget) -> bool {
         if self.target != target {
             return false;

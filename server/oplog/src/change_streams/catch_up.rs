@@ -30,14 +30,14 @@ const STEP_EVENT_BYTES: usize = 1 << 20;
 /// truncated from the log. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
 pub(super) struct CatchUpPosition {
-    /// The rescan reports changes since this timestamp, possibly with duplicates. It is rounded
-    /// down to the second, because a transaction's documents and change events have different
-    /// timestamps within that second.
+    /// The rescan reports changes since this timestamp, possibly with duplicates. Rounded down to
+    /// the second, because a transaction's documents and its change events can have different
+    /// timestamps within one second.
     since: Timestamp,
     /// The key of the last document that the catch-up scan has covered, if any.
     reported: Option<DocBuf>,
-    /// The key up to which the client has been told which `_id`s still exist. Set only if it is
-    /// beyond the `reported` key.
+    /// The key up to which existing `_id`s have been listed to the client, if that is ahead of the
+    /// scan.
     listed: Option<DocBuf>,
 }
 
@@ -63,8 +63,6 @@ impl CatchUpPosition {
         CatchUpPosition { since, reported: None, listed: None }
     }
 
-    /// Returns a position that restarts the collection rescan from the first document, with the
-    /// same start time.
     pub(super) fn restart(&self) -> CatchUpPosition {
         CatchUpPosition::since(self.since)
     }
@@ -129,8 +127,7 @@ impl CatchUpStep<'_> {
         let mut bytes = 0_usize;
         for (revision, doc) in &changed {
             if bytes > STEP_EVENT_BYTES {
-                // The events have reached the size limit. The next step rescans the documents that
-                // have not been reported yet.
+                // Size limit reached: the next step rescans the remaining documents.
                 return Ok(Some(position));
             }
             position.reported = Some(key_of(doc.as_raw()));

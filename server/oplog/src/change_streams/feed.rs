@@ -35,9 +35,8 @@ const READ_BYTES: usize = 256 << 10;
 /// Capacity of the entry cache. The newest entry is cached even if it exceeds this.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum size of a cached change event. Cache accounting assumes this size for every change in a
-/// cached log entry. Larger events are rebuilt for each stream, which costs little more than
-/// copying them.
+/// Maximum size of a cached change event, and the size charged per cached change. Each stream
+/// rebuilds larger events, which costs little more than a copy.
 const RECENT_EVENT_BYTES: usize = 2 << 10;
 
 /// Maximum number of cached entries returned by one read.
@@ -56,8 +55,8 @@ pub(super) struct WatchedEntry {
     pub(super) time: Timestamp,
     pub(super) bytes: usize,
     content: Effects,
-    /// A cache of change events built with default options, one slot per change. Large events are
-    /// not cached.
+    /// Cached change events for streams with default options, one per change. Large events are
+    /// omitted.
     plain: Box<[OnceLock<DocBuf>]>,
 }
 
@@ -84,8 +83,8 @@ impl WatchedEntry {
         self.content.part().is_some()
     }
 
-    /// If the log entry commits a split transaction, returns the number of its parts, which
-    /// immediately precede it.
+    /// If this entry commits a multi-entry transaction, returns how many preceding entries belong
+    /// to the transaction.
     pub(super) fn parts(&self) -> Option<u64> {
         self.content.published_parts().map(u64::from).filter(|parts| *parts > 0)
     }
@@ -255,7 +254,7 @@ impl ChangeFeed {
     fn read_log(&self, next: u64, through: u64) -> Result<VecDeque<Arc<WatchedEntry>>> {
         let entries = match self.log.read(next..=through, READ_BYTES) {
             Err(LogError::Compacted(_)) => return Err(log_truncated()),
-            // A Raft snapshot was installed, but the log has not been reset to follow it yet.
+            // The log can lag behind the data just after a Raft snapshot is installed.
             Ok(entries) if entries.is_empty() && next <= through => return Err(log_truncated()),
             entries => entries.map_err(unreadable)?,
         };
@@ -328,11 +327,12 @@ fn log_truncated() -> CommandError {
     )
 }
 
-/// Returns the earliest timestamp with complete history, given the first retained log entry.
+/// Returns the timestamp from which the history is complete. `first` is the oldest retained log
+/// entry.
 fn complete_since(first: &Entry) -> Result<Timestamp> {
     let entry = WatchedEntry::read(first)?;
     Ok(match entry.content.part() {
-        // Earlier parts of this transaction were truncated.
+        // The transaction's earlier entries were truncated from the log.
         Some(part) if part.effects_before > 0 => part.commit.next(),
         _ if entry.parts().is_some() => entry.time.next(),
         _ => entry.time,

@@ -189,7 +189,7 @@ fn append_magnitude(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
     out.extend_from_slice(bytes.get(usize::from(left_out)..).unwrap_or_default());
 }
 
-/// Returns the type tag for a number whose integer part is encoded in `8 - left_out` bytes.
+/// Returns the type tag for an integer part whose encoding omits `left_out` leading zero bytes.
 fn magnitude_tag(left_out: u8, is_negative: bool) -> u8 {
     match is_negative {
         true => tag::NEGATIVE_OF_8_BYTES + left_out,
@@ -237,8 +237,7 @@ fn append_large(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     out.extend_from_slice(&apply_sign(bits, is_negative).to_be_bytes());
 }
 
-/// Appends a number with a fraction in eight bytes: the integer part, a set marker bit, then the
-/// fraction.
+/// Appends a non-integer in eight bytes: the integer part, a 1 bit, then the fraction.
 fn append_mixed(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     let whole = magnitude as u64;
     let left = (whole << 1).leading_zeros() as u8 / 8;

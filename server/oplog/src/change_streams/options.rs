@@ -119,15 +119,15 @@ fn choice<T: Copy + Default>(
     })
 }
 
-/// Parses the `catchUp` option. The resume token can also carry it, so call this before consuming
-/// the token argument.
+/// Parses the `catchUp` option, which a resume token can also set. Call this before consuming
+/// `resumeAfter` or `startAfter`.
 fn catch_up(arguments: &mut FieldReader<'_>) -> Result<Option<DocBuf>> {
     let token = |name| arguments.peek(name)?.as_document();
     let token = ["resumeAfter", "startAfter"].into_iter().find_map(token);
     let is_requested = arguments.optional_bool(CATCH_UP)?.unwrap_or(false)
         || matches!(token.and_then(|token| token.get(CATCH_UP)), Some(RawValue::Boolean(true)));
-    // If the resume token shows an unfinished `catchUp` collection scan, continue it even without
-    // the option; otherwise the client would miss changes.
+    // Always finish a `catchUp` collection scan recorded in the resume token, or the client would
+    // miss changes.
     Ok(token.and_then(catch_up_of).or_else(|| is_requested.then(DocBuf::new)))
 }
 

@@ -26,8 +26,7 @@ const EVENT_TYPE: u64 = 128;
 
 const DATA: &str = "_data";
 
-/// The last byte of a resume token that ends with a `catchUp` scan position (a document followed by
-/// its length).
+/// Marks a resume token that includes a `catchUp` scan position. It is the token's last byte.
 const CATCH_UP_END: u8 = 5;
 
 const KEY_BYTES: usize = 128;
@@ -64,7 +63,6 @@ impl ResumeToken {
         ResumeToken::at(EventPosition::before(time), None)
     }
 
-    /// Returns the token of an event with the given event identifier.
     pub fn of_event(
         position: EventPosition,
         uuid: Option<&[u8; 16]>,
@@ -92,8 +90,7 @@ impl ResumeToken {
         ResumeToken { position, key }
     }
 
-    /// Advances the token's high-water mark to `time`. A stream opened with `catchUp` also records
-    /// its collection's UUID in the token.
+    /// Advances the token's high-water mark to `time`, recording the collection's `uuid` if given.
     pub(super) fn advance_to(&mut self, time: Timestamp, uuid: Option<&[u8; 16]>) {
         let position = EventPosition::before(time);
         if position > self.position || uuid.is_some() && !self.position.is_event {
@@ -127,9 +124,8 @@ impl ResumeToken {
         (!is_invalidation && !values.has_operation_type("rename")).then_some(uuid)
     }
 
-    /// Checks whether this resume token identifies the given event. Returns `None` if it does not,
-    /// `Some(None)` if it identifies the whole event, and `Some(Some(n))` if it identifies fragment
-    /// `n`.
+    /// Returns `Some(None)` if this token identifies the whole event, `Some(Some(n))` if it
+    /// identifies the event's fragment `n`, and `None` otherwise.
     pub fn matches_event(&self, event: &ResumeToken) -> Option<Option<u64>> {
         let rest = self.key.strip_prefix(event.key.as_slice())?;
         if rest.is_empty() {

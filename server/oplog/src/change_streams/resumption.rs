@@ -20,8 +20,8 @@ impl Resumption {
         &self.token
     }
 
-    /// Returns whether an event comes after the resume point. Fails if the token's event is not
-    /// found, which means that the token belongs to a different history.
+    /// Returns whether an event comes after the resume point. Fails if the stream passes that point
+    /// without finding the token's event.
     pub(super) fn is_passed(
         &mut self,
         position: EventPosition,

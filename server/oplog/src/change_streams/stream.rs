@@ -32,7 +32,7 @@ const ENTRY_BYTES: usize = 256;
 struct StreamLogPosition {
     entry: u64,
     effect: usize,
-    /// While replaying a transaction that spans several log entries, the index of its commit entry.
+    /// The log index of the commit entry, while a multi-entry transaction is being replayed.
     commit: Option<u64>,
 }
 
@@ -41,7 +41,6 @@ impl StreamLogPosition {
         StreamLogPosition { entry, effect: 0, commit: None }
     }
 
-    /// Returns the position after the current entry.
     fn after_entry(self) -> StreamLogPosition {
         let next = self.entry + 1;
         match self.commit {
@@ -67,7 +66,7 @@ pub struct ChangeStream {
     next: Option<StreamLogPosition>,
     /// Log entries read ahead, starting with the next one to scan.
     ahead: VecDeque<Arc<WatchedEntry>>,
-    /// The resume token that continues after everything the stream has scanned so far.
+    /// The resume token for the position that the stream has scanned up to.
     token: ResumeToken,
     /// Whether there are applied log entries that this stream has not scanned yet.
     is_behind: bool,

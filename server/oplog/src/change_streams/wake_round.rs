@@ -13,10 +13,11 @@ use std::time::{Duration, Instant};
 const AT_ONCE: usize = 16;
 const AT_ONCE_MAX: usize = 128;
 
-/// The delay between wake-ups on a single CPU: about three times the CPU cost of one wake-up.
+/// The delay between wake-ups, before dividing by the number of CPUs. About three times the CPU
+/// cost of a wake-up.
 const DELAY_PER_STREAM: Duration = Duration::from_micros(140);
 
-/// Maximum time over which the wake-ups of all change streams on one namespace are spread.
+/// Maximum time to wake all change streams on one namespace.
 const ROUND_MAX: Duration = Duration::from_millis(250);
 
 pub(super) struct WakeRound {

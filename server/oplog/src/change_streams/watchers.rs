@@ -47,14 +47,14 @@ struct WatchedScope {
     relevant: VecDeque<u64>,
     /// One past the index of the last log entry that affects the watched namespace.
     touched: u64,
-    /// The namespace's change streams have been woken for all log entries before this index.
+    /// The first log index for which the namespace's change streams have not been woken.
     woken: u64,
     round: Option<WakeRound>,
 }
 
 impl WatchedScope {
-    /// Restarts the tracking of log entries that affect this namespace, from index `next`. Change
-    /// streams must scan earlier entries themselves.
+    /// Tracks this namespace's log entries only from index `next` on. Change streams must scan
+    /// earlier entries themselves.
     fn begin_at(&mut self, next: u64) {
         (self.since, self.touched, self.woken) = (next, next, next);
         self.relevant = VecDeque::new();
@@ -64,7 +64,8 @@ impl WatchedScope {
         self.woken < self.touched || self.round.is_some()
     }
 
-    /// Collects the wakers that are due. Returns whether more remain for later.
+    /// Adds the wakers of the streams to wake now to `due`. Returns whether more must be woken
+    /// later.
     fn wake_due(&mut self, (now, processors): (Instant, u32), due: &mut Vec<Waker>) -> bool {
         if let Some(round) = &mut self.round {
             due.extend(round.due(now));
@@ -105,8 +106,7 @@ impl Watchers {
         }
     }
 
-    /// Returns whether any change stream is open. If none is, marks the background task that scans
-    /// the log as idle.
+    /// Returns whether any change stream is open. If not, marks the log scanner as idle.
     pub(super) fn has_streams(&self) -> bool {
         let mut state = self.state.lock();
         let has_streams = !state.scopes.is_empty();
@@ -114,8 +114,8 @@ impl Watchers {
         has_streams
     }
 
-    /// Returns the next log index to scan for change streams, if any. Skips all applied entries if
-    /// no stream is open or the scanning task was idle.
+    /// Returns the index of the next log entry to scan, if any. Skips the backlog if no change
+    /// stream was open.
     pub(super) fn begin(&self, applied: u64) -> Option<u64> {
         let mut state = self.state.lock();
         if !state.is_followed || state.scopes.is_empty() {
@@ -200,8 +200,8 @@ impl WatchRegistration {
         Some(watched.signal.clone())
     }
 
-    /// Returns whether the namespace's change streams were woken for a log index of at least
-    /// `next`. Always true while the background log scan is idle.
+    /// Returns whether the namespace's change streams were woken for this log index or a later one.
+    /// Always true while the background log scan is idle.
     pub(super) fn was_woken(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);

@@ -9,7 +9,6 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc};
 /// A `collMod` request and the state before it, as stored in the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Modification<'a> {
-    /// The options that the `collMod` command set.
     pub request: RawDoc<'a>,
     /// `stateBeforeChange` of the change event.
     pub state_before: RawDoc<'a>,

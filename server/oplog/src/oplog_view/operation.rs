@@ -26,8 +26,7 @@ pub struct OplogOperation {
 
 pub enum OplogEntryContent {
     Operations(Vec<OplogOperation>),
-    /// The commit of a transaction whose changes are in this many earlier log entries; see
-    /// [`of_part`].
+    /// Commits a multi-entry transaction. Holds the number of earlier log entries with its changes.
     Parts(u32),
 }
 
@@ -55,7 +54,7 @@ enum Operation<'a> {
         o: DocBuf,
         o2: Option<DocBuf>,
     },
-    /// An operation on the buckets of a time series. Holds the fields of its oplog entry.
+    /// The oplog fields of an operation on time series buckets.
     Bucket(DocBuf),
     /// Several oplog operations that represent one logged change, shown as an `applyOps` command.
     Group(Vec<DocBuf>),
@@ -249,7 +248,7 @@ struct RetryableStatements<'a> {
     session: &'a SessionKey,
     number: i64,
     statements: &'a [Statements],
-    /// How many ids of the first range in `statements` have been used.
+    /// The number of statement ids already assigned from `statements[0]`.
     assigned: u32,
     /// The optime of the previous write in the same Raft log entry (`prevOpTime`).
     previous: OpTime,
@@ -409,8 +408,7 @@ fn append_time(b: &mut DocBuilder, at: OpTime) {
 fn reconfiguration(payload: &[u8]) -> DocBuf {
     let membership = Membership::decode(payload).unwrap_or_default();
     let detail = BoundConfig::decode(&membership.detail).ok();
-    // Only the configuration with a single voter counts as initiation. Later entries add the other
-    // initial members.
+    // Only the first, single-voter configuration counts as initiating the replica set.
     let is_first = membership.voters.len() == 1 && !membership.is_joint();
     DocBuf::from(&match detail.map(|detail| detail.config.version) {
         Some(1) if is_first => doc! { "msg": "initiating set" },

@@ -41,7 +41,8 @@ pub struct OplogScan {
     ended: bool,
     /// Number of entries in the next backward read.
     stride: u64,
-    /// The transaction entries still to report, and the index of their commit entry.
+    /// The log indexes of a transaction's entries that are not yet returned, and the index of its
+    /// commit entry.
     parts: Option<(Range<u64>, u64)>,
 }
 
@@ -185,8 +186,8 @@ impl OplogScan {
         Ok(true)
     }
 
-    /// Appends the operations of the next log entry of the multi-entry transaction being reported.
-    /// Returns false if none remains.
+    /// Appends the operations from the current transaction's next log entry. Returns false if no
+    /// entry remains.
     fn emit_part(&mut self, documents: &mut Vec<DocBuf>) -> Result<bool> {
         let Some((left, end)) = &mut self.parts else { return Ok(false) };
         let next = match self.direction {
@@ -226,7 +227,8 @@ impl DocumentGenerator for OplogScan {
     }
 }
 
-/// Returns the index of the first retained entry at or after `time`, capped at `through + 1`.
+/// Returns the log index of the first retained entry at or after `time`, or the index after the
+/// last applied entry if that is lower.
 fn seek(log: &dyn LogStore, time: Timestamp, through: u64) -> std::result::Result<u64, LogError> {
     let first = log.first_since(time)?.0;
     Ok(first.min(through.saturating_add(1)))

@@ -26,7 +26,7 @@ pub struct Constants {
     pub user_roles: Option<Arc<[Bson]>>,
     /// The command's evaluated `let` variables. `None` is a missing value.
     pub variables: VariableScope<Option<Bson>>,
-    /// Variables whose values are supplied on each execution, each mapped to its index in
+    /// Maps each variable that is bound at execution time to its index in
     /// [`Variables`](crate::expression::Variables).
     pub unbound: VariableScope<usize>,
     /// Nesting depth of the sub-pipeline being parsed.
@@ -38,8 +38,8 @@ pub struct Constants {
     /// The source of an independent seed for each random operator (`$rand`, `$sampleRate`,
     /// `$sample`).
     pub random: RandomStream,
-    /// Set when a random operator is parsed within a `$lookup`, so that the sub-pipeline's result
-    /// is not cached. Clones share the flag, because a view's stages are parsed later.
+    /// Set when a `$lookup` sub-pipeline uses a random operator, to disable result caching. Shared
+    /// between clones, because a view's stages are parsed later.
     pub uses_randomness: Option<Arc<AtomicBool>>,
     /// Whether an error in a constant expression is raised at evaluation instead of at parse time.
     pub defers_constant_errors: bool,
@@ -93,8 +93,8 @@ impl Constants {
         Constants {
             origin: StageOrigin { is_view_definition: true },
             variables: VariableScope::default(),
-            // Hide the request's variables but keep their indexes reserved, because the view's own
-            // variables are numbered after them.
+            // Hide the request's variables but reserve their indexes: view variables are numbered
+            // after them.
             unbound: self.unbound.without_names(),
             ..self.clone()
         }

@@ -24,8 +24,7 @@ pub enum MetadataKind {
     Score = 1 << 4,
     /// The `$text` relevance score. A `$text` filter sets this flag to mark the score as available.
     TextScore = 1 << 5,
-    /// The distance from the `$near` point. A `$near` filter sets this flag to mark the distance as
-    /// available.
+    /// The distance from the `$near` point. Set by a `$near` filter.
     Distance = 1 << 6,
     /// Asks a `$text` or `$near` filter to compute each document's text score or distance.
     FilterMetadata = 1 << 7,

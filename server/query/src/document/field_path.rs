@@ -8,7 +8,6 @@ pub(crate) const COMPONENTS_MAX: usize = 200;
 /// The `$`-prefixed field names of a DBRef, which are allowed in paths.
 pub(crate) const REFERENCE_NAMES: [&str; 3] = ["$ref", "$id", "$db"];
 
-/// Validates a path and returns its components.
 pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {
     if path.is_empty() {
         return Err(CommandError::location(
@@ -46,8 +45,6 @@ pub(crate) fn names(path: &str) -> Result<Vec<String>> {
     Ok(components(path)?.map(str::to_owned).collect())
 }
 
-/// Returns `depth` plus the number of components in `path`. Fails if the sum exceeds
-/// `COMPONENTS_MAX`.
 pub fn depth_below(depth: usize, path: &str) -> Result<usize> {
     let depth = depth + 1 + memchr::memchr_iter(b'.', path.as_bytes()).count();
     if depth <= COMPONENTS_MAX { Ok(depth) } else { Err(too_long()) }

@@ -84,8 +84,7 @@ const LINEAR_MAX: usize = 64;
 /// Copies a subset of a document's top-level fields. If a document repeats a field name, only the
 /// first occurrence counts.
 pub(crate) struct FieldPicker {
-    /// The field names to match. A list of up to [`LINEAR_MAX`] names is reordered during use; a
-    /// longer list stays sorted.
+    /// The field names to match. Kept sorted only if there are more than [`LINEAR_MAX`].
     names: Box<[PickedName]>,
     excludes: bool,
     picked: ScratchBuffer,
@@ -129,7 +128,6 @@ impl FieldPicker {
     }
 }
 
-/// Appends a document that consists of these already encoded elements.
 #[inline]
 fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
     let length = elements.len().saturating_add(RawDoc::EMPTY.as_bytes().len());
@@ -175,7 +173,7 @@ fn append_picked_of_many(
     }
 }
 
-/// Searches `names[..left]` for the element's name, and removes a match from that range.
+/// Finds the element's name among the unmatched names, and marks it as matched.
 fn is_found(names: &mut [PickedName], left: &mut usize, element: RawElement<'_>) -> bool {
     let found = names.iter().take(*left).position(|name| name.is_of(element));
     let Some(at) = found else { return false };
@@ -199,7 +197,6 @@ impl PickedName {
         element.key_word() == self.word && element.has_key(self.name.as_bytes())
     }
 
-    /// Returns the encoded element with this name, or an empty slice if there is none.
     fn find_in<'d>(&self, doc: RawDoc<'d>) -> &'d [u8] {
         let mut elements = doc.iter();
         loop {

@@ -5,7 +5,6 @@
 
 use hashbrown::HashMap;
 
-/// Maximum number of entries for which a linear search is used.
 const LINEAR_MAX: usize = 8;
 
 #[derive(Clone, Debug)]

@@ -77,8 +77,8 @@ impl FieldPath {
         self.field_in(doc).filter(|field| field.tag() != ARRAY).map(RawElement::value)
     }
 
-    /// Returns the subfields of `field` that this path reads: `b` for `field.b`, and all of them
-    /// for `field` or `field.0`.
+    /// Returns the subfields of `field` that this path reads. If `field` is `a`, the path `a.b`
+    /// reads `b`, while `a` and `a.0` read all subfields.
     pub(crate) fn fields_below(&self, field: &str) -> FieldSet {
         match self.parts.get(1) {
             _ if self.first() != field => FieldSet::NONE,
@@ -199,8 +199,8 @@ fn walk_array<'a, E>(
     Ok(false)
 }
 
-/// Follows the rest of the path into an element selected by a numeric component. Only implicit
-/// array traversal sets the matched position, so `at` is unchanged.
+/// Continues the path inside an array element selected by index. Explicit indexing does not change
+/// the matched array position, `at`.
 fn walk_position<'a, E>(
     item: RawElement<'a>,
     after: &[Part],
@@ -209,8 +209,7 @@ fn walk_position<'a, E>(
     visit: &mut impl FnMut(Option<RawValue<'a>>, Option<usize>) -> Result<bool, E>,
 ) -> Result<bool, E> {
     match item.tag() {
-        // If the path ends with a numeric position, the element there is visited as one value, even
-        // if it is an array.
+        // A path that ends in an array index selects one element. A nested array is not expanded.
         _ if after.is_empty() => visit(Some(item.value()), at),
         ARRAY | DOCUMENT => walk_element(item, after, leaf, at, visit),
         _ => Ok(false),

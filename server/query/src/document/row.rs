@@ -24,7 +24,6 @@ impl<'a> PipelineRow<'a> {
         PipelineRow { doc, ..self }
     }
 
-    /// Returns this row with the named metadata fields replaced by the output of `append`.
     pub(crate) fn with_metadata<'s>(
         self,
         names: &[&str],
@@ -61,14 +60,13 @@ impl<'a> PipelineRow<'a> {
     }
 }
 
-/// A consumer's flow-control response to each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
     More,
     /// The row was accepted and the batch is full. Send the next row when the pipeline resumes.
     Full,
-    /// The row was accepted, but a stage must read another collection before it accepts more rows.
-    /// Unlike with `Full`, the pipeline resumes without waiting for a `getMore`.
+    /// The row was accepted, but a stage must read another collection first. The pipeline then
+    /// resumes within the same batch.
     Pause,
     /// No more rows are needed.
     End,

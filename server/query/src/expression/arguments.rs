@@ -25,8 +25,7 @@ pub(crate) fn named<'v, const N: usize>(
     Ok(found)
 }
 
-/// Like [`named`], for operators that share MongoDB's standard messages. Takes the error codes for
-/// a non-object operand and for an unknown argument.
+/// Like [`named`], with MongoDB's standard error messages and the given error codes.
 pub(crate) fn named_of<'v, const N: usize>(
     operator: &str,
     operands: RawValue<'v>,

@@ -187,7 +187,6 @@ fn decide(
     }
 }
 
-/// Parses the `case` and `then` of one `$switch` branch.
 fn parse_branch(parser: &mut Parser<'_>, branch: RawValue<'_>) -> Result<[Branch; 2]> {
     let [case, then] = named(
         branch,

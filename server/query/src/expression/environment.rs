@@ -74,7 +74,8 @@ impl<'a> Env<'a> {
         Env { root: doc, overlay: None, meta, variables }
     }
 
-    /// Overrides one field of the root document. Invalid for expressions that read the whole root.
+    /// Overrides one field of the root document. Must not be used if the expression reads `$$ROOT`
+    /// as a whole.
     pub(crate) fn with_overlay(self, overlay: &'a FieldOverlay<'a>) -> Env<'a> {
         Env { overlay: Some(overlay), ..self }
     }

@@ -20,7 +20,6 @@ pub(crate) struct ExpressionPath {
 }
 
 impl ExpressionPath {
-    /// Parses a path such as `a.b.c`, without the leading `$`.
     pub(crate) fn parse(path: &str) -> Result<ExpressionPath> {
         Ok(ExpressionPath { parts: field_path::components(path)?.map(Box::from).collect() })
     }
@@ -47,7 +46,6 @@ impl ExpressionPath {
         }
     }
 
-    /// Evaluates the path against the environment's document.
     pub(super) fn found_in(&self, env: Env<'_>) -> Result<Value> {
         let (doc, parts) = self.begin(env);
         let _memory = match doc.as_bytes().len() > BYTES_MAX {

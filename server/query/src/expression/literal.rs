@@ -52,8 +52,8 @@ fn parse_let(
         vars.ok_or_else(|| CommandError::location(16876, "Missing 'vars' parameter to $let"))?;
     let body =
         body.ok_or_else(|| CommandError::location(16877, "Missing 'in' parameter to $let"))?;
-    // An array given as `vars` is read as an object keyed by index, and then fails because indexes
-    // are not valid variable names.
+    // As in MongoDB, an array is accepted here and fails later, because its indexes are invalid
+    // variable names.
     let (RawValue::Document(vars) | RawValue::Array(vars)) = vars else {
         return Err(CommandError::location(10065, "invalid parameter: expected an object (vars)"));
     };

@@ -18,8 +18,8 @@ pub(super) const TABLE: Family = &[(
     }),
 )];
 
-/// The `$meta` names that any query may use, and their kinds of metadata. A value that no scan or
-/// stage supplies is missing.
+/// The `$meta` names that any query may use. They evaluate to missing if no scan or stage supplies
+/// them.
 const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("indexKey", Some(MetadataKind::IndexKey)),
     ("randVal", Some(MetadataKind::RandomValue)),
@@ -32,8 +32,8 @@ const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("vectorSearchScore", None),
 ];
 
-/// `$meta` names that the query must provide, as `$text` provides `textScore`. Each entry is (name,
-/// wording in errors, kind).
+/// Metadata that only some queries provide, such as `textScore`: (name, name in error messages,
+/// kind).
 const PROVIDED_METADATA: &[(&str, &str, MetadataKind)] = &[
     (DISTANCE, "$geoNear distance", MetadataKind::Distance),
     (NEAREST_POINT, "$geoNear point", MetadataKind::Distance),

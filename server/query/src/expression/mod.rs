@@ -139,8 +139,7 @@ impl Expression {
     /// Evaluates the expression. `None` is a missing value.
     pub fn evaluate(&self, env: Env<'_>) -> Result<Option<Bson>> {
         let value = self.node.evaluate(&mut EvaluationScope::new(env))?;
-        // Check the nesting depth of the result, because it may be bound to a variable and then
-        // nested further.
+        // Check the result's nesting depth, which can keep growing through variable bindings.
         if let Some(nested @ (Bson::Array(_) | Bson::Document(_))) = &value
             && !matches!(self.node, ExpressionNode::Field(_) | ExpressionNode::Constant(_))
         {
@@ -165,8 +164,8 @@ impl Expression {
         self.evaluate(env).map(Evaluated::from)
     }
 
-    /// Fast path: returns the document's element if the expression is just a top-level field that
-    /// exists.
+    /// Fast path: returns the field if the expression is a reference to an existing top-level
+    /// field.
     #[inline]
     pub(crate) fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
         if let ExpressionNode::Field(path) = &self.node { path.field_in(env) } else { None }

@@ -66,7 +66,6 @@ fn parse_name(
         ));
     }
     let node = parser.operand(field)?;
-    // An array or object literal never counts as a constant field name.
     let is_literal = match field {
         RawValue::Array(_) => false,
         RawValue::Document(doc) => doc.iter().all(|first| first.key().starts_with('$')),

@@ -31,8 +31,7 @@ pub(crate) const DEPTH_MAX: usize = 200;
 type FindOperator = fn(&str, Vocabulary) -> Option<&'static OperatorEntry>;
 
 pub(crate) struct Parser<'c> {
-    /// Looks up operators by name. It is passed in to avoid a dependency cycle, since operators
-    /// call the parser for their operands.
+    /// Passed in to avoid a dependency cycle: operators call the parser for their operands.
     find_operator: FindOperator,
     pub(super) constants: &'c Arc<Constants>,
     /// Maps each local variable in scope to its index.
@@ -47,8 +46,8 @@ pub(crate) struct Parser<'c> {
     /// Errors from constant folding. They are reported after parsing, so that syntax errors take
     /// precedence, and are discarded for unreachable branches.
     failures: Vec<CommandError>,
-    /// Errors in the current operator's constant options, such as a time zone. Ignored if the whole
-    /// operator is constant, because evaluating it decides whether it fails.
+    /// Errors in the current operator's constant options, such as a time zone. Ignored if the
+    /// operator is constant-folded, which reports its own errors.
     setting_errors: Vec<CommandError>,
 }
 
@@ -112,15 +111,14 @@ impl<'c> Parser<'c> {
         node
     }
 
-    /// Charges memory for a folded constant in place of its operands. `bytes_before` is the total
-    /// size of constants before the operands were parsed.
+    /// Counts a folded constant's memory instead of its operands'. `bytes_before` is the total size
+    /// of constants before the operands were parsed.
     fn charge_constant(&mut self, bytes_before: usize, value: &Bson) -> Result<()> {
         self.constant_bytes = bytes_before.saturating_add(memory::measure(value)?);
         memory::check(self.constant_bytes, "the expression")?;
         self.memory.grow_to(self.constant_bytes)
     }
 
-    /// Parses an object as either an operator or an object literal.
     fn object(&mut self, doc: RawDoc<'_>) -> Result<ExpressionNode> {
         let Some(first) = doc.iter().next() else {
             return Ok(ExpressionNode::Constant(Some(Bson::Document(Document::new()))));

@@ -112,7 +112,7 @@ fn parse_sigmoid(
     _: &'static str,
     operands: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    // `$sigmoid` takes no operand list, so an array is treated as a value.
+    // `$sigmoid` treats an array as a single value, not as a list of operands.
     let x = parser.operand(operands)?;
     let constant = x.is_constant();
     Ok(parser.fold_operator(ExpressionNode::Unary(sigmoid, Box::new(x)), constant))

@@ -17,7 +17,6 @@ pub(crate) enum Syntax {
     /// An operator whose operand count must lie between a minimum and a maximum.
     Between(usize, usize, Variadic),
     Variadic(Variadic),
-    /// Two operands, compared using the query's collation.
     BinaryBy(BinaryBy),
     /// An operator whose operand count must lie between a minimum and a maximum, and which compares
     /// values using the query's collation.

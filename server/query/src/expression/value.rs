@@ -69,7 +69,6 @@ pub fn type_name(value: Option<&Bson>) -> &'static str {
     }
 }
 
-/// Formats a value for an error message.
 pub fn show(value: Option<&Bson>) -> String {
     let mut out = String::new();
     write(&mut out, value);

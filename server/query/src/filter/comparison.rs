@@ -294,7 +294,6 @@ pub(super) fn ne(operator: &FieldOperator<'_>) -> Result<Compare> {
     comparison(Op::Eq, operator)
 }
 
-/// Parses the list of `$in` or `$nin`.
 pub(super) fn is_in(operator: &FieldOperator<'_>) -> Result<In> {
     let RawValue::Array(items) = operator.element.value() else {
         return Err(CommandError::bad_value(format!("{} needs an array", operator.element.key())));

@@ -8,8 +8,8 @@ use quire_bson::{Bson, Document};
 use quire_errors::{CommandError, Result};
 use std::cell::Cell;
 
-/// Maximum in-memory size of the explanation of a validation failure. A nested detail is counted
-/// again for each detail that encloses it.
+/// Memory limit for the explanation of a validation failure. Nested details count once per nesting
+/// level.
 const BYTES_MAX: usize = 128 << 20;
 
 #[derive(Default)]
@@ -22,7 +22,9 @@ impl DetailBudget {
         let part = Bson::Document(part);
         self.0.set(self.0.get().saturating_add(size_of_value(&part)));
         match self.is_exhausted() {
-            true => Err(CommandError::internal("the explanation is too large")),
+            true => Err(CommandError::internal(
+                "the details of the document validation failure exceed the memory limit",
+            )),
             false => Ok(part),
         }
     }

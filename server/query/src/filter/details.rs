@@ -16,7 +16,6 @@ use quire_errors::Result;
 /// Maximum number of array values reported.
 const VALUES_MAX: usize = 10;
 
-/// Explains why `doc` does not match `node`.
 pub(super) fn of_node(
     node: &FilterNode,
     doc: RawDoc<'_>,

@@ -7,7 +7,6 @@ use quire_errors::{CommandError, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(crate) struct TypeSet {
-    /// One bit per type tag, as assigned by [`bit`].
     bits: u32,
 }
 
@@ -94,7 +93,6 @@ impl TypeSet {
     }
 }
 
-/// Parses the argument of `$exists` as a boolean.
 pub(super) fn exists(operator: &FieldOperator<'_>) -> Result<bool> {
     Ok(match operator.element.value() {
         RawValue::Boolean(flag) => flag,

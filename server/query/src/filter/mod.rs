@@ -100,7 +100,6 @@ impl Filter {
         Ok(Filter { root, order: context.constants.order.clone() })
     }
 
-    /// Returns the filter that matches every document.
     pub fn everything() -> Filter {
         Filter { root: FilterNode::And(Conjunction::default()), order: ValueOrder::BYTES }
     }

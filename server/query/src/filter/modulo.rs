@@ -38,7 +38,6 @@ pub(super) fn modulo(operator: &FieldOperator<'_>) -> Result<Modulo> {
         truncated(item.value())
             .ok_or_else(|| CommandError::bad_value(format!("malformed mod, {role} not a number")))
     };
-    // A malformed `$mod` array is reported before an invalid divisor or remainder value.
     let divisor = number("divisor")?;
     let remainder = number("remainder")?;
     if items.next().is_some() {

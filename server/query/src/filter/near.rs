@@ -77,7 +77,6 @@ impl NearCondition {
         NearCondition { path, query, deferred_point: None, raw_operators: raw_operators.into() }
     }
 
-    /// Sets a centre point that depends on variables.
     pub(crate) fn with_deferred_point(self, point: PointInVariables) -> Self {
         NearCondition { deferred_point: Some(Arc::new(point)), ..self }
     }

@@ -104,7 +104,7 @@ struct Group {
     key_word: u64,
     start: usize,
     end: usize,
-    /// True if all the group's predicates match a document that lacks the field.
+    /// True if a missing field satisfies every predicate in the group.
     matches_missing: bool,
 }
 

@@ -139,8 +139,8 @@ fn field(
     context: &FilterContext<'_>,
     nodes: &mut Vec<FilterNode>,
 ) -> Result<()> {
-    // Filters allow one path component fewer than the rest of MongoDB. Short paths need no
-    // counting.
+    // In a filter, the limit on path components is one lower than elsewhere. The length check
+    // avoids counting them for short paths.
     if element.key_bytes().len() >= COMPONENTS_MAX - 1 && depth_below(1, element.key()).is_err() {
         return Err(CommandError::location(5_729_100, "FieldPath is too long"));
     }
@@ -179,8 +179,11 @@ fn check_repetition(path: &str, predicates: usize, operators: RawDoc<'_>) -> Res
     if path.len().saturating_mul(predicates) <= written.saturating_mul(GROWTH_MAX) {
         return Ok(());
     }
-    let message =
-        format!("a field path of {} bytes is too long for {predicates} conditions", path.len());
+    let message = format!(
+        "the filter is too large: it applies a field path of {} bytes to {predicates} \
+             conditions; shorten the path or use fewer conditions",
+        path.len()
+    );
     Err(CommandError::new(Code::BSONObjectTooLarge, message))
 }
 

@@ -110,7 +110,7 @@ impl Predicate {
                         _ if self.matches_single(value)? => None,
                         _ => return Ok(false),
                     };
-                    // The position refers to the outermost array on the path.
+                    // With nested arrays, report the position in the outermost one.
                     found = position.or(inner);
                     Ok(true)
                 })?;

@@ -29,17 +29,15 @@ pub(crate) enum Predicate {
     ElemMatch(ElemMatch),
     Not(Box<Predicate>),
     All(Vec<Predicate>),
-    /// Wraps a predicate that matches null, so that it also matches if the path yields no values at
-    /// all.
+    /// Matches if the inner predicate does, or if the path yields no values.
     OrNoValues(Box<Predicate>),
     Never,
 }
 
-/// The location that a predicate is evaluated against.
 #[derive(Clone, Copy)]
 pub(crate) enum PredicateTarget<'a, 'p> {
     Document(RawDoc<'a>, &'p FieldPath),
-    /// A top-level element that has already been looked up, and the path that starts with it.
+    /// An already located top-level field, and the full path to test.
     Field(RawElement<'a>, &'p FieldPath),
     /// A value to test directly, without a path lookup.
     Value(RawValue<'a>),
@@ -112,7 +110,6 @@ impl Predicate {
         }
     }
 
-    /// Like [`Predicate::matches`], starting from the path's top-level field.
     #[inline]
     pub(crate) fn matches_field(&self, field: RawElement<'_>, path: &FieldPath) -> Result<bool> {
         if field.tag() == ARRAY || path.is_dotted() {

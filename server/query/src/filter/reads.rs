@@ -19,8 +19,8 @@ impl Filter {
         fields
     }
 
-    /// Returns whether the filter may read the record id or index key. Assumes that a filter with
-    /// `$meta` reports reading all fields.
+    /// Returns whether the filter may read the record id or index key. A filter with `$meta` must
+    /// count as reading all fields.
     pub fn may_read_scan_metadata(&self, requested: &RequestedMetadata) -> bool {
         let is_requested =
             requested.has(MetadataKind::RecordId) || requested.has(MetadataKind::IndexKey);

@@ -72,7 +72,6 @@ pub(super) fn field(field: &FieldPredicate, out: &mut DocBuilder) {
     }
 }
 
-/// Appends a predicate's operators to its field's operator document.
 fn operator(predicate: &Predicate, out: &mut DocBuilder) {
     match predicate {
         Predicate::Compare(compare) => {

@@ -45,7 +45,7 @@ impl TextCondition {
         self.search = Some(Arc::new(TextSearch::new(&self.query, rules)));
     }
 
-    /// Skips rechecking `$text` against documents if the index's terms alone decide the match.
+    /// Skips rechecking `$text` on fetched documents if the index lookup is exact.
     pub(super) fn trust_index(&mut self) {
         self.satisfied_by_index =
             self.search.as_ref().is_some_and(|search| search.is_covered_by_terms());
@@ -55,7 +55,6 @@ impl TextCondition {
         self.search.as_deref()
     }
 
-    /// Serialises the operand with all defaults filled in.
     pub(super) fn serialise(&self, out: &mut DocBuilder) {
         let TextQuery { search, language, form } = &self.query;
         let of_index = self.search.as_ref().map(|search| search.language());

@@ -31,8 +31,8 @@ impl Filter {
         bound
     }
 
-    /// Returns a copy of the filter for documents found through the text index. The copy skips the
-    /// `$text` check where the index has already decided the match.
+    /// Returns a copy of the filter without the `$text` checks that a text index scan has already
+    /// made.
     #[must_use]
     pub fn after_text_index(&self) -> Filter {
         let mut trusted = self.clone();

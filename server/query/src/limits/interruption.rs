@@ -86,8 +86,8 @@ fn poll_supervisor(epoch: u32) -> Result<()> {
         NOT_STARTED => supervisor.on_start(),
         _ => supervisor.on_tick(),
     };
-    // After an interruption, store a stale tick, so that the next check also fails even if this
-    // error is ignored.
+    // After an interruption, force the next checkpoint to poll again, in case this error is
+    // ignored.
     LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
     answer
 }

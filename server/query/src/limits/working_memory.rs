@@ -23,7 +23,7 @@ const ITEM_BYTES: usize = 48;
 const FIELD_BYTES: usize = 192;
 const COMPONENT_BYTES: usize = 384;
 
-/// Measured peak memory per filter predicate while its conjunction is sorted.
+/// Measured peak memory per predicate while sorting the predicates of an `$and`.
 const CONDITION_BYTES: usize = 768;
 
 /// Memory reserved from the server's budget for the current request. It is released when the last

@@ -32,7 +32,6 @@ impl AxisPoint {
         }
     }
 
-    /// Compares two numbers or two dates. Returns `None` for other combinations.
     pub(super) fn compare(self, other: AxisPoint) -> Option<Ordering> {
         match (self, other) {
             (AxisPoint::Number(a), AxisPoint::Number(b)) => Some(a.compare(b)),

@@ -238,8 +238,8 @@ fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {
     }
 }
 
-/// Rejects nested `$facet`s and stages that must be first or last. `outer` names the enclosing
-/// stage, if it is not the `$facet`.
+/// Rejects nested `$facet`s and stages that must be first or last. For a sub-pipeline, `outer` is
+/// the stage that contains it.
 fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>) -> Result<()> {
     for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
         let name = stage.key();

@@ -34,7 +34,7 @@ impl<F: FnMut(PipelineRow<'_>) -> Result<Flow>> Output for F {
 
 /// A producer of rows.
 pub trait Input {
-    /// Pushes the next rows into `output` until it has a reason to stop.
+    /// Pushes rows into `output`, and returns why it stopped.
     fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped>;
 }
 
@@ -67,8 +67,8 @@ pub trait Stage: Send {
         Ok(StageStep::NoRow(Flow::More))
     }
 
-    /// Emits rows that the stage held back because its output was full or it was reading another
-    /// collection. Called before it receives more input.
+    /// Emits pending rows, held back by a full output or a read of another collection. Called
+    /// before the stage receives more input.
     fn resume_output(
         &mut self,
         output: &mut dyn Output,
@@ -85,8 +85,7 @@ pub trait Stage: Send {
         }
     }
 
-    /// Signals the end of input and emits buffered rows. If the output fills up, it is called again
-    /// later.
+    /// Signals the end of input and emits buffered rows. Called again later if the output fills up.
     fn finish(
         &mut self,
         _output: &mut dyn Output,

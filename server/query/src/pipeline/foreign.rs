@@ -16,7 +16,6 @@ pub enum ForeignSource<'a> {
     Collection(&'a str),
     /// The pipeline starts with its own source stage, such as `$documents`.
     Pipeline,
-    /// Documents that the stage has already fetched.
     Documents(Vec<DocBuf>),
 }
 
@@ -46,7 +45,6 @@ pub struct ForeignSize {
 pub trait ForeignCollections {
     fn open(&mut self, query: ForeignQuery<'_>) -> Result<ForeignCursor>;
 
-    /// Reads the size of the cursor's collection from storage. Returns `None` if it is unknown.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>>;
 
     /// Pushes the next documents into `output`. An exhausted cursor is closed automatically.

@@ -13,7 +13,6 @@ use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
 /// An input row paired with a foreign document, borrowed for one call.
 pub struct JoinedRow<'a> {
     pub(super) row: PipelineRow<'a>,
-    /// The path at which the foreign document is placed: the `as` option of `$lookup`.
     pub(super) path: &'a [String],
     pub(super) document: RawDoc<'a>,
     /// Selects the needed fields of the foreign document. `None` keeps all fields.

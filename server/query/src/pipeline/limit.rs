@@ -24,8 +24,8 @@ impl Stage for Limit {
             return Ok(StageStep::NoRow(Flow::End));
         }
         self.left = self.left.saturating_sub(1);
-        // Request a call to `resume` after the last row, so that the scan ends without reading
-        // another.
+        // After the last row, ask to be resumed, so that this stage can end the scan without
+        // reading another row.
         Ok(if self.left == 0 { StageStep::RowThenResume(row) } else { StageStep::Row(row) })
     }
 

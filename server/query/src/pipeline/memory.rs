@@ -86,8 +86,8 @@ impl StageMemory {
         self.charge.reject().into()
     }
 
-    /// Returns the error for a stage that is out of memory. `not_allowed` builds MongoDB's message
-    /// for a query without `allowDiskUse`.
+    /// Returns a stage's out-of-memory error. The `not_allowed` callback builds the message for a
+    /// query without `allowDiskUse`.
     pub(super) fn limit_error(
         &self,
         full: MemoryLimitHit,

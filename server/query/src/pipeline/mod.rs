@@ -96,12 +96,12 @@ impl Pipeline {
         parse::pipeline(stages, constants)
     }
 
-    /// Parses a view's `definition`, followed by the client's `stages`.
+    /// Parses a view's `definition`, followed by the client's `stages`. For nested views, `starts`
+    /// holds the position of each view's first stage.
     ///
-    /// If `hides_source` is true, the user may not read the view's source collection. Client stages
-    /// then cannot move before the view's stages or read index or sort keys, which could expose
-    /// hidden fields. Nested views are isolated in the same way; `starts` holds each view's first
-    /// stage.
+    /// Set `hides_source` if the user may not read the view's source collection. To protect hidden
+    /// fields, stages of the client or an outer view then cannot move before a view's stages or
+    /// read index or sort keys.
     pub fn parse_on_view(
         definition: RawDoc<'_>,
         starts: &[usize],
@@ -119,7 +119,8 @@ impl Pipeline {
         parse::pipeline_on_view(Some(prefix), stages, constants)
     }
 
-    /// Parses a pipeline preceded by a query filter, which unlike `$match` may contain `$where`.
+    /// Parses a query filter followed by a pipeline. Unlike `$match`, the filter may contain
+    /// `$where`.
     pub fn parse_after_query(
         filter: RawDoc<'_>,
         stages: RawDoc<'_>,

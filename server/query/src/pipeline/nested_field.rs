@@ -26,7 +26,7 @@ pub(super) fn set<'s>(
 /// A callback that writes the field with the given name, or omits it.
 pub(super) type PutField<'p> = dyn FnMut(&str, &mut DocBuilder) + 'p;
 
-/// Returns a copy of `doc` with the field at `path` replaced by whatever the callback `put` writes.
+/// Returns a copy of `doc` in which the callback writes the field at `path`.
 pub(super) fn set_with<'s>(
     scratch: &'s mut ScratchBuffer,
     doc: RawDoc<'_>,

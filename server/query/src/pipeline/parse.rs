@@ -44,7 +44,6 @@ pub(super) fn pipeline_on_view(
     let view_count = view_stages.count();
     let count = view_count.saturating_add(stages.count());
     let mut view_end = 0;
-    // For each nested view: the end of its stages, and the context that records its metadata use.
     let mut layers: Vec<(usize, Constants)> = Vec::new();
     if count > STAGES_MAX {
         return Err(CommandError::location(
@@ -52,8 +51,8 @@ pub(super) fn pipeline_on_view(
             format!("Pipeline length must be no longer than {STAGES_MAX} stages"),
         ));
     }
-    // Only the outermost pipeline reserves parsing memory for sub-pipelines, so that they count
-    // once.
+    // The outermost pipeline reserves parsing memory for all nesting levels, so sub-pipelines are
+    // not counted twice.
     let levels = if constants.inner_stages == 0 { usize::MAX } else { 0 };
     let _memory = WorkingMemory::for_parsing(stages, levels)?;
     // An error about a misplaced stage is reported only if every stage parses.
@@ -81,8 +80,8 @@ pub(super) fn pipeline_on_view(
         misplaced = misplaced.or(position_error);
         match entry.parse {
             table::StageParser::Stages(parse) => {
-                // A view's `$sample` stage uses the command's evaluation context, because the stage
-                // must know which `$meta` values the whole command uses.
+                // A view's `$sample` uses the command's context, to learn which `$meta` values the
+                // command needs.
                 let own = view.filter(|_| at < view_count && entry.name != "$sample");
                 let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
                 if let Some(view) = own {

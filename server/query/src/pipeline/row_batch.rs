@@ -56,7 +56,7 @@ impl LookupRowBatch {
         }
     }
 
-    /// Appends the row that `write` serialises, with optional per-row variables and their size.
+    /// Appends a row, serialised by `write`. `own` holds the row's variables and their size.
     /// Returns the bytes added.
     pub(super) fn add(
         &mut self,
@@ -139,7 +139,6 @@ impl LookupRowBatch {
         self.bytes_max = BYTES_MAX * factor;
     }
 
-    /// Raises the row limit to `factor` times the default, leaving the byte limit unchanged.
     pub(super) fn raise_row_limit(&mut self, factor: usize) {
         self.rows_max = self.rows_max.max(ROWS_MAX * factor);
     }

@@ -190,8 +190,9 @@ impl Downstream<'_> {
     }
 }
 
-/// Passes a row through the stages until one consumes it or it reaches the output. `passed` counts
-/// the earlier stages. Sets `pending` to the 1-based position of a stage that asks to be resumed.
+/// Passes a row through `stages` until one consumes it or it reaches the output. `passed` is the
+/// number of stages before `stages`. If a stage asks to be resumed, its 1-based position is stored
+/// in `pending`.
 #[inline]
 fn forward<'a>(
     mut step: StageStep<'a>,

@@ -48,9 +48,9 @@ fn may_leak(filter: &DocBuf) -> bool {
 }
 
 impl Pipeline {
-    /// Inserts a stage that blocks filter reordering before the first `$match` that has an `$expr`,
-    /// so that the expression cannot see documents that a view hides. The other predicates of that
-    /// `$match` stay in front of the inserted stage.
+    /// Inserts an optimisation barrier before the first `$expr` filter, so that the expression
+    /// cannot see documents that a view hides. The other predicates of the same `$match` go before
+    /// the barrier.
     pub fn with_security_barrier(mut self) -> Result<Pipeline> {
         let first = self.stages.iter().enumerate().find_map(|(at, stage)| match &stage.kind {
             StageKind::Match(filter) if may_leak(stage.to_bson()) => {

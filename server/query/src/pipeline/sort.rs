@@ -116,7 +116,7 @@ pub(super) fn parse(
 
 pub(super) fn read_pattern(pattern: RawDoc<'_>, constants: &Arc<Constants>) -> Result<SortPattern> {
     if pattern.get("$natural").is_some() {
-        // `$natural` is not valid in a pipeline sort, so reject it as a field path.
+        // Pipeline sorts do not support `$natural`. Report it as an invalid field path.
         field_path::components("$natural")?;
     }
     SortPattern::parse_with(pattern, constants)

@@ -11,8 +11,8 @@ use crate::sort::SortPattern;
 use quire_bson::{DocBuilder, RawValue, ScratchBuffer};
 use quire_errors::Result;
 
-/// An internal stage that attaches the sort key to each document. It declares that it may modify
-/// any field, so that the optimiser never moves a filter that reads the sort key before it.
+/// Attaches the sort key to each document. Reports all fields as written, so that the optimiser
+/// cannot move a filter on the sort key ahead of this stage.
 #[derive(Debug)]
 struct AttachSortKey(SortPattern);
 

@@ -68,14 +68,12 @@ pub(super) struct Sorter {
     /// The stage name used in error messages.
     stage: &'static str,
     heap: BinaryHeap<Keyed>,
-    /// The number of documents that a top-k sort keeps. While spilled runs are merged, it counts
-    /// the documents still to be output.
+    /// The `k` of a top-k sort. Counts down while spilled runs are merged.
     limit: Option<u64>,
     next_sequence: u64,
     memory: StageMemory,
     disk: DiskUse,
     runs: Option<RunWriter>,
-    /// The sorted output, once the input has ended.
     sorted: Option<Sorted>,
 }
 

@@ -44,8 +44,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         if self.reads().has(field) { FieldSet::ALL } else { FieldSet::NONE }
     }
 
-    /// Returns the input fields that the stage outputs unchanged under another path. A grouping
-    /// stage includes its key fields, since filtering on a key keeps or drops whole groups.
+    /// Returns the input fields that the stage only renames. This includes group keys, since a
+    /// filter on a key keeps or drops whole groups.
     fn renames(&self) -> Vec<RenamedField> {
         Vec::new()
     }
@@ -108,8 +108,7 @@ pub(super) struct RenamedField {
 }
 
 impl RenamedField {
-    /// Returns `None` if the source name is too long or is a dotted path, which could traverse
-    /// arrays.
+    /// Returns `None` if `from` is too long or is a dotted path, which could traverse arrays.
     pub(super) fn of(from: String, to: &str) -> Option<RenamedField> {
         let is_at_top = (1..=RENAMED_BYTES_MAX).contains(&from.len()) && !from.contains('.');
         is_at_top.then(|| RenamedField { from, to: to.to_owned() })
@@ -131,9 +130,8 @@ pub(super) struct WantedFields {
 }
 
 impl WantedFields {
-    /// Returns the input fields that a stage must keep, given the fields it modifies (`writes`) and
-    /// those it fully overwrites (`replaces`). Overwritten fields are kept only if field order can
-    /// affect the pipeline's result.
+    /// Returns the input fields that a stage must keep. Fields that it fully overwrites
+    /// (`replaces`) are kept only if field order affects the result.
     pub(super) fn fields_to_retain(&self, writes: &FieldSet, replaces: &FieldSet) -> FieldSet {
         let mut kept = self.fields.clone();
         kept.extend(writes);

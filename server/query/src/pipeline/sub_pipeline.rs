@@ -24,7 +24,7 @@ pub(super) struct SubPipeline {
 /// Document-generating stages that run against a database rather than a collection.
 const DATABASE_SOURCES: &[&str] = &["$currentOp", "$documents", "$listLocalSessions"];
 
-/// Rejects a pipeline on a collection that starts with a database-level stage such as `$currentOp`.
+/// Rejects a database-level source stage, such as `$currentOp`, in a pipeline on a collection.
 pub(super) fn check_on_collection(pipeline: &Pipeline) -> Result<()> {
     match pipeline.source().filter(|source| DATABASE_SOURCES.contains(&source.name())) {
         Some(source) => Err(not_on_collection(source.name())),
@@ -38,8 +38,8 @@ pub(super) fn not_on_collection(source: &str) -> CommandError {
     ))
 }
 
-/// Parses a stage's sub-pipeline, with `variables` in scope. Fails with the error code in `sink` if
-/// the sub-pipeline contains `$out`, `$merge` or `$changeStream`.
+/// Parses a sub-pipeline with `variables` in scope. `sink` is the error code for a forbidden
+/// `$out`, `$merge` or `$changeStream`.
 pub(super) fn parse(
     name: &str,
     sink: i32,

@@ -93,7 +93,11 @@ impl Stage for Running {
         let Some(at) = next.take() else { return Ok(StageStep::NoRow(Flow::More)) };
         let row = row.as_row();
         let array = find(row.doc, &unwind.path).and_then(RawValue::as_array);
-        let array = array.ok_or_else(|| CommandError::internal("$unwind lost its array"))?;
+        let array = array.ok_or_else(|| {
+            CommandError::internal(
+                "$unwind cannot resume: the field being unwound is missing or is not an array",
+            )
+        })?;
         let elements = array.iter().resumed_at(at.bytes_left);
         Ok(unwind.element(row, elements, at.index, next, scratch, with_index))
     }

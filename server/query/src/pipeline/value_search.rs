@@ -19,8 +19,7 @@ pub(super) fn join_key(bytes: &mut Vec<u8>, value: RawValue<'_>, order: &ValueOr
     JoinKey::from_slice(bytes)
 }
 
-/// Visits each value at `path` that the document can be joined on, expanding arrays. Returns false
-/// if there are none.
+/// Visits the join values at `path`, expanding arrays. Returns false if there are none.
 pub(super) fn visit_join_values(
     path: &FieldPath,
     doc: RawDoc<'_>,

@@ -100,7 +100,7 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
             bracket.high = operand.clone();
             bracket.high_included = op == Op::Lte;
             if value.is_number() {
-                // NaN sorts below all numbers but does not compare as less than any.
+                // Exclude NaN: it sorts below all numbers but never matches `$lt`.
                 bracket.low = RawValue::Double(f64::NEG_INFINITY).into();
             }
         }
@@ -180,8 +180,7 @@ fn of_negation(inner: &Predicate, field_info: IndexedFieldInfo<'_>) -> Option<In
         Predicate::Compare(compare) if compare.op() == Op::Eq => {
             vec![field_info.indexed(compare.operand(), compare.order())?]
         }
-        // A comparison with an ordinary scalar has exact index bounds, so the bounds of its
-        // negation are the complement of those.
+        // A scalar comparison has exact index bounds, so negating it complements them.
         Predicate::Compare(compare) if is_plain(compare.operand().value()) => {
             return Some(of_predicate(inner, field_info)?.complement());
         }

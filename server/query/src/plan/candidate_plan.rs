@@ -73,8 +73,8 @@ pub(super) enum PlanTarget<'i> {
         at: usize,
         index: Cow<'i, IndexDescription>,
         scan: ScanBounds,
-        /// Number of leading index fields for which each value gets its own scan. The scans are
-        /// merge-sorted on the remaining fields.
+        /// Number of leading index fields expanded into one scan per value, for a merge sort on the
+        /// remaining fields.
         exploded_fields: usize,
         covered_fields: Option<CoveredFields>,
     },
@@ -160,8 +160,8 @@ impl<'i> CandidatePlan<'i> {
             && others.iter().all(|bound| own.contains(bound))
     }
 
-    /// Returns the path and index bounds of each leading equality field and of the next field.
-    /// Returns `None` unless the plan is a single scan.
+    /// Returns the paths and bounds of the equality prefix and of the field after it. Returns
+    /// `None` unless the plan is a single scan.
     fn bounds(&self) -> Option<Vec<(&str, &Intervals)>> {
         let (index, scan) = match &self.target {
             PlanTarget::Rows { scan, .. } => (&*ROWS, scan),

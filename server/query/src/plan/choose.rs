@@ -41,7 +41,7 @@ pub(super) struct PlannerInput<'q> {
     numbers: Option<&'q dyn IndexStatistics>,
 }
 
-/// Chooses a plan for `filter`, providing the order of `sort` where that is cheap.
+/// Chooses a plan for `filter`, preferring one that cheaply provides the sort order.
 pub fn choose(
     filter: &Filter,
     sort: Option<&[(String, i32)]>,
@@ -280,8 +280,8 @@ impl<'q> PlannerInput<'q> {
         scan.direction(index, self.sort, ScanOrdering { ends_in_id, ..manner })
     }
 
-    /// Finds how an index scan can provide the sort order. Returns the number of leading fields to
-    /// explode into merge-sorted scans, and whether to scan backwards.
+    /// Finds an index scan order that satisfies the sort. Returns how many leading fields to split
+    /// into one scan per value (for a merge sort), and whether to scan backwards.
     pub(super) fn order(
         self,
         scan: &ScanBounds,
@@ -456,8 +456,8 @@ impl<'q> PlannerInput<'q> {
         }))
     }
 
-    /// Plans one `$or` branch as sorted index scans that can be merged with the first branch's
-    /// plan. Also returns the number of scans.
+    /// Plans an `$or` branch as index scans in the same sort order as the first branch. Also
+    /// returns the number of scans.
     fn sorted_branch(
         self,
         conditions: &PlannerPredicates<'_>,

@@ -29,8 +29,8 @@ pub trait IndexStatistics: Debug {
 
     fn documents(&self) -> Result<u64>;
 
-    /// Returns the recent number of keys and documents examined by queries of this shape, if known.
-    /// Called once per query that has several candidates.
+    /// Returns how many keys and documents recent queries of this shape examined, if known. Called
+    /// once per query with several candidate plans.
     fn usual_work(&self) -> Option<u64>;
 
     /// Runs a plan until it finds enough matches or reaches the limit on examined documents.
@@ -43,11 +43,11 @@ pub struct PlanTrial {
     pub matching: u64,
 }
 
-/// If the top-ranked plan scans fewer keys than this, the others are not measured.
+/// If the top-ranked plan scans fewer keys than this, it is chosen without estimating other plans.
 const FEW: u64 = 64;
 
-/// Maximum index keys counted for all candidates in the last estimation round (about 1 ms). Earlier
-/// rounds add about a third.
+/// Maximum number of index keys that the last estimation round counts over all candidate plans
+/// (about 1 ms of work).
 const COUNTED_MAX: u64 = 8192;
 
 /// Maximum number of candidates compared, taken in rank order.
@@ -121,7 +121,7 @@ fn cheapest(
     let worth = counting_budget(contenders.len(), documents, wanted, usual_work);
     measure(&mut contenders, documents, worth)?;
     let bounded = contenders.iter().filter(|contender| contender.is_bounded);
-    // The smallest bounded index scan gives an upper bound on the number of matches.
+    // No more documents can match than the shortest bounded index scan reads.
     let matching = bounded.map(|contender| contender.length).min().unwrap_or(documents).max(1);
     for contender in &mut contenders {
         contender.cost = contender.expected_cost(matching, sorts, wanted);
@@ -163,9 +163,8 @@ fn best_intersection(
     Some((common.saturating_add(keys / KEYS_FOR_DOCUMENT), [first.position, second.position]))
 }
 
-/// Selects the candidate plans whose cost is worth measuring: those with index bounds, covered
-/// plans and, if the query has a limit, those that provide the sort. Returns an empty list if the
-/// best plan is already clear.
+/// Selects the plans whose cost is worth measuring: bounded plans, covered plans and, with a limit,
+/// plans that provide the sort order. Empty if the best plan is already clear.
 fn contenders<'w>(
     plans: &[CandidatePlan<'_>],
     ends_early: bool,
@@ -206,8 +205,8 @@ fn counting_budget(
     wanted: Option<u64>,
     usual_work: Option<u64>,
 ) -> u64 {
-    // Counting more than sqrt(limit * documents) keys is pointless: with that many matches,
-    // scanning an index in sort order until the limit is reached is cheaper.
+    // Stop counting at `sqrt(limit * documents)` keys. With more matches, scanning an index in sort
+    // order is cheaper.
     let is_enough = wanted.map_or(u64::MAX, |wanted| wanted.saturating_mul(documents).isqrt());
     let affordable = usual_work.map_or(COUNTED_MAX, |work| work.min(COUNTED_MAX));
     let each = affordable / u64::try_from(plans).unwrap_or(u64::MAX).max(1);
@@ -354,8 +353,6 @@ mod tests {
         planned(filter, sort, &indexes, &options).chars().take(1).collect()
     }
 
-    /// Returns the index chosen for a query with limit 10, and the number of documents examined in
-    /// trial runs. `before` gives each index's position of the first match.
     fn chosen_by_trial(
         filter: &Document,
         sort: &Document,
@@ -376,8 +373,7 @@ mod tests {
         assert_eq!(by(both(), [100, 500_000, 0]), "a");
         assert_eq!(by(both(), [500_000, 200_000, 0]), "b");
         assert_eq!(by(doc! {"a": 1, "b": {"$gt": 2}}, [500_000, 100, 0]), "b");
-        // The plan that the heuristic rules rank first is kept if another plan reads only slightly
-        // fewer keys.
+        // A slightly lower key count does not override the rule-based ranking.
         assert_eq!(by(both(), [110, 100, 0]), "a");
         assert_eq!(by(both(), [60, 2, 0]), "a");
     }
@@ -395,8 +391,8 @@ mod tests {
         let most = 1_000_000;
         let both = "both a_1: a: [1, 1] and b_1: b: [2, 2]";
         assert_eq!(plan([20_000, 10_000, most], None), both);
-        // The planner does not intersect indexes if the intersection would still fetch half the
-        // documents, or if one index scan is short anyway.
+        // No index intersection if it would fetch half the documents, or if one index is already
+        // selective.
         assert_eq!(plan([600_000, 400_000, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 900, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 10_000, most], Some(5)), "b_1: b: [2, 2]");

@@ -59,8 +59,8 @@ pub(super) fn covered_fields(
     }
     let paths = fields.iter().enumerate().filter(|(n, _)| covered_fields.has(*n));
     let paths: Vec<&str> = paths.map(|(_, field)| &*field.path).collect();
-    // The query cannot be covered if it needs `_id` and its result exposes field order, because an
-    // index entry does not record where `_id` is in the document.
+    // An index entry does not record the position of `_id` in the document, so it cannot supply
+    // `_id` if field order matters.
     let has_order = !(covered_fields.id && needed.exposes_field_order());
     (has_order && are_adjacent(&paths)).then_some(covered_fields)
 }

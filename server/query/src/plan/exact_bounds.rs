@@ -13,8 +13,8 @@ use crate::filter::{FieldPredicate, Filter, FilterNode, Predicate};
 use quire_keys::{FieldOrder, IndexKind};
 
 impl QueryPlan {
-    /// Returns whether the plan is a single index scan in which every key belongs to a different
-    /// document that matches the filter. `indexes` is the list from which the plan was chosen.
+    /// Returns whether the plan is a single index scan that yields exactly one key per matching
+    /// document.
     pub fn is_exact_index_scan(&self, filter: &Filter, indexes: &[IndexDescription]) -> bool {
         let AccessPath::Index(scan) = &self.access else { return false };
         let Some(index) = indexes.get(scan.index) else { return false };
@@ -22,7 +22,7 @@ impl QueryPlan {
         is_exact && bounds_imply_filter(filter, index, &scan.bounds)
     }
 
-    /// Returns whether the plan scans `_id` ranges in which every row matches.
+    /// Returns whether every row in the plan's `_id` ranges matches the filter.
     pub fn has_only_matching_rows(&self, filter: &Filter) -> bool {
         match &self.access {
             AccessPath::RowRanges { bounds, .. } => bounds_imply_filter(filter, &ROWS, bounds),

@@ -84,7 +84,6 @@ pub(crate) fn unknown_index_error(namespace: &str, filter: &Filter) -> CommandEr
     planner_error(namespace, filter, "hint provided does not correspond to an existing index")
 }
 
-/// Returns the error for a hinted index that cannot answer the query.
 pub(crate) fn unusable_index_error(namespace: &str, filter: &Filter) -> CommandError {
     let error = planner_error(namespace, filter, "No query solutions");
     CommandError::new(Code::NoQueryExecutionPlans, error.message())

@@ -1,8 +1,7 @@
 //! Decides whether a query's predicates imply the filter of a partial index.
 //!
-//! The test is sound but incomplete: it succeeds only if every matching document is in the index.
-//! For predicates on the same path, it checks that every value accepted by one is accepted by the
-//! other.
+//! The test is sound but incomplete: it may miss an implication, but succeeds only if every
+//! matching document is in the index.
 
 use super::predicates::PlannerPredicates;
 use crate::filter::{FieldPredicate, FilterNode, Op, Operand, Predicate, is_nan};
@@ -90,7 +89,8 @@ fn predicate_implies(known: &Predicate, wanted: &Predicate) -> bool {
     }
 }
 
-/// Returns whether the predicate treats values alike if they are equal under the given collation.
+/// Returns whether the predicate gives the same result for values that are equal under this
+/// collation.
 fn is_by_same_order(known: &ValueOrder, wanted: &Predicate) -> bool {
     known.collation().is_none()
         || match wanted {
@@ -102,15 +102,14 @@ fn is_by_same_order(known: &ValueOrder, wanted: &Predicate) -> bool {
         }
 }
 
-/// Returns whether this is the kind of predicate that matches a document as soon as any one value
-/// on the path satisfies it.
+/// Returns whether one matching value on the path is enough to satisfy the predicate.
 fn is_value_test(predicate: &Predicate) -> bool {
     !matches!(predicate, Predicate::Not(_) | Predicate::All(_) | Predicate::Never)
 }
 
 /// Returns whether equality with the value implies the predicate.
 fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
-    // A query for null also matches missing fields, so the predicate `wanted` must too.
+    // Equality with null also matches missing fields, so the implied predicate must match them too.
     let missing_too = value.tag() == 0x0A;
     let single = matches!(
         wanted,

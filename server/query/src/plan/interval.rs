@@ -8,7 +8,6 @@ use crate::filter::Operand;
 use quire_bson::RawValue;
 use std::cmp::Ordering;
 
-/// An interval of values between two bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interval {
     pub(crate) low: Operand,

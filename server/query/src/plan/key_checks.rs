@@ -94,8 +94,8 @@ fn seek_key_after(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u
     }
 }
 
-/// Returns the key to seek to in a backward scan: `prefix` plus the end of the last range before
-/// `value`, or just `prefix` if there is no such range.
+/// Returns the seek key for a backward scan: `prefix` followed by the upper bound of the last range
+/// before `value`, if any.
 fn seek_key_before(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
     let after = ranges.partition_point(|range| ranges::start(range) <= value);
     match after.checked_sub(1).and_then(|last| ranges.get(last)).map(|last| &last.upper) {
@@ -116,12 +116,10 @@ fn cell_in(key: &[u8], position: usize) -> Option<i64> {
     split(rest).and_then(|(cell, _)| decode_integer(cell))
 }
 
-/// Splits a key into its first field and the rest.
 fn split(key: &[u8]) -> Option<(&[u8], &[u8])> {
     key.split_at_checked(skip_value(key)?)
 }
 
-/// Returns whether `value` is in one of the sorted, disjoint `ranges`.
 fn is_in(value: &[u8], ranges: &[Range]) -> bool {
     let after = ranges.partition_point(|range| ranges::start(range) <= value);
     after.checked_sub(1).and_then(|last| ranges.get(last)).is_some_and(|last| last.contains(value))

@@ -21,8 +21,7 @@ pub struct KeyFilter {
 
 impl QueryPlan {
     /// For a single index scan, returns the predicates of `filter` that can be evaluated on index
-    /// entries and are not already enforced by the index bounds. `is_by_id` is true if documents
-    /// are stored by `_id`.
+    /// entries and that the index bounds do not already enforce.
     pub fn key_filter(
         &self,
         filter: &Filter,
@@ -55,8 +54,7 @@ impl QueryPlan {
     }
 }
 
-/// Returns whether evaluating a predicate on index entries could reject keys that are within the
-/// bounds.
+/// Returns whether the predicate could reject index entries that are within the scan bounds.
 fn is_residual(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> bool {
     let is_residual_field = |field: &FieldPredicate| {
         let path = field.path.as_str();

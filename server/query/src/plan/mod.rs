@@ -96,15 +96,13 @@ pub struct MergedScan {
 
 #[derive(Clone, Debug)]
 pub struct IndexScan {
-    /// The index's position in the planner's list of indexes.
     pub index: usize,
-    /// The key ranges to scan. Each key starts with the index's first field, without any storage
-    /// prefix. An unbounded range stops at the start or end of the index.
+    /// The index key ranges to scan, without the storage prefix.
     pub ranges: Vec<Range>,
     /// Index bounds that the key ranges cannot express, and that are therefore checked on each key.
     pub checks: KeyChecks,
     pub backwards: bool,
-    /// True if a document can have several matching entries, so results must be deduplicated.
+    /// True if several index entries can refer to one document, so results must be deduplicated.
     pub repeats: bool,
     /// For a covered query, the fields to read from index entries instead of documents.
     pub covered_fields: Option<CoveredFields>,

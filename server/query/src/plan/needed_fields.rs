@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 /// the filter and the projection.
 const FIELDS_MAX: usize = 64;
 
-/// Limit on the bytes that subpaths (`a.b`, `a.c`) spend repeating their parent's name. Beyond it,
-/// the whole parent field is treated as needed.
+/// Maximum bytes of repeated parent names in subpaths such as `a.b` and `a.c`. Above this, the
+/// whole parent field counts as needed.
 const REPEATED_BYTES_MAX: usize = 64 << 10;
 
 /// The paths that a query reads: top-level fields, or their direct subfields.
@@ -27,8 +27,8 @@ pub struct NeededFields {
 }
 
 impl NeededFields {
-    /// Returns the paths that a query's filter and output need, or `None` if it may need the whole
-    /// document. `below` maps each top-level output field to its needed subfields.
+    /// Returns the paths that a query reads, or `None` if it may need the whole document. The
+    /// `below` callback returns the needed subfields of a top-level output field.
     pub(crate) fn of(
         fields: &FieldSet,
         below: impl Fn(&str) -> FieldSet,
@@ -60,7 +60,6 @@ impl NeededFields {
         Some(NeededFields { paths, exposes_field_order: others.count() > 1 })
     }
 
-    /// Returns the fields needed to count the documents that match `filter`.
     pub fn of_filter(filter: &Filter) -> Option<NeededFields> {
         NeededFields::of(&FieldSet::NONE, |_| FieldSet::NONE, filter)
     }

@@ -9,8 +9,7 @@ pub(crate) struct KeyField<'a> {
     pub(crate) order: FieldOrder,
     /// True if all scanned keys have the same value in this field.
     pub(crate) fixed: bool,
-    /// True if the field's value in the index key is the value by which the document sorts. False
-    /// for a multikey field.
+    /// True if index order on this field equals sort order. False for a multikey field.
     pub(crate) sorts: bool,
     /// True if no two documents have the same value in this field.
     pub(crate) unique: bool,

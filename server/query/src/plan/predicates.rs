@@ -1,8 +1,7 @@
-//! Extracts the indexable predicates of a filter.
+//! Extracts the indexable predicates that every match of a filter must satisfy.
 //!
-//! Collects the predicates that must all hold, each with its path. Predicates under `$elemMatch`
-//! record which one they belong to, because only predicates of the same `$elemMatch` are guaranteed
-//! to match the same array element.
+//! A predicate records its enclosing `$elemMatch`, because only predicates in the same `$elemMatch`
+//! must match the same array element.
 
 use super::expr_bounds::{self, ExprComparison};
 use super::or_to_in;
@@ -30,7 +29,7 @@ pub(crate) struct IndexablePredicate<'f> {
 pub(crate) struct ElemMatchScope {
     /// Identifies the `$elemMatch` within the filter.
     id: usize,
-    /// Number of components in the path to the array.
+    /// Number of components in the array's field path.
     pub(crate) components: usize,
     /// True for the value form `{$elemMatch: {$gt: 1}}`, whose predicates all test the same value.
     pub(crate) same_value: bool,
@@ -42,7 +41,7 @@ pub(crate) struct PlannerPredicates<'f> {
     pub(crate) candidates: Vec<IndexablePredicate<'f>>,
     pub(crate) text: Option<&'f TextCondition>,
     pub(crate) near: Option<&'f NearCondition>,
-    /// Indexable comparisons from `$expr`, which use the collation in `order`.
+    /// Indexable comparisons from `$expr`.
     pub(crate) expr_comparisons: Vec<ExprComparison>,
     pub(crate) order: ValueOrder,
     /// The branches of each `$or` in the conjunction.

@@ -16,8 +16,7 @@ use crate::filter::Predicate;
 use quire_geometry::GeoCellFilter;
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec};
 
-/// Bounds for a synthetic key field that is not a document value: a text term, a geospatial cell or
-/// a wildcard path.
+/// Bounds for a computed index field: a text term, a geospatial cell or a wildcard path.
 pub(crate) struct SyntheticField {
     pub(crate) at: usize,
     pub(crate) intervals: Intervals,
@@ -64,7 +63,7 @@ pub(crate) fn of_index(
     of_index_with(conditions, index, None)
 }
 
-/// Like `of_index`, with explicit bounds for a synthetic key field, such as a text index's term.
+/// Like `of_index`, with explicit bounds for a generated key field, such as a text index term.
 pub(crate) fn of_index_with(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -86,7 +85,6 @@ pub(crate) fn of_hinted_index(
     }
 }
 
-/// Returns the bounds of a full index scan.
 pub(crate) fn unbounded(index: &IndexDescription) -> ScanBounds {
     ScanBounds {
         bounds: vec![Intervals::all(); index.spec.fields.len()],
@@ -174,8 +172,8 @@ fn choose_bounds(
     spec: &IndexSpec,
     earlier: &[(&IndexField, Option<ElemMatchScope>, bool)],
 ) -> Option<Choice> {
-    // A numeric path component can be an array index or a field name, and filters and index keys
-    // interpret it differently. A field with such a path therefore gets no bounds.
+    // Use no bounds for a path with a numeric component, which filters and index keys interpret
+    // differently (array index or field name).
     if field.has_position() {
         return None;
     }
@@ -315,8 +313,8 @@ impl ScanBounds {
             keys.push(KeyField {
                 path: &field.path,
                 order: field.order,
-                // A multikey field counts as constant only among the leading equality fields, where
-                // every scanned key has the same value.
+                // A multikey field has a constant value only if it is one of the index's leading
+                // equality fields.
                 fixed: is_exploded || is_same && (!multikey || n < self.fixed_fields),
                 // An index field cannot provide a sort order if it holds geospatial cells, or if
                 // each of its `$in` values is scanned separately and the results are merged.
@@ -345,7 +343,8 @@ impl ScanBounds {
         self.points_of(self.equal_fields)
     }
 
-    /// Returns the number of value combinations of this many leading index fields.
+    /// Returns the number of value combinations in the bounds of an index prefix of length
+    /// `fields`.
     pub(crate) fn points_of(&self, fields: usize) -> usize {
         let first = self.bounds.iter().take(fields);
         first.fold(1, |product, bounds| product.saturating_mul(bounds.len()))

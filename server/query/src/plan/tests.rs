@@ -130,8 +130,8 @@ fn check_sorted(filter: Document, sort: Document, indexes: &[IndexDescription], 
     assert_eq!(planned(&filter, &sort, indexes, &options()), expected, "{filter} by {sort}");
 }
 
-/// Since 9.0, a null query also matches paths with no value, which are indexed as null or undefined
-/// and may be absent from a partial index.
+/// Since 9.0, null also matches paths with no value. These are indexed as null or undefined, and a
+/// partial index may omit them.
 #[test]
 fn null_bounds_include_undefined_since_9_0() {
     let constants = Constants { vocabulary: crate::Vocabulary::V9_0, ..Constants::default() };

@@ -58,7 +58,7 @@ fn mark_contents(fields: &mut Fields) {
     }
 }
 
-/// What the projection parser has seen so far, for validating rules that involve several fields.
+/// Parser state for validating rules that involve several fields.
 #[derive(Default)]
 struct Seen {
     kind: Option<ProjectionKind>,
@@ -70,8 +70,8 @@ struct Seen {
 }
 
 impl Seen {
-    /// Decides between inclusion and exclusion when no field has settled it: the projection has
-    /// only `_id` and operators that are valid in either kind.
+    /// Chooses inclusion or exclusion for a projection that has only `_id` and operators valid in
+    /// both.
     fn ambiguous_kind(&self) -> ProjectionKind {
         let inclusion =
             if self.slice { self.id_included } else { self.elem_match || self.id_included };
@@ -177,7 +177,7 @@ impl Parser<'_> {
         if has_expr(filter) {
             return Err(CommandError::new(
                 Code::QueryFeatureNotAllowed,
-                "$expr is not allowed in the filter beside a positional projection",
+                "$expr is not allowed in the filter of a query with a positional projection",
             ));
         }
         add_at(fields, part.before, Node::Positional)?;
@@ -352,7 +352,7 @@ fn level_at<'f>(fields: &'f mut Fields, path: &str) -> Result<&'f mut Fields> {
     descend(fields, path, path)
 }
 
-/// Returns the nested projection at a prefix of `path`, creating it if needed.
+/// Returns the nested projection at `above`, a prefix of `path`, creating it if needed.
 fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mut Fields> {
     let mut level = fields;
     let mut passed = 0;

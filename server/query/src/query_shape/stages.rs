@@ -54,7 +54,7 @@ const WITH_OPTIONS: &[&str] = &[
     "$vectorSearch",
 ];
 
-/// Returns whether a stage's field names are options rather than user-defined names.
+/// Returns whether the keys in a stage's argument are option names rather than document fields.
 pub(super) fn has_options(stage: &str) -> bool {
     WITH_OPTIONS.contains(&stage)
 }
@@ -103,7 +103,7 @@ fn options(stage_options: RawDoc<'_>) -> Document {
     stage_options.iter().map(option).collect()
 }
 
-/// Returns the shape of an identifier option: a name, a list of names, or a document such as `{db,
+/// Returns the shape of an option whose value is a name, a list of names, or a document like `{db,
 /// coll}`.
 fn named(value: RawValue<'_>) -> Bson {
     match value {

@@ -14,16 +14,15 @@ const STEPS_MAX: usize = 1_000_000;
 /// Texts up to this length are searched without interruption checks.
 const SHORT_BYTES_MAX: usize = 1024;
 
-/// The size limits for each automaton that a pattern compiles to, tried from smallest to largest,
-/// and the limit for all its automata together.
+/// Size limits for one compiled automaton, tried from smallest to largest.
 const AUTOMATON_BYTES: [usize; 4] = [4 << 10, 64 << 10, 512 << 10, PROGRAM_BYTES_MAX];
 const AUTOMATA_BYTES_MAX: usize = 64 << 20;
 
 /// Estimated compiled size per pattern character. Applies only if [`may_expand`] is false.
 const BYTES_PER_CHARACTER: usize = 256;
 
-/// Whether a pattern has counted repetitions or Unicode classes, whose compiled size is not proportional
-/// to their length.
+/// Whether a pattern has counted repetitions or Unicode classes, which can compile to a
+/// disproportionate size.
 fn may_expand(text: &str) -> bool {
     let text = text.replace(r"\\", "").replace(r"\x{", "");
     ["{", r"\p", r"\P", r"\w", r"\W"].iter().any(|syntax| text.contains(syntax))

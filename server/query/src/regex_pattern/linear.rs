@@ -129,9 +129,8 @@ impl Linear {
 }
 
 impl Stopped {
-    /// Checks that the fallback regex engine may take over from the DFA. It cannot be interrupted,
-    /// so this fails if its worst-case cost exceeds `GROUP_STEPS_MAX`. Also fails if the search was
-    /// interrupted.
+    /// Checks that the uninterruptible fallback engine may replace the DFA. Fails if `steps`
+    /// exceeds `GROUP_STEPS_MAX` or the search was interrupted.
     fn check_fallback(self, steps: usize) -> Result<()> {
         match self {
             Stopped::Interrupted(error) => Err(error),

@@ -24,8 +24,8 @@ pub(super) struct TranslatedPattern {
 
 pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
     let first = Translator::new(source, flags, false).run()?;
-    // The backtracking engine has no ASCII word boundaries. If the pattern needs that engine,
-    // translate the pattern again without them.
+    // The backtracking engine does not support ASCII word boundaries, so it needs its own
+    // translation.
     if first.backtracking { Translator::new(source, flags, true).run() } else { Ok(first) }
 }
 
@@ -234,7 +234,7 @@ impl Translator {
             return Ok(());
         }
         if self.take_if("*") {
-            return Err("verbs are not supported".to_owned());
+            return Err("PCRE control verbs such as (*SKIP) are not supported".to_owned());
         }
         if !self.take_if("?") {
             self.captures += 1;
@@ -381,8 +381,8 @@ impl Translator {
         Ok(())
     }
 
-    /// Translates `\1` and similar: a backreference if the number has one digit or names a group,
-    /// and otherwise an octal character.
+    /// Translates `\N`: a backreference if N is below 10 or is an existing group's number,
+    /// otherwise an octal escape.
     fn numbered(&mut self, first: char) -> Result<(), String> {
         let start = self.at - 1;
         let mut digits = first.to_string();

@@ -12,8 +12,8 @@ use quire_keys::leading_number;
 pub(crate) struct SortBound(f64);
 
 impl SortPattern {
-    /// Returns the cutoff of a top-k sort, given the sort key of the worst document that it keeps.
-    /// Only patterns with a single field have a cutoff.
+    /// Returns the cutoff of a top-k sort. `last` is the sort key of the worst retained document.
+    /// Returns `None` for a compound sort.
     pub(crate) fn bound(&self, last: &[u8]) -> Option<SortBound> {
         self.only_field()?;
         leading_number(last).map(SortBound)

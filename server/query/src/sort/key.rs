@@ -16,7 +16,6 @@ enum Cursor<'a, 'p> {
     Value(RawValue<'a>),
     /// The subdocument reached so far, and the rest of the path, which is not empty.
     Inside(RawDoc<'a>, &'p [String]),
-    /// The array reached so far, and the rest of the path.
     Array(RawDoc<'a>, &'p [String]),
 }
 
@@ -72,8 +71,7 @@ pub(super) fn values<'a>(sort: &SortPattern, row: PipelineRow<'a>) -> Result<Vec
     Ok(best.values.unwrap_or_default())
 }
 
-/// The smallest sort key found so far among a document's array elements, stored at the end of the
-/// output buffer.
+/// Keeps the smallest of a document's candidate sort keys at the end of `out`.
 struct Best<'b, 'a> {
     sort: &'b SortPattern,
     start: usize,

@@ -84,8 +84,7 @@ pub(crate) struct SpilledPartitions {
 }
 
 impl SpilledPartitions {
-    /// Calls `take` with the key and row of each record in the next partition. Returns false if no
-    /// partition remains.
+    /// Visits each key and row of the next partition. Returns false if no partition remains.
     pub(crate) fn read_next(
         &mut self,
         take: &mut dyn FnMut(&[u8], PipelineRow<'_>) -> Result<()>,

@@ -29,7 +29,6 @@ impl SpilledRows {
         self.records.flush()
     }
 
-    /// Returns a row's size in the file.
     pub(crate) fn len_of(&self, number: usize) -> u64 {
         let start = self.offsets.get(number).copied().unwrap_or(u64::MAX);
         self.end_of(number).saturating_sub(start)

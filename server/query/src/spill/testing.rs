@@ -5,7 +5,6 @@ use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// An in-memory store that counts created and open files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemoryStore {
     pub(crate) created: Arc<AtomicUsize>,

@@ -34,15 +34,14 @@ pub(super) struct UpdateRun<'r> {
     pub(super) path: String,
     /// Number of nulls added as array padding so far.
     pub(super) padding: usize,
-    /// A lower bound on the bytes written since the update reached its first `$[]` or
-    /// `$[identifier]`, or `None` before that. These operators can write one value many times.
+    /// A lower bound on the bytes written under `$[]` or `$[identifier]`, which can repeat one
+    /// value many times. `None` until either is reached.
     pub(super) repeated: Option<usize>,
     /// The paths of the subdocuments and arrays that update operators overwrote entirely.
     pub(super) replaced_paths: ReplacedPaths,
 }
 
 impl UpdateRun<'_> {
-    /// Applies the plan to the root document. Returns whether anything changed.
     pub(super) fn document<'a>(&mut self, plan: &FieldsPlan, tree: &mut Tree<'a>) -> Result<bool> {
         let keeps_id = self.document.get("_id").is_some();
         let mut changed = false;
@@ -126,8 +125,8 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// Returns the sub-plans for each field at this level of the update, with the positional `$`
-    /// replaced by the array index that the filter matched.
+    /// Returns the update plan of each field, resolving the positional `$` to the matched array
+    /// index.
     fn children<'p>(
         &self,
         plan: &'p FieldsPlan,
@@ -335,7 +334,7 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// Returns the plan for one element, merging the plans of all identifiers that match it.
+    /// Returns the update plan for an array element, merged from all array filters that match it.
     fn child_for<'p>(
         &self,
         plan: &'p ElementsPlan,

@@ -45,7 +45,6 @@ pub struct UpdateOptions<'a> {
     pub multi: bool,
 }
 
-/// The result of applying an update to a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdateOutcome {
     NoChange,
@@ -111,7 +110,7 @@ impl Update {
     }
 
     /// Parses the `o` field of an oplog insert or update: a full document, a diff, or pre-5.0
-    /// update operators. Empty timestamps in full documents and diffs are not filled in.
+    /// update operators. Full documents and diffs keep `Timestamp(0, 0)` as is.
     pub fn from_oplog(o: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
         let form = match (o.get("$v"), o.get("diff")) {
             // If the oplog entry's `o` field contains `_id`, it is a full document, even if it also
@@ -205,8 +204,8 @@ impl Update {
         Ok(fill_timestamps(made.as_raw(), &self.constants).unwrap_or(made))
     }
 
-    /// Returns the updated document and the paths of nested values that operators overwrote
-    /// entirely, or `None` if the update is known to change nothing.
+    /// Returns the updated document and the paths of overwritten nested values, or `None` for a
+    /// known no-op.
     fn changed(
         &self,
         doc: RawDoc<'_>,

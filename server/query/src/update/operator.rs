@@ -34,7 +34,6 @@ pub(super) trait UpdateOperator: Debug + Send + Sync {
     }
 }
 
-/// How an update operator changed a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OperatorChange {
     None,
@@ -90,7 +89,7 @@ impl<'a> Argument<'a> {
     }
 }
 
-/// The operators that one argument expands to, each with its path. Only `$rename` expands to two.
+/// The (path, operator) pairs parsed from one argument. Only `$rename` yields two.
 pub(super) type ParsedOperator = Vec<(String, Arc<dyn UpdateOperator>)>;
 
 pub(super) fn one(
@@ -109,7 +108,6 @@ pub(super) fn replace(current: &mut Tree<'_>, value: &TreeValue) -> OperatorChan
     OperatorChange::Changed
 }
 
-/// Returns the number if it is integral and fits in an int64.
 pub(super) fn exact_integer(value: RawValue<'_>) -> Option<i64> {
     /// 2^63, the smallest double too large for an int64.
     const BOUND: f64 = 9_223_372_036_854_775_808.0;

@@ -36,8 +36,7 @@ pub fn fill_timestamps(doc: RawDoc<'_>, constants: &Constants) -> Option<DocBuf>
     Some(out.finish())
 }
 
-/// Returns whether a field other than `_id` is `Timestamp(0, 0)`. Tests the raw bytes, because it
-/// runs on every field of every stored document.
+/// Returns whether a field other than `_id` is `Timestamp(0, 0)`. Compares raw bytes for speed.
 fn is_empty_timestamp(element: RawElement<'_>) -> bool {
     element.tag() == TIMESTAMP && element.value_bytes() == [0; 8] && element.key_bytes() != b"_id"
 }

@@ -154,7 +154,6 @@ const ARRAY: u8 = 0x04;
 impl<'a> Tree<'a> {
     pub(super) const NULL: Tree<'static> = Tree::Raw { tag: 0x0A, bytes: &[] };
 
-    /// Wraps a document without expanding any field.
     pub(super) fn of_document(doc: RawDoc<'a>) -> Tree<'a> {
         Tree::Document(TreeFields::new(Vec::new(), doc.iter()))
     }
@@ -183,7 +182,6 @@ impl<'a> Tree<'a> {
         self.tag() == ARRAY
     }
 
-    /// Returns whether the value is a document or an array.
     pub(super) fn is_nested(&self) -> bool {
         matches!(self.tag(), DOCUMENT | ARRAY)
     }

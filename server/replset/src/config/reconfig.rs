@@ -20,7 +20,7 @@ const FORCED_JUMP_SPAN: u32 = 100_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Force {
     Safe,
-    /// A forced reconfiguration, with random bits for the version increment.
+    /// A forced reconfiguration. The value randomises the version increment.
     Forced(u32),
 }
 
@@ -37,7 +37,7 @@ pub struct Reconfig<'a> {
 
 impl Reconfig<'_> {
     /// Validates the proposed configuration and marks new voters as `newlyAdded`. Also returns this
-    /// member's index in it.
+    /// member's position in `members`.
     pub fn check(&self, proposed: RawDoc<'_>) -> Result<(ReplicaSetConfig, usize)> {
         let mut next =
             ReplicaSetConfig::parse(proposed).map_err(|error| invalid(error.message()))?;
@@ -66,13 +66,13 @@ impl Reconfig<'_> {
             }
         }
         for member in &mut next.members {
-            // Members are matched by `_id`. If a changed address leads to a different server, that
-            // is detected later from its Raft node id.
+            // Match members by `_id`. A different server at a member's new address is detected
+            // later, by its Raft node id.
             let old = self.current.member(member.id);
             let waits = match (old, self.force) {
                 (Some(old), _) => old.newly_added,
                 (None, Force::Safe) => true,
-                // A forced reconfiguration has no majority to wait for, so votes count immediately.
+                // A forced reconfiguration lets new members vote immediately.
                 (None, Force::Forced(_)) => false,
             };
             member.newly_added = waits && member.has_vote && !member.arbiter_only;

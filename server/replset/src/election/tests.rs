@@ -1,6 +1,6 @@
 use super::{
     Abstention, CandidacyMode, CandidateStatus, ElectionReason, Follower, rank, successor,
-    takeover_delay_millis, timeout_millis,
+    takeover_delay_millis,
 };
 use crate::config::tests::{parsed, with_members};
 use crate::config::{MemberId, ReplicaSetConfig};
@@ -83,25 +83,6 @@ fn rank_counts_live_higher_priority_members() {
     };
     assert_eq!(ranks(|_| true), [0, 1, 1, 3, 3, 3, 3]);
     assert_eq!(ranks(|member| member != 0), [0, 0, 0, 2, 2, 2, 2]);
-}
-
-#[test]
-fn equal_priorities_have_equal_timeouts() {
-    let config = parsed(with_members(&[doc! {}, doc! {}, doc! {}]));
-    for own in &config.members {
-        assert_eq!(timeout_millis(&config, rank(&config, own, |_| true)), 1000);
-    }
-}
-
-#[test]
-fn rank_step_exceeds_jitter() {
-    let config = config();
-    let waits: Vec<u64> = (0..6).map(|rank| timeout_millis(&config, rank)).collect();
-    assert_eq!(waits, [1000, 1250, 1500, 1750, 2000, 2250]);
-    let jitter = |wait: u64| {
-        u64::try_from(config.settings.election_timeout_millis).unwrap() * 15 / 100 + wait
-    };
-    assert!(waits.windows(2).all(|pair| jitter(pair[0]) < pair[1]));
 }
 
 #[test]

@@ -35,7 +35,6 @@ impl ReplicaSet {
         self.cluster_time_at(self.operation_time())
     }
 
-    /// Returns `$clusterTime`, given an operation time that the caller has already read.
     pub fn cluster_time_at(&self, operation_time: Timestamp) -> Timestamp {
         to_bson(from_bson(operation_time).max(self.seen()))
     }
@@ -51,8 +50,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Records a cluster time from a client that may not advance it. The time may come from another
-    /// member, so reads may wait for it.
+    /// Records a client's unverified cluster time without advancing this member's. Reads may wait
+    /// for that time, since another member may have issued it.
     pub fn note_unverified_time(&self, time: Timestamp) -> Result<()> {
         self.check_drift(time)?;
         self.unverified_time.fetch_max(from_bson(time), Ordering::AcqRel);

@@ -100,8 +100,8 @@ impl ReplicaSet {
         // Prefer a seed host as this member's own address, since peers use that name. The machine's
         // host name may be unreachable.
         let seeds_are_local = founding.seeds.iter().any(HostPort::is_localhost);
-        // Choose an address of the same kind as the seed hosts, because either all members or none
-        // may use localhost.
+        // Prefer localhost only if a seed host uses it: either all members use localhost or none
+        // do.
         let names = match seeds_are_local {
             true => [&local, &founding.address],
             false => [&founding.address, &local],

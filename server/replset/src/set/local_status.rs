@@ -146,7 +146,6 @@ impl ReplicaSet {
             }
             inner.view = view;
             if membership_changed {
-                // Gossip immediately, to learn the state of new members.
                 inner.last_gossip = None;
                 inner.bound_config =
                     decode_config(&inner.view.membership).or_else(|| inner.bound_config.take());
@@ -268,7 +267,7 @@ impl ReplicaSet {
             inner.candidacy = (number, Some(candidacy));
             (number, candidacy)
         };
-        // `number` lets the Raft layer ignore this update if a newer one arrives first.
+        // The sequence number lets the Raft layer ignore out-of-order updates.
         parts.replica.set_candidacy(number, candidacy);
     }
 
@@ -285,8 +284,8 @@ impl ReplicaSet {
         let state = inner.local_status(node).state;
         let local_status = election::CandidateStatus {
             own,
-            // Evaluate a primary's eligibility for election as if it were a secondary, because
-            // eligibility matters only after it loses leadership.
+            // Treat a primary as a secondary: its eligibility matters only after it loses
+            // leadership.
             state: if state == MemberState::Primary { MemberState::Secondary } else { state },
             is_frozen: self.is_barred_from_election(inner) || inner.stepping_down,
             in_maintenance: inner.maintenance > 0,

@@ -12,15 +12,15 @@ use std::time::{Duration, Instant};
 /// snapshot reads.
 const SNAPSHOT_NOTICE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long other members keep a snapshot for every timestamp after snapshot reads were announced.
+/// How long a `SnapshotReads` notice makes other members retain snapshots.
 const SNAPSHOT_NOTICE_LIFETIME: Duration = Duration::from_secs(5);
 
-/// Time allowed for a `SnapshotReads` notice to reach the other members.
+/// Time allowed for the announcement of snapshot reads to reach the other members.
 const SNAPSHOT_NOTICE_DELAY: Duration = Duration::from_millis(25);
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerNotice {
-    /// A client is doing snapshot reads on the sender and may continue on another member.
+    /// A client is doing snapshot reads on the sending member and may switch to another member.
     SnapshotReads,
     /// A client has read the snapshot at this timestamp, and its session may continue on another
     /// member.
@@ -36,7 +36,6 @@ pub struct SessionUses {
     pub ended: Vec<SessionKey>,
 }
 
-/// The last use of a logical session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionUse {
     pub session: SessionKey,
@@ -134,8 +133,8 @@ impl PeerNotice {
 }
 
 impl ReplicaSet {
-    /// Asks the other members to retain their recent snapshots. If no such request was sent
-    /// recently, waits briefly for delivery, so that the caller's snapshot is not discarded.
+    /// Asks the other members to retain their recent snapshots. The first request after an idle
+    /// period waits briefly for delivery.
     pub async fn announce_snapshot_reads(&self) {
         let previous = {
             let mut inner = self.inner.lock();

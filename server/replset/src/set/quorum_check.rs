@@ -75,8 +75,7 @@ impl QuorumAnswers {
                 // An incompatible member is reported in preference to unreachable ones.
                 Some(Ok(identity)) => is_new(identity, host, config)?,
                 Some(Err(reason)) => unreachable_hosts.push(format!("{host} failed with {reason}")),
-                None => unreachable_hosts
-                    .push(format!("{host} failed with no reply to the quorum check")),
+                None => unreachable_hosts.push(format!("{host} did not reply to the quorum check")),
             }
         }
         if unreachable_hosts.is_empty() {

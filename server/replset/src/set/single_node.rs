@@ -41,8 +41,7 @@ impl ReplicaSet {
     ) -> ReplicaSet {
         let (node, term) = (startup.node, replica.term());
         let elected_in = i64::try_from(term.0).unwrap_or(i64::MAX);
-        // If the data came from a replica set, continue its configuration version so that drivers
-        // accept this primary.
+        // Keep any stored configuration version, so that drivers accept this primary.
         let before = BoundConfig::decode(&replica.view().membership.detail).ok();
         let config = ReplicaSetConfig {
             name: startup.name.clone(),
@@ -97,8 +96,8 @@ impl ReplicaSet {
         self.advertised.is_some()
     }
 
-    /// Returns whether Raft terms start again from the beginning when the data directory is
-    /// replaced, as on a standalone server. Such terms must not be reported to drivers.
+    /// Returns whether Raft terms reset when the data directory is replaced, as on a standalone.
+    /// Such terms must not be reported to drivers.
     pub fn has_ephemeral_terms(&self) -> bool {
         self.has_ephemeral_terms
     }

@@ -14,8 +14,7 @@ pub struct MemberStats {
     pub state: MemberState,
     /// The last applied optime, or null if unknown.
     pub op_time: OpTime,
-    /// The member's last synced log index. Only the leader knows this and `applied` for other
-    /// members.
+    /// The last synced log index. For other members, known only on the leader.
     pub durable: Option<u64>,
     pub applied: Option<u64>,
 }

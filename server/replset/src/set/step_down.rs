@@ -57,8 +57,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Returns the old and new status to announce after a step-down. If the step-down failed
-    /// (`resumed`), the old status is marked as not writable.
+    /// Returns the status change to announce after a step-down. `resumed` means that it failed and
+    /// writes are accepted again.
     fn status_transition(&self, resumed: bool) -> (super::LocalStatus, super::LocalStatus) {
         let now = self.local_status();
         let mut before = now.clone();
@@ -111,8 +111,8 @@ impl ReplicaSet {
         self.successor_with(last.0)
     }
 
-    /// Returns the best member to transfer leadership to, among those that have the log up to index
-    /// `last`.
+    /// Returns the best member to transfer leadership to, among those whose log reaches the given
+    /// index.
     fn successor_with(&self, last: u64) -> Option<RaftId> {
         let detail = self.bound_config()?;
         let own = detail.member_of(self.startup.node)?.id;
@@ -120,7 +120,6 @@ impl ReplicaSet {
         detail.node_of(next)
     }
 
-    /// Returns the primary's view of the other members.
     pub(super) fn followers(&self) -> Vec<Follower> {
         let inner = self.inner.lock();
         let Some(detail) = inner.bound_config.clone() else { return Vec::new() };
@@ -167,8 +166,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Prevents this member from standing for election for `seconds`. Zero unfreezes the member.
-    /// Returns whether `seconds` was zero.
+    /// Prevents this member from standing for election for the given time. A value of zero
+    /// unfreezes the member and returns true.
     pub fn freeze(&self, seconds: u32) -> Result<bool> {
         let local_status = self.local_status();
         if local_status.bound_config.is_none() {

@@ -124,8 +124,8 @@ impl ReplicaSet {
             }
             if self.inner.lock().view.role == Role::Leader {
                 if wanted > self.seen() {
-                    // The requested time is unverified and may be forged. If it is genuine, this
-                    // member will have reached it after a read barrier.
+                    // The requested cluster time may be forged. A read barrier brings this member
+                    // up to any genuine time.
                     self.read_barrier().await?;
                     let is_there = self.applied_time() >= wanted;
                     return if is_there {
@@ -166,8 +166,8 @@ impl ReplicaSet {
         parts.sequencer.append(vec![quire_documents::Effect::Noop { note }]).await
     }
 
-    /// Waits for a condition, rechecking after each state change or `pause`. Returns false on
-    /// timeout.
+    /// Waits for a condition, rechecking on each state change and at the interval `pause`. Returns
+    /// false on timeout.
     pub(super) async fn wait_until(
         &self,
         timeout: Duration,

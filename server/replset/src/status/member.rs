@@ -70,7 +70,6 @@ fn head(member: &MemberConfig, is_up: bool, state: MemberState, uptime_secs: i64
     }
 }
 
-/// Returns an int32 if `n` fits, otherwise an int64.
 fn int(n: i64) -> Bson {
     i32::try_from(n).map_or(Bson::Int64(n), Bson::Int32)
 }
@@ -109,7 +108,6 @@ impl SelfStatus<'_> {
 }
 
 impl<'a> LastKnownStatus<'a> {
-    /// Returns the status of a peer that has never responded.
     pub fn unreachable_peer(member: &'a MemberConfig) -> LastKnownStatus<'a> {
         LastKnownStatus {
             member,

@@ -20,7 +20,6 @@ pub struct CandidateMetrics {
     pub prior_primary: Option<MemberId>,
     /// The start of the term, reported as the time at which this member became primary.
     pub term_start_millis: Option<i64>,
-    /// When majority writes became available, also reported as the time of the election.
     pub majority_available_millis: Option<i64>,
 }
 

@@ -58,7 +58,6 @@ pub struct AccessRequest<'a> {
 }
 
 impl Authorization {
-    /// Adds the privileges that a request requires.
     pub fn add_required(
         self,
         access: &AccessRequest<'_>,
@@ -116,7 +115,6 @@ impl<'a> AccessRequest<'a> {
         }
     }
 
-    /// Returns whether an option has a truthy value.
     pub fn has_flag(&self, option: &str) -> bool {
         self.body().get(option).is_some_and(crate::arguments::is_true)
     }
@@ -139,8 +137,8 @@ impl<'a> AccessRequest<'a> {
     }
 }
 
-/// Requires no privileges. Used for commands that act on the user's own resources. Only the command
-/// knows who owns a resource, so it must check access to other users' resources itself.
+/// Requires no privileges, for commands on the user's own resources. The command itself must check
+/// access to other users' resources.
 pub fn own_resources(_: &AccessRequest<'_>, _: &mut RequiredPrivileges) -> Result<()> {
     Ok(())
 }

@@ -8,7 +8,7 @@ pub enum OperationClass {
     Update,
     Delete,
     GetMore,
-    /// `bulkWrite`: each operation counts under its own class.
+    /// `bulkWrite`, whose operations are counted individually as inserts, updates or deletes.
     BulkWrite,
     Command,
 }

@@ -18,8 +18,8 @@ pub enum DataUse {
     Lists,
     /// The command only reads documents.
     Reads(ReadLevels),
-    /// Reads documents, and also writes if the function returns true for the request. Accepted
-    /// wherever reads are; writing requests are forwarded to the primary.
+    /// Reads documents. If the function returns true for a request, that request also writes and is
+    /// forwarded to the primary.
     ReadsOrWrites(ReadLevels, fn(RawDoc<'_>) -> bool),
     /// Explains how another command would read or write.
     Explains,

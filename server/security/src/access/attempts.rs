@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 const UNDELAYED_PER_USER: u32 = 10;
 const UNDELAYED_PER_ADDRESS: u32 = 100;
 
-/// The interval between two delayed replies to failed logins.
+/// Throttled replies to failed logins are queued, and sent this far apart.
 const DELAY_STEP: Duration = Duration::from_millis(200);
 
 /// The failure count resets after this long without another failure.

@@ -41,8 +41,7 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
         return Err(CommandError::new(Code::Unauthorized, message));
     };
     if rights.is_expected {
-        // Decide now whether this member must store the initial user (given at startup), before
-        // that user can create others.
+        // Decide whether the initial user must be stored before that user can create other users.
         needs_first_user(security)?;
     }
     let login = client.login.current();

@@ -28,25 +28,23 @@ pub struct AccessControl {
 /// The initial user, who may log in before the user document exists; see `first_user`.
 #[derive(Default)]
 pub(super) struct ExpectedUser {
-    /// The initial user's in-memory record. Cleared when no longer needed, so that dropping the
-    /// stored user does not revive it.
+    /// The initial user's in-memory record. It must be cleared once unneeded, or it would outlive a
+    /// `dropUser`.
     pub(super) record: Mutex<Option<UserRecord>>,
-    /// True if this member was primary while no user existed. It must then store the initial user,
-    /// even if other users have been created since.
+    /// True if this member was primary while no user existed. The member must then store the
+    /// initial user, even if other users now exist.
     pub(super) is_created_here: AtomicBool,
 }
 
 impl ExpectedUser {
-    /// Returns whether this member must store the initial user given at startup. If not, a stored
-    /// user of that name may have a different password.
+    /// Returns whether this member must store the initial user given at startup.
     pub(super) fn is_created_here(&self) -> bool {
         self.is_created_here.load(Ordering::SeqCst)
     }
 }
 
 impl AccessControl {
-    /// `members` holds the keys that authenticate replica set members. During `transitionToAuth`,
-    /// logins work but `is_enforced` is false.
+    /// `is_enforced` is false during `transitionToAuth`, when logins work but are optional.
     pub fn new(is_enforced: bool, members: MemberKeys) -> AccessControl {
         AccessControl { is_enforced, members, ..AccessControl::default() }
     }
@@ -65,7 +63,6 @@ impl AccessControl {
         !self.members.is_empty() && MemberKeys::is_name(user)
     }
 
-    /// Returns whether no user or role exists yet.
     pub(super) fn awaits_first_user(&self, documents: &Documents) -> Result<bool> {
         if self.has_users.load(Ordering::Relaxed) {
             return Ok(false);

@@ -1,8 +1,7 @@
 //! The initial user, which is configured at startup and can log in before its user document exists.
 //!
-//! Only a primary can write that document, but with MongoDB's Docker image, clients must log in as
-//! this user to initiate the replica set. A member that joins a replica set accepts this login
-//! until it has replicated the set's users.
+//! Only a primary can write that document, but with MongoDB's Docker image this user initiates the
+//! replica set. A joining member accepts the login until it has replicated the stored users.
 
 use super::rights::{read_user, rights};
 use super::sasl::salt;
@@ -78,8 +77,8 @@ pub(super) fn current_rights(
     granted: Option<&[RoleName]>,
 ) -> Result<(u64, Option<Arc<AccessRights>>)> {
     let documents = &security.groups.metadata().documents;
-    // Read the version counter before the users and roles, so that any later change to them
-    // triggers another lookup.
+    // Read the version first, so that a concurrent change to users or roles triggers another
+    // lookup.
     let version = documents.server_data_version();
     let Some(record) = expected_record(security, name)? else {
         return security.access.rights.lookup(documents, name, granted);

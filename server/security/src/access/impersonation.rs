@@ -31,7 +31,7 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     });
 }
 
-/// Restores the connection's internal member login when the forwarded command ends.
+/// Guard that ends impersonation on drop by logging the connection back in as the internal user.
 pub struct Impersonation<'a> {
     client: &'a Client,
     member: Arc<LoggedIn>,
@@ -63,8 +63,8 @@ pub fn impersonate<'a>(
     if MemberKeys::is_name(&name) {
         return Ok(None);
     }
-    // Prefer the stored user document: this member may have applied a revocation that the sender
-    // has not. The forwarded roles apply only when they come from a certificate or token.
+    // Look up the user's roles locally, since this member may have applied a revocation that the
+    // sender has not. Use forwarded roles only for certificate and token logins.
     let (id, granted) = match audit.get(USER_ID) {
         Some(RawValue::Binary { bytes, .. }) => (bytes.try_into().ok(), None),
         Some(_) => return Err(malformed()),

@@ -105,7 +105,6 @@ impl ProviderKeys {
         failed
     }
 
-    /// Fetches the keys of every issuer once.
     pub async fn fetch_all(&self, host: &dyn Host) {
         for issuer in &self.issuers {
             issuer.fetch(host).await;
@@ -166,8 +165,8 @@ impl IssuerKeys {
         race(self.fetch_finished.changed_since(answers), host.sleep(FETCH_WAIT_MAX)).await;
     }
 
-    /// Fetches the issuer's signing keys. Returns how many refreshes had been requested when the
-    /// fetch began, and the delay until the next fetch.
+    /// Fetches the issuer's signing keys. Returns the refresh request count at the start, and the
+    /// delay until the next fetch.
     async fn fetch(&self, host: &dyn Host) -> (u64, Duration) {
         let refresh_requested = {
             let mut published = self.published.lock();

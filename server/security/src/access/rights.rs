@@ -30,9 +30,8 @@ pub(super) struct RightsCache {
 }
 
 impl RightsCache {
-    /// Returns a user's current privileges (`None` if the user does not exist) and the version of
-    /// the user and role data that they reflect. A user whose roles are `granted` by a certificate
-    /// or token needs no stored document.
+    /// Returns the version of the user and role data, and the user's privileges (`None` for an
+    /// unknown user). Roles from a certificate or token need no stored user document.
     pub(super) fn lookup(
         &self,
         documents: &Documents,

@@ -228,7 +228,6 @@ impl BeforeCommand {
     }
 }
 
-/// Returns whether a collection exists. It may be in a different database from the command's.
 fn collection_exists(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
     let documents = &context.security.groups.of(namespace.database()).documents;
     documents.with_catalog(|catalog| catalog.find(namespace).is_some())

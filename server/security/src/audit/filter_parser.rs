@@ -142,7 +142,6 @@ impl<'a> AuditFilterParser<'a> {
         }
     }
 
-    /// Parses a number, `true`, `false` or `null`.
     fn scalar(&mut self) -> Result<Bson, String> {
         let before = self.rest;
         let word = self.word(|ch| ch.is_alphanumeric() || "+-.".contains(ch));

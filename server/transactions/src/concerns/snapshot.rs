@@ -61,7 +61,7 @@ pub fn too_old(at: Timestamp) -> CommandError {
         Code::SnapshotTooOld,
         format!(
             "Read timestamp Timestamp({}, {}) is older than the oldest available timestamp, or \
-             lies between those that this member has kept.",
+             this member retains no snapshot at that timestamp.",
             at.time, at.increment
         ),
     )

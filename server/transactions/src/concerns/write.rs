@@ -24,8 +24,8 @@ pub(super) struct EffectiveWriteConcern {
     origin: Provenance,
 }
 
-/// Fills in the client's write concern from the default. Returns `None` if it lacks `w` and the
-/// replica set is not yet initiated.
+/// Completes the client's write concern with defaults. Returns `None` if `w` is missing and the
+/// replica set is not initiated.
 pub(super) fn choose(
     manager: &TransactionManager,
     set: &ReplicaSet,

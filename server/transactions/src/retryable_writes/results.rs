@@ -105,8 +105,8 @@ fn incomplete(what: &str) -> CommandError {
     CommandError::new(
         Code::IncompleteTransactionHistory,
         format!(
-            "cannot retry: this statement id was executed by a different command, which did not \
-             record {what}"
+            "cannot retry the write: its statement id was first used by a different command, \
+             which did not record {what}"
         ),
     )
 }

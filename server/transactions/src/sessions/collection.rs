@@ -98,8 +98,8 @@ fn deletes(
     Ok(changes)
 }
 
-/// Writes one batch of session changes. Write conflicts are ignored, because the conflicting write
-/// to a session is at least as recent.
+/// Writes one batch of session changes. Ignores write conflicts, because the competing write is at
+/// least as recent.
 async fn write_batch(
     upkeep: &SessionUpkeep<'_>,
     plan: &(dyn Fn(&Collection) -> Result<Vec<RowChange>> + Sync),

@@ -28,7 +28,6 @@ pub struct SessionUpkeep<'a> {
     pub groups: &'a GroupRouter,
     pub parameters: &'a Parameters,
     pub host: &'a dyn Host,
-    /// This field and the next two are needed to create `config.system.sessions` and its TTL index.
     pub identities: &'a dyn IdentitySource,
     pub index_builds: &'a IndexBuildRegistry,
     pub watch: Box<dyn Watch + 'a>,

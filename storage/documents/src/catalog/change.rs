@@ -146,7 +146,7 @@ impl Catalog {
             | Effect::DeleteRow { .. }
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
-            // The state machine applies snapshot operations, because they depend on stored data.
+            // The state machine handles named snapshots, because they depend on stored data.
             | Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. }
@@ -308,8 +308,7 @@ fn add_index(
     Ok(())
 }
 
-/// Returns whether the id's key range has an upper bound, which is needed to drop the range. Only
-/// the maximum id has none.
+/// Returns whether a key range with this id has an upper bound, which a range delete requires.
 pub(super) fn has_upper_bound(id: u32) -> bool {
     id != u32::MAX
 }

@@ -74,7 +74,7 @@ pub struct Collection {
 }
 
 impl Collection {
-    /// The name of the collection option that makes the log store pre-images.
+    /// The collection option that enables change stream pre-images.
     pub const IMAGES: &str = "changeStreamPreAndPostImages";
 
     /// Increments the catalog entry's version and clears the values cached from the entry. Must be

@@ -14,8 +14,8 @@ pub struct DerivedCache {
 }
 
 impl DerivedCache {
-    /// Returns the cached value, creating it with `T::default()` on first use. The first call fixes
-    /// the cache's type; a call with another type gets a default value that is not cached.
+    /// Returns the cached value, initially `T::default()`. If the cache already holds another type,
+    /// returns an uncached default.
     pub fn value<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
         let cached = self.value.get_or_init(|| Arc::new(T::default()));
         Arc::clone(cached).downcast().unwrap_or_default()

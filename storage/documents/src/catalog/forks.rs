@@ -45,9 +45,8 @@ impl Collection {
 }
 
 impl Catalog {
-    /// Creates a named snapshot of the given collections. Later writes go to new copy-on-write
-    /// layers, whose ids are allocated from `free`. A top layer that is still empty is reused
-    /// instead.
+    /// Creates a named snapshot of the given collections. Each gets a new copy-on-write layer for
+    /// later writes, unless its top layer is still empty.
     pub(crate) fn create_snapshot(
         &mut self,
         name: &Arc<str>,

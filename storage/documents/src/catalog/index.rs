@@ -17,7 +17,6 @@ pub enum IndexState {
 pub enum IndexStorage {
     /// The index needs no entries of its own, because the documents are stored by `_id`.
     Rows,
-    /// The index's entries are stored in a key range of their own.
     Entries,
     /// The index has no entries, because its type is not supported
     /// ([`quire_keys::IndexKind::Unknown`]).

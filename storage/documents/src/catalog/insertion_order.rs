@@ -21,8 +21,7 @@ pub struct InsertionOrderState {
     /// Every document inserted after this timestamp has an entry in the hidden insertion-order
     /// index.
     pub since: Timestamp,
-    /// The inclusive key range of the documents that predate the hidden insertion-order index and
-    /// are not in it yet; `None` if there are none.
+    /// The inclusive key range of the documents not yet in the insertion-order index, if any.
     pub unindexed: Option<(Vec<u8>, Vec<u8>)>,
 }
 
@@ -44,8 +43,8 @@ impl InsertionOrderState {
 }
 
 impl Collection {
-    /// Returns the hidden index that lists rows in insertion order, if the collection has one. It
-    /// reuses the id of the `_id` index, which needs no entries because rows are keyed by `_id`.
+    /// Returns the hidden index of rows in insertion order, if any. It uses the index id of the
+    /// `_id` index, which stores no entries.
     pub fn insertion_order_index(&self) -> Option<Index> {
         self.insertion_order.as_ref()?;
         Some(Index {
@@ -59,9 +58,9 @@ impl Collection {
         })
     }
 
-    /// Returns the row pointer stored in index entries. For rows inserted after the collection
-    /// began tracking insertion order, it includes the insertion timestamp, so that equal index
-    /// keys sort in insertion order.
+    /// Returns the row reference stored in index entries. If insertion order is tracked for the
+    /// row, the reference includes the insertion timestamp, so that equal index keys sort in
+    /// insertion order.
     pub(crate) fn reference<'k>(
         &self,
         inserted_at: Timestamp,

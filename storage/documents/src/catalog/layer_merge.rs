@@ -11,7 +11,7 @@ use crate::layers::KeyLayer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A merge of two adjacent, frozen copy-on-write layers that are always read together.
+/// Two adjacent read-only copy-on-write layers that can be merged, because no reader uses only one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LayerMerge {
     pub(crate) upper: KeyLayer,
@@ -29,8 +29,8 @@ impl Catalog {
         let all = self.collections().chain(saved.map(|saved| &saved.collection));
         let written: BTreeSet<KeyLayer> =
             self.collections().flat_map(|collection| collection.written_layers()).collect();
-        // Record each layer's depth and possible merge. Two layers can merge only if every
-        // collection that uses the lower one has the same upper one.
+        // Map each layer to its depth and possible merge. Two layers can merge only if they are
+        // adjacent in every collection that uses the lower one.
         let mut found: BTreeMap<KeyLayer, (usize, Option<LayerMerge>)> = BTreeMap::new();
         for stack in all.flat_map(|collection| collection.layers.values()) {
             let mut above = None;

@@ -107,7 +107,6 @@ impl ColumnBlock {
         self.spans.iter().map(|span| self.at(span))
     }
 
-    /// Returns the value of `key`, if the block contains it.
     pub(super) fn find(&self, key: &[u8]) -> Option<&[u8]> {
         let found = self.spans.binary_search_by(|span| self.at(span).0.cmp(key)).ok()?;
         self.spans.get(found).map(|span| self.at(span).1)

@@ -241,7 +241,6 @@ impl Read for ColumnBlockReader {
                 };
                 Some(layer)
             }
-            // A scan with no lower bound must decode column blocks if the key space contains any.
             Bound::Unbounded if self.block_layers.iter().any(|layer| layer.space() == space) => {
                 None
             }

@@ -41,8 +41,7 @@ pub(super) fn scale_to_integers(key_bytes: usize, entries: &mut [Vec<u8>]) -> Ve
     made
 }
 
-/// Collects the offsets of the doubles in a document that starts at offset `at`. Other entries in
-/// the block may have other data at these offsets, so the caller checks that scaling is lossless.
+/// Collects the byte offsets of the doubles in `doc`, which starts at offset `at`.
 fn find_doubles(doc: RawDoc<'_>, at: usize, found: &mut Vec<usize>) {
     let mut begin = at + 4;
     for element in doc {
@@ -62,7 +61,7 @@ fn number_at(entry: &mut [u8], begin: usize) -> Option<&mut [u8; 8]> {
     entry.get_mut(begin..)?.first_chunk_mut()
 }
 
-/// Returns the double at `begin` as a scaled, zigzag-encoded integer, if that is lossless.
+/// Scales the double at offset `begin` to a zigzag-encoded integer, if that is lossless.
 fn scaled(entry: &[u8], begin: usize, power: f64) -> Option<u64> {
     let number = f64::from_le_bytes(*entry.get(begin..)?.first_chunk()?);
     let rounded = (number * power).round();

@@ -46,8 +46,8 @@ fn measurements(values: impl IntoIterator<Item = f64>) -> Entries {
     measured.collect()
 }
 
-/// A test write to a run of consecutive keys. `DeleteAll` ends the batch, since a dropped
-/// collection's id is never reused.
+/// A write to consecutive keys. `DeleteAll` ends the batch, because collection ids are never
+/// reused.
 #[derive(Clone, Debug)]
 enum Change {
     Put(u16, u16, u8),

@@ -30,7 +30,7 @@ const SMALL_WRITE_RATIO: usize = 16;
 /// block expensive to decode.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
 
-/// Average number of new entries between checks for enough adjacent entries to form a column block.
+/// The writer tries to form a column block once per this many new entries, on average.
 const PROBE_INTERVAL: u32 = 128;
 
 /// New values by key; `None` is a delete.
@@ -94,13 +94,12 @@ struct BlockWriter<'s> {
 enum StoredNext {
     Nothing,
     Single(Vec<u8>),
-    /// The storage key and contents of the block that spans the searched key.
+    /// The block that contains the requested row, and the key under which the block is stored.
     Containing(Vec<u8>, ColumnBlock),
-    /// The first key of the next block, which starts after the key being written.
+    /// The first key of the next block after the key being written.
     BlockStart(Vec<u8>),
 }
 
-/// Preceding entries that can be packed into a new column block, and their current storage keys.
 #[derive(Default)]
 struct StoredBefore {
     entries: Vec<(Vec<u8>, Vec<u8>)>,
@@ -239,8 +238,7 @@ impl BlockWriter<'_> {
         outcome.map(|()| before)
     }
 
-    /// Writes entries in blocks of limited length, and deletes each `replaced` key that was not
-    /// overwritten.
+    /// Writes `entries` in blocks, and deletes the old keys in `replaced` that are not overwritten.
     fn put(&mut self, entries: &[KeyValue<'_>], replaced: &[Vec<u8>], most: usize) {
         let mut written = Written::new();
         for alike in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {

@@ -93,7 +93,6 @@ impl EntryNames {
         }
     }
 
-    /// Returns only the collection names that the given document writes refer to.
     pub fn subset_for(&self, effects: &[Effect]) -> EntryNames {
         let mut names = EntryNames::default();
         for id in effects.iter().filter_map(Effect::collection) {

@@ -18,15 +18,15 @@ impl DiffOnlyThreshold {
     /// (measured with `tests/bench`).
     pub const REPLICATED: DiffOnlyThreshold = DiffOnlyThreshold(4 << 10);
 
-    /// A single node logs updated documents of 512 bytes or more only as a diff, which is cheap
-    /// because it applies diffs only in crash recovery. Smaller documents would save little.
+    /// On a single node, updates of documents of 512 bytes or more are logged only as diffs. This
+    /// is cheap, because only crash recovery applies them.
     pub const SINGLE_NODE: DiffOnlyThreshold = DiffOnlyThreshold(512);
 }
 
 /// How a log entry provides an updated document: in full, or as a diff to apply to the old version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdatedRow {
-    /// The entry contains the full document and the old row's metadata.
+    /// The log entry holds the full new document and the old row's metadata.
     Full { doc: SharedDoc, before: PriorRow },
     /// Only a diff is logged. `seen` is the timestamp of the version that it applies to, and
     /// `bytes` is the new document's size. `id` holds the `_id` for oplog readers. `result` caches
@@ -44,9 +44,10 @@ pub struct RowDifference {
 }
 
 impl RowDifference {
-    /// Computes the diff between two versions of a document. `replaced_paths` lists the paths that
-    /// update operators replaced, if any. A large document is omitted from the log only if applying
-    /// the diff reproduces it exactly, which may fail if it has duplicate field names.
+    /// Computes the diff between two versions of a document.
+    ///
+    /// A large document is omitted from the log only if the diff reproduces it exactly. Duplicate
+    /// field names can prevent that.
     pub fn between(
         before: RawDoc<'_>,
         after: RawDoc<'_>,
@@ -67,7 +68,6 @@ impl RowDifference {
     }
 }
 
-/// Returns a document containing only the `_id` of `doc`.
 pub fn id_document(doc: RawDoc<'_>) -> Option<DocBuf> {
     let mut alone = DocBuilder::new();
     alone.append("_id", doc.get("_id")?);

@@ -23,12 +23,11 @@ pub const KEY_COST_MAX: usize = 64 << 20;
 /// timestamp and the storage engine's overhead.
 const ENTRY_COST: usize = 20;
 
-/// Index entries of at least this size count double if a document has several in one index, because
-/// the storage engine's block index stores long, similar keys again.
+/// Entries of this size or more cost double if a document has several in one index. The storage
+/// engine repeats long, similar keys in its block index.
 const LONG_ENTRY_BYTES: usize = 4 << 10;
 
-/// Weight of document reads in the key generation budget: reading this many bytes costs as much as
-/// generating one byte of index entries.
+/// Reading this many bytes of a document costs as much as generating one byte of index entries.
 const READ_BYTES_PER_UNIT: usize = 16;
 
 /// How much key generation work, in bytes of index entries, is done between checks for
@@ -39,7 +38,7 @@ const POLL_EVERY: usize = 64 << 10;
 #[derive(Debug, Default)]
 pub(super) struct KeyBudget {
     spent: usize,
-    /// Until `spent` reaches this total, neither the limit nor interruption needs checking.
+    /// The value of `spent` at which to next check the limit and interruption.
     checked_up_to: usize,
     may_continue: Option<fn() -> bool>,
     is_interrupted: bool,
@@ -70,8 +69,8 @@ impl KeyBudget {
         Ok(())
     }
 
-    /// Fails before encoding values that would exceed the indexing budget. With a collation,
-    /// charges their full length, since a long string can have a short collation key.
+    /// Rejects values too large for the indexing budget. With a collation, charges the input
+    /// length, since a long string can have a short collation key.
     pub(super) fn before_encoding<'v>(
         &mut self,
         order: &ValueOrder,
@@ -137,8 +136,8 @@ impl<'d> KeyGenerator<'d> {
         self
     }
 
-    /// Returns the keys for the next index, ignoring its partial filter. Indexes must be passed in
-    /// catalog order.
+    /// Returns the document's keys in `index`, ignoring any partial filter. Call this for the
+    /// indexes in catalog order.
     pub fn keys(&mut self, index: &Index) -> Result<IndexKeys, KeyError> {
         let mut keys = IndexKeys::default();
         match index.storage {

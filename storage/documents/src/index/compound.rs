@@ -5,8 +5,8 @@ use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::RawDoc;
 use quire_keys::{IndexField, IndexSpec, skip_value};
 
-/// Returns the keys of a compound index's ordinary fields (those for which `is_special` is false),
-/// and sets their bits in `multikey` if they contain arrays.
+/// Returns the keys of the fields for which `is_special` is false. Sets a bit in `multikey` for
+/// each such field that contains an array.
 pub(super) fn ordinary_field_keys(
     spec: &IndexSpec,
     is_special: impl Fn(usize) -> bool,

@@ -36,7 +36,7 @@ struct ReachedArray<'d, 'p> {
     is_single_value: bool,
 }
 
-/// An index key to search for, and a slot for the field values that produce it.
+/// An index key to search for. `values` receives the field values that produce it.
 struct TargetKey<'k> {
     key: &'k [u8],
     values: &'k mut Option<DocBuf>,
@@ -49,7 +49,7 @@ struct Expansion<'s, 'k> {
     sparse: bool,
     keys: &'k mut IndexKeys,
     budget: &'k mut KeyBudget,
-    /// The type of the document's `_id`, if types are being recorded.
+    /// The BSON type of the document's `_id`, if the index records value types.
     id_type: Option<u8>,
     target: Option<TargetKey<'k>>,
 }
@@ -103,8 +103,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.object(doc, slots, &[], 0)
     }
 
-    /// Follows each unfinished index path into this subdocument. `missing` counts the fields found
-    /// missing at outer levels.
+    /// Resolves the remaining index paths within a subdocument. `missing` counts the fields absent
+    /// at outer levels.
     fn object(
         &mut self,
         object: RawDoc<'d>,
@@ -151,7 +151,6 @@ impl<'d, 's> Expansion<'s, '_> {
         }
     }
 
-    /// Generates the keys for each element of an array.
     fn array(
         &mut self,
         reached: &ReachedArray<'d, 's>,
@@ -283,8 +282,8 @@ impl<'d, 's> Expansion<'s, '_> {
     }
 }
 
-/// Resolves a path in an array element. If the path starts with an array index, returns the
-/// precomputed `position`, or fails if the element also has a field of that name.
+/// Resolves `path` in an array element. Fails if the path's first component is both an array index
+/// and a field of the element.
 fn next<'d, 'p>(
     object: RawDoc<'d>,
     path: &'p str,

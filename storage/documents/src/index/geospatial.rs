@@ -14,13 +14,13 @@ use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
 use quire_keys::{IndexField, IndexSpec, encode_field};
 use std::collections::BTreeSet;
 
-/// This many geometry comparisons count as one byte of a document's key generation budget.
+/// This many geometry comparisons cost as much as generating one byte of index entries.
 const COMPARISONS_PER_UNIT: usize = 4;
 
-/// Bytes of coordinates that count as one byte towards the same limit.
+/// This many bytes of coordinates count as one byte of the key generation budget.
 const COORDINATE_BYTES_PER_UNIT: usize = 4;
 
-/// A function that adds the cells covering a geometry value.
+/// A function that collects the cells covering a geometry.
 pub(super) type AddCells<'c> =
     dyn Fn(RawValue<'_>, &mut BTreeSet<i64>, &mut KeyBudget) -> Result<(), KeyError> + 'c;
 
@@ -105,8 +105,8 @@ pub(super) fn add_sphere_cells(
     if is_empty_geometry(value) {
         return Ok(());
     }
-    // Set the geometry comparison limit slightly above the document's remaining indexing budget.
-    // Hitting the limit is then reported as exceeding the budget, not as invalid geometry.
+    // Allow slightly more comparisons than the budget has left, so that running out is reported as
+    // an exceeded budget, not as invalid geometry.
     let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
     let geometry = GeometryBudget::new(comparisons);
     let found = Location::index_cells(value, &geometry);

@@ -34,7 +34,7 @@ pub(super) fn follow<'d, 'p>(
     }
 }
 
-/// The result of following a path that starts with an array position.
+/// The result of following a path whose first component is an array index.
 #[derive(Clone, Copy)]
 pub(super) struct Positional<'d, 'p> {
     pub(super) found: Option<PathEnd<'d, 'p>>,
@@ -42,7 +42,7 @@ pub(super) struct Positional<'d, 'p> {
     pub(super) nested: bool,
 }
 
-/// Like [`follow`], for a path whose first component is a position in `array`.
+/// Follows a path that starts with an index into `array`.
 pub(super) fn follow_position<'d, 'p>(
     array: RawDoc<'d>,
     path: &'p str,

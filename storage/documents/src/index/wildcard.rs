@@ -60,7 +60,7 @@ struct FieldWalk<'s> {
 }
 
 impl<'s> FieldWalk<'s> {
-    /// `values` is the position of the value field in the index's key pattern.
+    /// `values` is the position of the wildcard field in `spec.fields`.
     fn new(
         spec: &'s IndexSpec,
         scope: &'s WildcardScope,

@@ -76,8 +76,8 @@ impl<'r> LayerCursor<'r> {
     }
 }
 
-/// Merges the layers' cursors (given newest first) and visits each live entry. Visited keys start
-/// with `own`. Calls `pass` periodically while skipping tombstones.
+/// Merges the layers' cursors (newest first) and visits each live entry, with `own` as its key
+/// prefix. Calls the `pass` callback periodically while skipping tombstones.
 pub(super) fn merge(
     mut cursors: Vec<LayerCursor<'_>>,
     own: [u8; 4],

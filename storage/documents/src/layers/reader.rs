@@ -103,8 +103,8 @@ impl Read for LayeredReader {
     }
 }
 
-/// Replaces a range bound's id prefix `own` with the layer's id. Returns `open` if the bound lacks
-/// that prefix.
+/// Replaces the key prefix `own` in a range bound with the layer's id. Returns the `open` argument
+/// if there is no such prefix.
 fn translate_bound(
     layer: KeyLayer,
     own: &[u8; 4],

@@ -21,7 +21,7 @@ fn batch(changes: &[Change]) -> Batch {
     let mut batch = Batch::new();
     for (key, value) in changes {
         match value {
-            // Like any real row, the value must be longer than the marker stored for a deleted key.
+            // The value must be longer than a tombstone, as real rows are.
             Some(value) => batch.put(OWN.space(), &OWN.key(&[*key]), &[*value, 1]),
             None => batch.delete(OWN.space(), &OWN.key(&[*key])),
         }

@@ -11,16 +11,14 @@ use std::sync::Arc;
 /// RocksDB range tombstone.
 const DELETED_SINGLY_MAX: usize = 16;
 
-/// Redirects a write batch's keys to copy-on-write layers, and deletes the layers that are no
-/// longer referenced. `before` and `after` are the layer maps before and after the batch.
-/// `is_isolated` means that the batch writes no documents or index entries.
+/// Redirects a batch's keys to copy-on-write layers, and deletes the layers that the batch leaves
+/// unreferenced. `is_isolated` means that the batch writes no documents or index entries.
 pub(crate) fn route_to_layers(
     batch: Batch,
     (before, after): (Option<&Arc<LayerMap>>, Option<&Arc<LayerMap>>),
     (stored, is_isolated): (&dyn Read, bool),
 ) -> Result<Batch, EngineError> {
-    // Most batches do not change the catalog, so the layer maps before and after the batch are the
-    // same object.
+    // Most batches do not change the catalog, so comparing pointers is enough.
     let changed = before.filter(|before| after.is_none_or(|after| !Arc::ptr_eq(before, after)));
     if changed.is_none() && before.is_some_and(|before| needs_no_mapping(&batch, before)) {
         return Ok(batch);

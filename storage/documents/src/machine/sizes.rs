@@ -17,7 +17,6 @@ use std::ops::ControlFlow;
 const ROWS_SAMPLED: u64 = 8;
 const ENTRIES_SAMPLED: u64 = 64;
 
-/// The maximum number of key ranges whose size is measured.
 const RANGES_SIZED: usize = 16;
 
 /// The size of the last-write timestamp that is stored before each document.
@@ -129,7 +128,7 @@ impl Documents {
         layers.map(bytes).fold(0, u64::saturating_add)
     }
 
-    /// Returns the average key length in a sample. Index entries include their values.
+    /// Returns the average length of sampled keys. For an index, adds the length of the value.
     fn key_length(&self, own: KeyLayer, sampled: u64) -> u64 {
         let (mut count, mut bytes) = (0_u64, 0_u64);
         let mut look = |key: &[u8], value: &[u8]| {

@@ -1,9 +1,7 @@
-//! Converts the row and catalog changes (effects) of log entries into a single storage write batch,
-//! called a step.
+//! Converts the row and catalog changes of log entries into one storage write batch (a `Step`).
 //!
-//! Also builds a transaction's private view of its own writes. Each change sees the rows, counts
-//! and catalog left by earlier ones. A change that does not match the stored data is a corruption
-//! error, and then nothing is written.
+//! Also builds a transaction's view of its own writes. Each change sees the earlier ones. If a
+//! change does not match the stored data, a corruption error is returned and nothing is written.
 
 mod index_entries;
 mod named_snapshots;
@@ -112,7 +110,6 @@ impl<'a> Step<'a> {
         self.configuration = payload;
     }
 
-    /// Returns the approximate memory use of the batch.
     pub(super) fn bytes(&self) -> usize {
         const RECORD_BYTES: usize = 24;
         self.batch.bytes() + self.batch.len() * RECORD_BYTES
@@ -152,8 +149,8 @@ impl<'a> Step<'a> {
             Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
-            // These effects write no data here. `StagePart` and `PublishParts`, which store and
-            // commit a transaction that spans several log entries, are handled by `apply_entry`.
+            // These effects write nothing here. `apply_entry` handles `StagePart` and
+            // `PublishParts`.
             Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::PreImage { .. }
@@ -298,8 +295,11 @@ impl<'a> Step<'a> {
     /// Subtracts one document of the given size from its collection's counts.
     fn subtract_count(&mut self, id: CollectionId, bytes: usize) -> Result<(), EngineError> {
         let subtracted = self.count(id, |counts| counts.subtract(bytes));
-        subtracted
-            .ok_or_else(|| mismatch(format!("the counts of collection {id} would be negative")))
+        subtracted.ok_or_else(|| {
+            mismatch(format!(
+                "the document count or data size of collection {id} would become negative"
+            ))
+        })
     }
 
     /// Returns the collection that a row change refers to, which must exist and not be a view.
@@ -312,16 +312,17 @@ impl<'a> Step<'a> {
 /// Returns the corruption error for a logged change that does not match the stored data: this
 /// member has diverged, or the leader has a bug.
 fn mismatch(why: impl std::fmt::Display) -> EngineError {
-    EngineError::Corruption(format!("an effect does not match the stored data: {why}"))
+    EngineError::Corruption(format!(
+        "a change in a log entry does not match the stored data: {why}"
+    ))
 }
 
 fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
     mismatch(format!("catalog change failed: {error}"))
 }
 
-/// Returns whether a dropped collection has no keys, so that a range tombstone, which slows reads
-/// until compaction, can be avoided. Copy-on-write layers and the internal `$natural` order index
-/// may hold keys even if there are no documents.
+/// Returns whether a dropped collection has no stored keys and so needs no range tombstone, which
+/// would slow reads until compaction.
 fn has_no_keys(collection: &Collection, counts: Option<CollectionCounts>) -> bool {
     counts.is_some_and(|counts| counts.documents == 0)
         && collection.layers.is_empty()

@@ -148,7 +148,6 @@ fn ids(view: &ReadView) -> Vec<i32> {
     ids
 }
 
-/// Asserts that applying `entry` reports corruption and changes nothing.
 fn assert_corrupt(documents: &Documents, entry: Entry) {
     let before = (documents.applied(), documents.state_hash().unwrap());
     let error = documents.apply(std::slice::from_ref(&entry)).unwrap_err();
@@ -216,8 +215,8 @@ fn diff_requires_matching_row_revision() {
     assert_valid(&documents);
 }
 
-/// A member reuses the cached, decoded form of its own proposal only if the log entry's payload has
-/// the same memory address. Equal content is not enough.
+/// A cached proposal is reused only if the log entry's payload has the same memory address, not
+/// merely equal content.
 #[test]
 fn own_proposal_is_not_decoded_again() {
     let (_, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
@@ -237,8 +236,8 @@ fn own_proposal_is_not_decoded_again() {
     assert_eq!(rows(&documents.view()), [doc! { "_id": -1 }, doc! { "_id": 2 }]);
 }
 
-/// The document that the proposing member has cached deliberately differs from the result of
-/// applying the logged diff, so that the test can tell which of the two is stored.
+/// The cached document deliberately differs from the result of the diff, to show which one is
+/// stored.
 #[test]
 fn proposer_does_not_reapply_diff() {
     let (before, after) = (doc! { "_id": 1, "n": 1 }, doc! { "_id": 1, "n": 2 });
@@ -486,7 +485,7 @@ fn partial_index_holds_only_listed_documents() {
     let collection = view.catalog().collection(COLLECTION).unwrap();
     let has_p = |_: &crate::Index, doc: quire_bson::RawDoc<'_>| doc.get("p").is_some();
     assert!(view.validate(collection, Some(&has_p)).unwrap().is_valid());
-    // Validating with a different filter finds one extra and one missing entry.
+    // Validation against a different partial filter reports one extra and one missing index entry.
     let other = |_: &crate::Index, doc: quire_bson::RawDoc<'_>| match doc.get("_id") {
         Some(quire_bson::RawValue::Int32(id)) => id == 2 || id == 4,
         _ => false,
@@ -741,14 +740,14 @@ fn validation_detects_each_inconsistency() {
     type Damage<'d> = (&'d str, Box<dyn Fn(&MemoryEngine) + 'd>);
     let damages: [Damage<'_>; 9] = [
         ("missing index entry", Box::new(|e| remove(e, KeySpace::Index, &in_index(10, 1)))),
-        ("no key of the row", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 1), b""))),
-        ("a missing row", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 3), b""))),
+        ("does not match any key", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 1), b""))),
+        ("a missing document", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 3), b""))),
         ("cannot be read", Box::new(|e| put(e, KeySpace::Rows, &in_collection(&row(3)), b"x"))),
         ("corrupt row in", Box::new(|e| put(e, KeySpace::Rows, &in_collection(&row(1)), b"x"))),
         ("corrupt entry in", Box::new(|e| put(e, KeySpace::Index, &[0, 0, 0, 20, 0xFE], b""))),
         ("counts", Box::new(|e| remove(e, KeySpace::Meta, &[0x11, 0, 0, 0, 1]))),
         ("duplicate key", Box::new(|e| put(e, KeySpace::Index, &in_index(10, 2), b""))),
-        ("other types", Box::new(|e| put(e, KeySpace::Index, &in_index(10, 1), &[0x01, 0x10]))),
+        ("BSON types", Box::new(|e| put(e, KeySpace::Index, &in_index(10, 1), &[0x01, 0x10]))),
     ];
     for (finding, damage) in damages {
         let (engine, documents) = applied(vec![

@@ -54,12 +54,10 @@ impl UncommittedState {
         ReadView::new(self.rows.reader(), Arc::clone(&self.catalog))
     }
 
-    /// Returns the approximate memory use of the changes.
     pub fn bytes(&self) -> usize {
         self.rows.bytes()
     }
 
-    /// Discards the row changes, once nothing will read them.
     pub fn discard_rows(&mut self) {
         self.rows.clear();
     }

@@ -31,7 +31,8 @@ pub(super) enum ChunkDecodeError {
     #[error("checksum mismatch")]
     Checksum,
     #[error(
-        "the source store has format version {0}, but this server supports up to {FORMAT_VERSION}"
+        "the member sending the snapshot uses data format version {0}, but this server supports \
+         up to {FORMAT_VERSION}"
     )]
     StoreFormat(u32),
     #[error(transparent)]

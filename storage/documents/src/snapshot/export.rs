@@ -20,8 +20,8 @@ use std::sync::Arc;
 impl Documents {
     pub(crate) fn start_export(&self) -> Result<SnapshotExporter, Fatal> {
         let reader = self.engine().snapshot();
-        // Check the snapshot being exported, not the live store: an installation can start at any
-        // time.
+        // Check the engine snapshot, not the live store, which may start installing a Raft snapshot
+        // at any time.
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
             return Err(retryable_error(
                 "cannot export a Raft snapshot while this member is installing another snapshot"

@@ -37,8 +37,8 @@ impl ExpectedEntries {
         self.order.as_ref().is_some_and(|order| order.id == entry.index)
     }
 
-    /// Adds the row's expected entry for the hidden insertion-order index. Returns false if that
-    /// index exists but does not cover the row.
+    /// Adds the row's expected insertion-order index entry. Returns false if that index exists but
+    /// omits the row.
     pub(super) fn add_insertion_entry(
         &mut self,
         collection: &Collection,
@@ -66,8 +66,8 @@ impl From<IndexEntry<'_>> for ScannedEntry {
     }
 }
 
-/// Returns the index entry key that a row should have for the given encoded field values, or `None`
-/// if the row should have no entry.
+/// Returns a row's expected index key, given its encoded `fields`. Returns `None` if the row should
+/// not be indexed.
 pub(super) fn key_of(
     collection: &Collection,
     index: &Index,

@@ -22,7 +22,6 @@ const UNKNOWN: Space = Space(3);
 trait EngineFixture {
     fn open(&mut self) -> Arc<dyn Engine>;
 
-    /// Closes the store cleanly and reopens it.
     fn reopen(&mut self, engine: Arc<dyn Engine>) -> Arc<dyn Engine>;
 
     /// Simulates a power loss and reopens the store. Returns `None` if the store is not persistent.

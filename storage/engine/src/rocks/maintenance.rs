@@ -39,9 +39,8 @@ impl Store {
         self.bytes_not_in_files(space, family, range)
     }
 
-    /// Estimates the size of a range that exists only in memtables, which RocksDB's estimate
-    /// ignores. Small ranges are measured exactly; for larger ones, returns the total memtable
-    /// size.
+    /// Estimates the size of a range held only in memtables, which RocksDB ignores. Scans small
+    /// ranges; otherwise returns the total memtable size.
     fn bytes_not_in_files(&self, space: Space, family: &ColumnFamily, range: KeyRange<'_>) -> u64 {
         let (mut entries, mut bytes) = (0_usize, 0_u64);
         let counted = self.scan(

@@ -70,8 +70,7 @@ pub(super) struct ScanCache {
 #[derive(Default)]
 pub(super) struct ScanCacheWrite {
     number: u64,
-    /// The shards with cached pages, which record each written key. `others` holds the shards
-    /// without pages.
+    /// The affected shards that have cached pages. Only these track the written keys.
     tracked: AreaSet,
     others: AreaSet,
 }

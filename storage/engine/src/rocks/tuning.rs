@@ -36,8 +36,7 @@ const MEMTABLE_RANGE_DELETION_LIMIT: &str = "memtable_max_range_deletions=1000";
 /// Memtable insert hints: a new version of a key is inserted next to the previous one without a
 /// skip list search. Costs 250 bytes per key.
 const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
-/// The first SST format whose block checksums include the block's offset, which detects misdirected
-/// writes.
+/// Format 6 adds each block's offset to its checksum, which detects misdirected writes.
 const TABLE_FORMAT: i32 = 6;
 const MAX_INFO_LOG_FILES: usize = 3;
 const MAX_INFO_LOG_BYTES: usize = 4 << 20;

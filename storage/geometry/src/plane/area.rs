@@ -121,9 +121,8 @@ fn listed<'a>(value: RawValue<'a>, name: &str) -> Result<RawDoc<'a>> {
     }
 }
 
-/// Returns whether a point lies in a circle. For a point on one of the centre's axes, MongoDB adds
-/// the radius to the smaller coordinate instead of computing the distance. The rounding differs,
-/// which matters on the boundary.
+/// As in MongoDB, a point that shares a coordinate with the centre is tested by adding the radius,
+/// not by distance. The two round differently on the boundary.
 fn is_in_circle(center: FlatPoint, radius: f64, point: FlatPoint) -> bool {
     let reaches = |a: f64, b: f64| a.min(b) + radius >= a.max(b);
     match (center.x == point.x, center.y == point.y) {

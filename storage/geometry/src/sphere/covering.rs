@@ -144,8 +144,8 @@ fn coarsened(mut cells: BTreeSet<CellId>) -> BTreeSet<CellId> {
     cells
 }
 
-/// Converts an S2 cell id to a signed index key. The cast preserves order within a cube face, which
-/// contains all of a cell's ancestors and descendants.
+/// Converts an S2 cell id to a signed index key. The cast preserves order within a cube face, and
+/// thus among a cell's ancestors and descendants.
 fn number(cell: CellId) -> i64 {
     cell.id().cast_signed()
 }

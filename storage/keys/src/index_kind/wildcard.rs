@@ -67,7 +67,7 @@ impl WildcardScope {
     }
 }
 
-/// Returns whether the first path is the second or a descendant of it.
+/// Returns whether `path` equals `above` or is nested in it.
 pub fn is_within(path: &str, above: &str) -> bool {
     path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }

@@ -83,7 +83,6 @@ pub struct Bracket {
 }
 
 impl Bracket {
-    /// Returns the bracket of the value's type, for the given sort order.
     pub fn of(value: RawValue<'_>, order: Order) -> Bracket {
         let (first, last) = classes(canonical_type(value));
         match order {

@@ -35,7 +35,7 @@ struct Remainder {
 
 pub(super) fn encode_i64(out: &mut Vec<u8>, n: i64) {
     let magnitude = n.unsigned_abs();
-    // A double holds 53 bits; the remaining low bits (at most 11) are the remainder.
+    // A double holds 53 significant bits. Store the extra low bits (at most 11) separately.
     let cut = 11u32.saturating_sub(magnitude.leading_zeros());
     let kept = magnitude >> cut << cut;
     let rest = Remainder { integer: (magnitude - kept) as u16, digits: None };
@@ -146,8 +146,8 @@ fn write_rest(out: &mut Vec<u8>, double: f64, rest: Remainder) {
     }
 }
 
-/// Decodes an encoded absolute value into a double and an integer remainder. Returns `None` if the
-/// encoding also contains Decimal128 digits.
+/// Decodes an absolute value into a double and the integer remainder that the double cannot hold.
+/// Returns `None` if the value needs Decimal128 precision.
 pub(super) fn decode(bytes: &[u8]) -> Option<(f64, u16)> {
     let mut bytes = bytes.iter().copied();
     let (double, has_more) = read_groups(&mut bytes)?;

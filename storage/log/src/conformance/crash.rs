@@ -19,10 +19,8 @@ pub(super) fn acknowledged_append_survives_crash(bed: &mut impl LogFixture) {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A test step that appends to the log. The fields are the number of entries, how many existing
-    /// entries they overwrite, and whether to write the Raft hard state.
+    /// Appends to the log: (entry count, entries overwritten, whether to write the hard state).
     Append(u64, u64, bool),
-    /// A test step that purges the log, except for the given number of entries at its end.
     Compact(u64),
     RestartAfter(u64),
     Reopen,

@@ -48,8 +48,8 @@ impl AckFile {
         Ok(matches!(self.read()?, AckFileContents::All(all) if all.identity != 0))
     }
 
-    /// Records the last acknowledged log position, even if that entry was lost (`gap`). Returns
-    /// false on failure; the previous record then remains a valid lower bound.
+    /// Records the last acknowledged log position, including lost entries. Returns false on
+    /// failure; the previous record remains a valid lower bound.
     pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
         let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
         let HardState { term, vote, .. } = log_end.mark.hard_state;
@@ -98,9 +98,9 @@ pub(super) fn reconcile(
 }
 
 impl SegmentLog {
-    /// Opens a member's log. If it is corrupt, moves it aside, opens an empty log that records the
-    /// lost entries, and also returns the corruption message. Fails if the acknowledgement file
-    /// cannot identify the lost entries.
+    /// Opens a member's log. A corrupt log is quarantined and replaced with an empty one, and the
+    /// corruption message is returned too. Fails if the acknowledgement file cannot identify the
+    /// lost entries.
     pub fn open_or_quarantine(
         files: &Arc<dyn SegmentFiles>,
         segment_bytes: u64,
@@ -116,8 +116,8 @@ impl SegmentLog {
         Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
     }
 
-    /// Logs any term, vote or node id recovered from the acknowledgement file, then resumes
-    /// updating the file.
+    /// Writes any term, vote or node id recovered from the acknowledgement file to the log, then
+    /// resumes updating that file.
     pub(super) fn persist_reconciled_state(
         &self,
         mut reconciled: SegmentEnd,
@@ -146,9 +146,9 @@ impl SegmentLog {
             writer.last_recorded = log_end.last;
         }
         if !recorded.is_closed_by(log_end.last) {
-            // Sync after a truncation, or a crash could restore the old acknowledged position and
-            // make the truncated entries look lost. If the sync fails, that false alarm lasts only
-            // until a leader overwrites them.
+            // Sync after a truncation, or a crash could make the truncated entries look lost.
+            // Ignore a sync failure: a false report of lost entries ends once a leader replaces
+            // them.
             let _ = self.ack_file.sync();
         }
     }

@@ -24,11 +24,10 @@ pub(super) struct SegmentIndex {
 /// The result of a timestamp search in one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeBoundary {
-    /// The index after the last entry older than the searched timestamp. The boundary is in this
-    /// segment, so the search can stop.
+    /// The search ends in this segment. Holds the index after the last entry older than the target.
     At(u64),
-    /// All entries in this segment are older than the target. Holds the log index after the last of
-    /// them.
+    /// All entries in this segment are older than the searched timestamp. Holds the index after the
+    /// last entry.
     NotBefore(u64),
 }
 
@@ -61,7 +60,7 @@ impl SegmentIndex {
     pub(super) fn location(&self, index: u64) -> Result<EntryLocation, LogError> {
         let slot = index.checked_sub(self.first).and_then(|slot| usize::try_from(slot).ok());
         let found = slot.and_then(|slot| self.at.get(slot)).copied();
-        found.ok_or_else(|| corruption(format!("entry {index} is missing")))
+        found.ok_or_else(|| corruption(format!("log entry {index} is missing from its segment")))
     }
 
     /// Returns the total size of the entries in `from..end`.

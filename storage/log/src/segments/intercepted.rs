@@ -10,7 +10,7 @@ type OpenedFile = io::Result<Arc<dyn SegmentFile>>;
 ///
 /// The acknowledgement file ([`SegmentFiles::ack_file`]) is not intercepted.
 pub trait FileInterceptor: Send + Sync + 'static {
-    /// Opens a segment, given its number, or `None` for a new segment.
+    /// `_existing` is the segment's number, or `None` when a segment is created.
     fn open(&self, _existing: Option<u64>, open: impl FnOnce() -> OpenedFile) -> OpenedFile {
         open()
     }

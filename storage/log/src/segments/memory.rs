@@ -55,9 +55,10 @@ pub struct FileFault {
 /// What a failed write or sync does to the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileEffect {
-    /// A write changes nothing; a sync marks its dirty sectors clean without persisting them.
+    /// A failed write changes nothing. A failed sync marks dirty sectors clean without persisting
+    /// them.
     Nothing,
-    /// The call succeeded completely but still returns an error.
+    /// The write or sync takes effect despite the error.
     Complete,
 }
 
@@ -167,7 +168,7 @@ impl MemorySegments {
 
 #[cfg(test)]
 impl MemorySegments {
-    /// Lets `calls` more writes and syncs succeed, then fails all later ones.
+    /// Makes writes and syncs fail after the given number of successful calls.
     pub(crate) fn fail_after(&self, calls: u64) {
         let error = io::ErrorKind::Other;
         let nth = calls.saturating_add(1);
@@ -183,7 +184,6 @@ impl MemorySegments {
         self.change_all(number, |content| content.truncate(bytes));
     }
 
-    /// Corrupts one byte of a segment file.
     pub(crate) fn change(&self, number: u64, offset: usize, change: impl Fn(&mut u8)) {
         self.change_all(number, |content| change(&mut content[offset]));
     }

@@ -57,8 +57,7 @@ impl Preallocator {
         Ok(Preallocator { shared, segment_bytes, thread: Some(thread) })
     }
 
-    /// Returns a file of at least `bytes` bytes, numbered above all earlier ones. Blocks until one
-    /// is ready.
+    /// Returns the next segment file, with a size of at least `bytes`. Blocks until one is ready.
     pub(super) fn take(&self, bytes: u64) -> Result<PreallocatedFile, LogError> {
         if bytes > self.segment_bytes {
             return self.create_oversized(bytes);

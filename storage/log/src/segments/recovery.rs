@@ -89,8 +89,8 @@ fn chain(
     Ok(segments)
 }
 
-/// Keeps the last unused, fully preallocated file and deletes the other files without a segment
-/// header. A crash can leave one partly zero-filled, or with a first frame but no header.
+/// Keeps the last fully preallocated file as a spare and deletes the other headerless files, which
+/// a crash may have left partly written.
 fn select_spare(
     files: &dyn SegmentFiles,
     blank: BTreeSet<u64>,

@@ -39,8 +39,8 @@ pub(super) struct SegmentScan {
 #[derive(Clone, Copy)]
 pub(super) struct Segment {
     pub(super) head: SegmentHeader,
-    /// The segment's live entries are `first..end`. Later segments overwrote any entries beyond
-    /// that.
+    /// The range `first..end` holds the live log indexes. Later segments overwrote any entries
+    /// beyond it.
     pub(super) first: u64,
     pub(super) end: u64,
     /// One past the sequence number of the segment's last frame. A frame holds one append.
@@ -67,8 +67,8 @@ impl Segment {
         Segment { head, first: u64::MAX, end: u64::MAX, end_frame: head.frame }
     }
 
-    /// Completes a closed segment's metadata from `next`, the header of the following segment.
-    /// `end` is one past the index of this segment's last live entry.
+    /// Completes a closed segment's metadata from the next segment's header. `end` is one past the
+    /// last live log index.
     pub(super) fn closed(self, next: &SegmentHeader, end: u64) -> Segment {
         Segment { first: next.previous_first, end, end_frame: next.frame, ..self }
     }
@@ -115,7 +115,6 @@ impl ActiveSegment {
         }
     }
 
-    /// Builds the active segment from a recovery scan.
     pub(super) fn found(
         head: SegmentHeader,
         file: Arc<dyn SegmentFile>,

@@ -30,11 +30,12 @@ pub(super) struct SegmentsState {
 
 pub(super) enum SegmentQueryResult<Found> {
     Found(Found),
-    /// The query needs the entry offsets of this closed segment, which the caller must load first.
+    /// The caller must load this closed segment's entry offsets and retry.
     NeedsIndex(Segment),
 }
 
-/// The entry offset tables loaded by one reader, which may need more than the shared cache holds.
+/// Segment offset tables held by one reader, because the shared cache may be too small to keep them
+/// all.
 #[derive(Default)]
 pub(super) struct LoadedIndexes(BTreeMap<u64, Arc<SegmentIndex>>);
 
@@ -182,7 +183,6 @@ impl SegmentsState {
         SegmentView { segment, contents: Some(contents), file: Some(file) }
     }
 
-    /// Finds the segment that contains entry `index`.
     fn segment_of<'a>(
         &'a self,
         index: u64,
@@ -220,8 +220,7 @@ impl SegmentsState {
         }
     }
 
-    /// Returns the index and term of the latest entry at or before `through` whose term is known
-    /// without I/O. Terms are known from a segment's cached entry offsets or from its header.
+    /// Returns the latest log position up to `through` whose term is known without I/O.
     pub(super) fn known_up_to(&self, through: LogIndex) -> FramePosition {
         if let Ok(SegmentQueryResult::Found(Some(term))) =
             self.term_of(through, &LoadedIndexes::default())

@@ -118,7 +118,7 @@ fn missing_segment_is_corruption() {
 fn newer_format_is_rejected() {
     let files = Arc::new(MemorySegments::default());
     open(&files).unwrap().append(&[entry(1, 1, 10)], None).unwrap();
-    // The format version byte of the first frame.
+    // Overwrite the first frame's format version.
     files.change(1, 512 + 7, |byte| *byte = 9);
     assert!(matches!(open(&files), Err(LogError::UnsupportedFormat(_))));
 }

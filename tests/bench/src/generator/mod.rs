@@ -219,7 +219,7 @@ impl Connection {
         Ok(Connection { link, actions })
     }
 
-    /// Sends requests until the window ends, and returns the connection still open.
+    /// Sends requests until the measurement ends, then returns the connection for reuse.
     async fn run(
         mut self,
         span: Span,
@@ -243,7 +243,7 @@ impl Connection {
                 continue;
             }
             begun = None;
-            // A request sent within the window counts even if its reply arrives later.
+            // Count requests sent during the measurement period, even if the reply arrives later.
             if answered >= span.from && sent < span.until {
                 let mut recorded = recorded.borrow_mut();
                 recorded.latencies.record(answered - sent);

@@ -159,7 +159,6 @@ impl BackgroundRun {
     }
 }
 
-/// Runs `work` with background clients and a writer that inserts into the watched collection.
 fn run_with_background(
     address: SocketAddr,
     audience: BackgroundClients,
@@ -189,7 +188,6 @@ fn run_with_background(
     })
 }
 
-/// Inserts at a fixed pace until stopped. Returns the latencies and the total time.
 fn write(address: SocketAddr, is_over: &AtomicBool) -> TestResult<(Histogram, Duration)> {
     let mut client = BenchClient::connect(address)?;
     let (mut written, begun) = (Histogram::new(), Instant::now());
@@ -235,7 +233,7 @@ struct BackgroundClient {
     stream: TcpStream,
     frames: FrameBuffer,
     request: Vec<u8>,
-    /// The pauses before the first request (to stagger clients) and before each later one.
+    /// The delay before the first request, which staggers clients, and the delay between requests.
     pauses: (Duration, Duration),
 }
 

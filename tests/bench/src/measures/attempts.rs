@@ -56,7 +56,6 @@ fn connection_attempts(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>>
     ])
 }
 
-/// Runs `work` while another thread keeps opening and closing connections.
 fn with_connection_churn<T>(address: SocketAddr, work: impl FnOnce() -> T) -> T {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const SIZE_RATIO: u64 = 10;
 
-/// The growth benchmark loads two datasets, because the scan workload uses its own collection.
+/// Two datasets, because the scan workload uses its own collection.
 const DATASETS: [Dataset; 2] = [Dataset::SmallNumbered, Dataset::Business];
 
 /// The test cases. Each gives a workload, a connection count, and the minimum speed on the large

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const IDLE: u32 = 10_000;
 
-/// The collection that all streams watch. The load writes to another one.
+/// The collection that all streams watch. It receives no writes during the measurement.
 pub(super) const WATCHED: &str = "watched";
 
 /// How long it takes the server to free the buffers of connections that are blocked in `getMore`.

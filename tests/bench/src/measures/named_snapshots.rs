@@ -11,7 +11,6 @@ use quire_bson::{DocBuf, Document, as_exact_i64, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
-/// The options with which the test helper packages start the server.
 pub(super) const FOR_TESTS: [&str; 4] =
     ["--storageEngine", "inMemory", "--setParameter", "enableTestCommands=1"];
 

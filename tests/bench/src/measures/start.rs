@@ -58,7 +58,6 @@ fn starts(options: &BenchOptions, records: u64) -> TestResult<(f64, f64)> {
     Ok((median_millis(clean), median_millis(killed)))
 }
 
-/// Returns the median milliseconds from starting on an empty directory to a committed transaction.
 fn first_commit(options: &BenchOptions) -> TestResult<f64> {
     let launch = ServerLaunch::new(&options.quired);
     let mut taken = Vec::new();

@@ -11,7 +11,6 @@ use crate::servers::settle;
 use quire_bson::{DateTime, Document, ObjectId, doc};
 use quire_tests::TestResult;
 
-/// One measurement per second for a day.
 const MEASUREMENTS: u32 = 24 * 60 * 60;
 const BATCH: usize = 1000;
 

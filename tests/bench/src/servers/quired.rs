@@ -23,7 +23,6 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between connection attempts during startup.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A `quired` binary and its extra command-line arguments.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerLaunch {
     pub(crate) binary: PathBuf,

@@ -97,8 +97,6 @@ pub(super) static F: BenchWorkload = mix(
     DOCUMENT_BYTES / 3,
 );
 
-/// Generates requests on Zipfian-distributed keys: the given percentage of finds, and other actions
-/// from the callback.
 fn popular(
     stream: Stream,
     reads: usize,

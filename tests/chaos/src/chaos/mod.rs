@@ -155,8 +155,8 @@ impl Chaos {
     }
 }
 
-/// Returns whether the fault `second` can be injected while `first` is active. These faults are
-/// never injected second:
+/// Returns whether a second fault can be injected while the first is active. Never allowed as the
+/// second fault:
 ///
 /// - A shutdown, because the node may be paused.
 /// - A pause, because it would only stall the run.

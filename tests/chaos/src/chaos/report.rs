@@ -17,7 +17,6 @@ pub struct ChaosReport {
     pub findings: Vec<String>,
     pub(super) injected: BTreeMap<FaultKind, u32>,
     pub(super) counts: OutcomeCounts,
-    /// Number of operations recorded in each workload's history.
     pub(super) events: BTreeMap<&'static str, usize>,
     pub(super) hash: String,
     pub(super) longest_outage: Duration,

@@ -120,7 +120,6 @@ async fn states_are_equal(
     Ok(states)
 }
 
-/// Describes the first difference between two members' states.
 fn difference(one: &FinalState, other: &FinalState) -> Option<String> {
     let (names, others) = (one.collections.keys(), other.collections.keys());
     if !names.clone().eq(others.clone()) {

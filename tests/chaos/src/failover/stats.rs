@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// The measured durations of one kind of outage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OutageSamples {
     times: Vec<Duration>,

@@ -8,7 +8,6 @@ use quire_tests::Random;
 use quire_tests::TestResult;
 use std::time::Duration;
 
-/// Injects a fault and returns a description of it.
 pub(crate) async fn inject(
     fault: ChaosFault,
     cluster: &mut Cluster,

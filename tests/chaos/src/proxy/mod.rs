@@ -14,7 +14,6 @@ use quire_tests::{TestFailure, TestResult};
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Starts a proxy on `port` that forwards to the node's `node_port`.
 pub(crate) async fn serve(
     node: usize,
     node_port: u16,
@@ -37,7 +36,6 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-/// Connects to the node and forwards traffic in both directions.
 async fn connect(near: TcpStream, from: Party, node: usize, node_port: u16, links: ProxyLinks) {
     let (forward, back) =
         (links.directed(from, Party::Node(node)), links.directed(Party::Node(node), from));

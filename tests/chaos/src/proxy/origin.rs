@@ -7,7 +7,6 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The process id of each running node.
 #[derive(Clone, Default)]
 pub(crate) struct NodeProcesses {
     ids: Arc<Mutex<Vec<Option<u32>>>>,
@@ -30,7 +29,6 @@ impl NodeProcesses {
     }
 }
 
-/// Finds the inode of the socket with these endpoints in `/proc/net/tcp`.
 fn inode(table: &str, own: SocketAddr, other: SocketAddr) -> Option<String> {
     let (own, other) = (proc_format(own)?, proc_format(other)?);
     table.lines().skip(1).find_map(|line| {

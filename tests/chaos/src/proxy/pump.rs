@@ -18,7 +18,6 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// sender blocks.
 const CHUNKS_IN_FLIGHT: usize = 64;
 
-/// Forwards until both directions have ended or one fails.
 pub(super) async fn forward_bidirectional(
     near: TcpStream,
     far: TcpStream,

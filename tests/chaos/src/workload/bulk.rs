@@ -16,7 +16,6 @@ pub(crate) struct Bulk;
 #[derive(Clone, Debug)]
 pub(crate) struct BulkWritten {
     bulk: i64,
-    /// The outcome of inserting the documents that the statements operate on.
     base: ClientWriteStatus,
     status: ClientWriteStatus,
     counts_match: bool,
@@ -136,7 +135,6 @@ fn traces(documents: &[&Document]) -> [bool; 8] {
 mod tests {
     use super::*;
 
-    /// Returns the documents expected after executing this many statements.
     fn after(statements: usize) -> Vec<Document> {
         let document = |role: &str, fields: &[(&str, usize)]| {
             let mut document = doc! { "bulk": 1_i64, "role": role };

@@ -19,8 +19,8 @@ const NAMESPACE_EXISTS: i32 = 48;
 /// `None` if the name is unused.
 type Pair = [Option<i64>; 2];
 
-/// A catalog operation on one of two collection names. `took_effect` is `None` if the outcome is
-/// unknown. An operation fails if its source is missing or its target exists.
+/// An operation on collection name `at` (0 or 1). It fails if its source is missing or its target
+/// exists. `took_effect` is `None` if the outcome is unknown.
 #[derive(Clone, Debug)]
 pub(crate) enum NameChange {
     Create {
@@ -125,7 +125,6 @@ impl NameChange {
         }
     }
 
-    /// Returns the operation's statistics label, database and command.
     fn command(&self, pair: u64) -> (&'static str, &'static str, Document) {
         let validator = |mark: i64| doc! { "mark": { "$ne": mark } };
         match *self {

@@ -1,8 +1,8 @@
-//! Workload: change streams with `catchUp` maintain copies of a collection, pausing until the log
-//! is truncated past their resume token.
+//! Workload: readers copy a collection through `catchUp` change streams, and pause until the log is
+//! truncated past their resume token.
 //!
-//! Such a stream reports the net changes since its token, and then each change once. A per-document
-//! counter reveals duplicate or missing events, and each copy must match the final collection.
+//! A per-document counter reveals duplicate or missing events. Each copy must match the final
+//! collection.
 
 use super::change_stream::FINAL_WRITE_TIMEOUT;
 use super::{ClientWriteStatus, DATABASE, FinalState, Worker, Workload};
@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 pub(crate) struct CopiesWorkload;
 
-/// The `_id` of the document written last, which signals the end of the run. It is the largest, so
-/// a change stream that is catching up reports it last.
+/// The `_id` that signals the end of the run. Being the largest, it is reported last during
+/// catch-up.
 const LAST: i64 = i64::MAX;
 
 const BATCH: i32 = 40;
@@ -84,7 +84,6 @@ fn difference(
     Some(format!("{id} is {copied:?} in a copy but {found:?} in the collection"))
 }
 
-/// Modifies documents until the run stops, then writes the final document.
 async fn write(worker: &mut Worker) -> Vec<CopyStep> {
     let (mut history, mut known) = (Vec::new(), Vec::<i64>::new());
     while !worker.shared.stopping() {
@@ -153,7 +152,6 @@ async fn maintain_copy(worker: &mut Worker) -> Vec<CopyStep> {
             worker.rest(!has_more).await;
         } else if !has_more {
             worker.rest_between(100, 1_000).await;
-            // Truncate the log of the member that will be read next.
             truncate_log(worker, &client).await;
         }
     }
@@ -181,8 +179,7 @@ struct CollectionCopy {
     documents: BTreeMap<i64, i64>,
     /// The resume token, or `None` before the first event.
     position: Option<Document>,
-    /// The first inconsistent change event. Later ones are not recorded, since they would only
-    /// follow from it.
+    /// The first inconsistent change event.
     contradiction: Option<String>,
 }
 

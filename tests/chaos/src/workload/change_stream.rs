@@ -42,7 +42,6 @@ pub(super) struct FollowedStream {
 }
 
 impl FollowedStream {
-    /// Opens the stream. Returns `None` if the run stops first.
     pub(super) async fn open(worker: &mut Worker, scope: WatchedScope) -> Option<FollowedStream> {
         while !worker.shared.stopping() {
             let stream = watch(worker, scope, None, ReadPreference::Primary).await.answer();

@@ -17,9 +17,7 @@ const BATCH_MAX: usize = 7;
 
 #[derive(Clone, Debug)]
 pub(crate) enum StreamStep {
-    /// The ids of one batch insert, and its outcome.
     Inserted(Vec<i64>, ClientWriteStatus),
-    /// The ids that the stream reported, in order.
     Observed(Vec<i64>),
 }
 
@@ -74,7 +72,6 @@ fn finding(observed: &[i64], present: &[i64], acknowledged: &BTreeSet<i64>) -> O
     Some(format!("the stream missed the acknowledged insert of {missing}"))
 }
 
-/// Inserts until the run stops, then until one final insert is acknowledged.
 async fn insert(worker: &mut Worker, last: &LastValue) -> Vec<StreamStep> {
     let mut history = Vec::new();
     while !worker.shared.stopping() {
@@ -107,7 +104,7 @@ async fn insert_several(worker: &mut Worker) -> (Vec<i64>, ClientWriteStatus) {
 
 fn id_in(event: &ChangeStreamEvent<Document>) -> i64 {
     let id = event.document_key.as_ref().and_then(|key| key.get_i64("_id").ok());
-    // A change event without a document `_id` yields zero, which is not the `_id` of any document.
+    // No document has `_id` 0, so it can stand for a missing `_id`.
     id.unwrap_or_default()
 }
 

@@ -17,7 +17,6 @@ const PREFIX: &str = "extra-";
 pub(crate) struct Built {
     name: String,
     built: ClientWriteStatus,
-    /// The outcome of the attempt to drop the index; `None` if there was no attempt.
     dropped: Option<ClientWriteStatus>,
 }
 

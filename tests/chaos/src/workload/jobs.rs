@@ -120,7 +120,6 @@ fn taken(
     Some(JobEvent { queue, span, step: Step::Take(took) })
 }
 
-/// The history and final state of one queue.
 #[derive(Default)]
 struct Queue {
     put: BTreeMap<i64, (ClientWriteStatus, Span)>,
@@ -168,8 +167,8 @@ impl Queue {
         findings
     }
 
-    /// Checks that every enqueued job still exists unless a worker took it. Each take attempt with
-    /// an unknown outcome excuses one missing job.
+    /// Checks that no enqueued job is lost. Each dequeue with an unknown outcome may account for
+    /// one missing job.
     fn check_lost(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         let gone: Vec<i64> = self
             .put

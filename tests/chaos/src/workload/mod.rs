@@ -59,8 +59,7 @@ pub(crate) const WORKLOADS: &[WorkloadSpec] = &[
     WorkloadSpec::of::<lists::ListsWorkload>(1, ClientRouting::Set),
 ];
 
-/// The workloads for runs with aggressive log truncation, where ordinary change streams could not
-/// resume.
+/// Workloads that tolerate aggressive log truncation.
 pub(crate) const TRUNCATING_WORKLOADS: &[WorkloadSpec] = &[
     WorkloadSpec::of::<catch_up::CopiesWorkload>(3, ClientRouting::SetOrOneNode),
     WorkloadSpec::of::<ledger::LedgerWorkload>(1, ClientRouting::Set),

@@ -14,7 +14,7 @@ pub(crate) struct Sweeps;
 
 const SIZE: u64 = 8;
 
-/// The position in each inserted group from which documents are deleted.
+/// In each inserted group, the documents from this position on are deleted.
 const CUT: u64 = 5;
 
 #[derive(Clone, Debug)]
@@ -27,7 +27,6 @@ pub(crate) struct SweepRound {
     deleted: Changed,
 }
 
-/// The number of documents that a statement reported changing, or `None` if its outcome is unknown.
 type Changed = Option<u64>;
 
 impl Workload for Sweeps {

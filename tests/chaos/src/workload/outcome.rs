@@ -19,7 +19,7 @@ pub(crate) enum ClientWriteStatus {
     Acknowledged,
     /// The write definitely did not take effect.
     Rejected,
-    /// The write may have taken effect, or may still.
+    /// The write may have been applied, or may be applied later.
     Unknown,
 }
 
@@ -225,8 +225,6 @@ impl OutcomeCounts {
     }
 
     fn count_error(&mut self, workload: &str, operation: &str, outcome: &str, status: &str) {
-        // Count unexpected errors separately for each workload and operation. Count other errors
-        // only by outcome and status.
         let status = match status.strip_prefix(UNEXPECTED) {
             Some(rest) => format!("{UNEXPECTED}{workload}, {operation}: {rest}"),
             None => format!("{outcome}: {status}"),
@@ -249,7 +247,6 @@ impl OutcomeCounts {
         self.ok.values().sum()
     }
 
-    /// Returns the errors that no fault explains.
     pub(crate) fn unexpected(&self) -> impl Iterator<Item = String> {
         self.status
             .iter()

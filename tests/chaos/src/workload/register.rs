@@ -130,7 +130,6 @@ async fn execute(
     }
 }
 
-/// Returns the register's value after the operation, if it is known.
 fn value_after(operation: &ObservedOperation<RegisterAction>) -> Option<i64> {
     operation.returned?;
     match operation.action {

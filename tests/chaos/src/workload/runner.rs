@@ -28,7 +28,6 @@ pub(crate) trait Workload: 'static {
         async { Ok(()) }
     }
 
-    /// Runs one worker until the run stops, and returns its history.
     fn work(worker: &mut Worker) -> impl Future<Output = Vec<Self::Event>> + Send;
 
     /// Checks the history against the final state, and returns the violations.

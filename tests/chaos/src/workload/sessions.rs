@@ -64,7 +64,6 @@ impl Workload for SessionsWorkload {
 
     fn findings(history: &[SessionStep], end: &FinalState) -> Vec<String> {
         let mut findings = Vec::new();
-        // For each document, the lowest and highest value that a read may return.
         let mut bounds: BTreeMap<i64, (i64, i64)> = BTreeMap::new();
         for SessionStep { document, action } in history {
             let (least, most) = bounds.entry(*document).or_default();

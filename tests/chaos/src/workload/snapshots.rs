@@ -19,7 +19,6 @@ const BATCH: u32 = 3;
 pub(crate) enum SnapshotEvent {
     /// An acknowledged update set the `generation` field of every document to this value.
     Completed(i64),
-    /// The results of two reads in one snapshot session.
     Read([Vec<i64>; 2]),
 }
 

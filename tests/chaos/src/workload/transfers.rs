@@ -17,8 +17,11 @@ const ACCOUNTS: usize = 4;
 #[derive(Clone, Debug)]
 pub(crate) enum TransferEvent {
     /// A transfer of one unit from the first account to the second.
-    Moved { accounts: [String; 2], token: i64, status: ClientWriteStatus },
-    /// The sum of all accounts, read in one transaction.
+    Moved {
+        accounts: [String; 2],
+        token: i64,
+        status: ClientWriteStatus,
+    },
     Sum(i64),
 }
 

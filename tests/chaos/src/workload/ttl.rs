@@ -12,8 +12,7 @@ use std::time::{Duration, SystemTime};
 
 pub(crate) struct Expiring;
 
-/// How far ahead the expiry date of a document that must not expire is set; longer than any test
-/// run.
+/// An expiry delay longer than any test run.
 const FAR: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

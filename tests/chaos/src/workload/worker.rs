@@ -106,7 +106,6 @@ pub(crate) struct Worker {
     pub(crate) shared: SharedRunState,
     pub(crate) random: Random,
     pub(crate) counts: OutcomeCounts,
-    /// The driver clients, from which the worker picks at random.
     pub(crate) clients: Vec<Client>,
 }
 
@@ -169,7 +168,6 @@ impl Worker {
         outcome
     }
 
-    /// Runs a write and also returns its invocation and completion times.
     pub(super) async fn timed_write<T>(
         &mut self,
         operation: &'static str,

@@ -24,7 +24,7 @@ pub enum AnomalyKind {
     LongFork,
     /// A session did not see something that it had read or written before.
     StaleRead,
-    /// A transaction missed a required write that was acknowledged before the transaction began.
+    /// A transaction missed a write that was acknowledged before it began.
     StaleSnapshot,
     /// A transaction did not see its own write.
     UnseenOwnWrite,

@@ -35,7 +35,7 @@ pub enum CommitOutcome {
     Committed,
     /// The transaction definitely did not take effect.
     Aborted,
-    /// The transaction may have taken effect, or may still.
+    /// The transaction may have committed, or may commit later.
     Unknown,
 }
 

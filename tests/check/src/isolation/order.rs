@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 pub(super) enum Reason {
     /// A transaction's snapshot precedes its own commit.
     Own,
-    /// Write-write dependency: the second transaction wrote the next version of this list.
+    /// Write-write dependency: the second transaction overwrote the first one's version of this
+    /// list.
     Overwrote(i64),
     /// Write-read dependency: the second transaction saw the first one's write to this list.
     Saw(i64),
@@ -123,9 +124,9 @@ impl<'h> EventOrderGraph<'h> {
         }
     }
 
-    /// Adds real-time ordering edges: a transaction that writes, or must read the newest state,
-    /// follows every transaction acknowledged before it began. Edges from the latest such
-    /// transactions suffice, by transitivity.
+    /// Adds real-time edges. A transaction that writes or requires the newest state is ordered
+    /// after all transactions acknowledged before it began. Edges implied by transitivity are
+    /// omitted.
     fn add_clock(&mut self, versions: &Versions<'_>) {
         let history = self.history;
         let has_to_see = |transaction: &ObservedTransaction| {

@@ -25,8 +25,8 @@ struct KnownList<'h> {
 }
 
 impl<'h> KnownList<'h> {
-    /// Records one read of a list. For the transaction's first read, returns the list without the
-    /// transaction's own appends. Returns an anomaly if the read is inconsistent with earlier ones.
+    /// Records a read of a list, or returns an anomaly if it contradicts the transaction's earlier
+    /// operations. The first read returns the list minus the transaction's own appends.
     fn see(&mut self, found: &'h [i64]) -> Result<Option<&'h [i64]>, AnomalyKind> {
         let below = found.strip_suffix(self.own.as_slice()).ok_or(AnomalyKind::UnseenOwnWrite)?;
         match self.below.replace(below) {
@@ -37,7 +37,6 @@ impl<'h> KnownList<'h> {
     }
 }
 
-/// Returns the versions that transactions read, and the anomalies of reads that match no version.
 pub(super) fn seen_versions(
     history: &[ObservedTransaction],
     versions: &Versions<'_>,

@@ -9,15 +9,13 @@ use super::history::{CommitOutcome, ObservedTransaction};
 use super::versions::Versions;
 use std::collections::BTreeMap;
 
-/// The values reported by a change stream that was open from before the first transaction until the
-/// last acknowledged write.
+/// The values reported by a change stream that was open for the whole workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedStream {
     pub name: &'static str,
     pub reported: Vec<i64>,
 }
 
-/// Returns the transactions that a stream reported, up to its first anomaly.
 pub(super) fn reported_transactions(
     stream: &ObservedStream,
     history: &[ObservedTransaction],
@@ -59,8 +57,8 @@ fn anomaly(description: String, writer: Option<usize>) -> Anomaly {
     }
 }
 
-/// Checks that the next events report every value that the transaction appended, and returns their
-/// count. `progress` holds the next expected position in each list.
+/// Checks that the next events report all of the transaction's appends, and returns the number of
+/// appends. `progress` holds each list's next expected position.
 fn check_transaction(
     left: &[i64],
     transaction: &ObservedTransaction,

@@ -64,7 +64,6 @@ impl<'e> Versions<'e> {
         self.value(value).is_some_and(|known| known.position.is_some())
     }
 
-    /// Returns whether any value appended by the transaction is in a final list.
     pub(super) fn has_taken_effect(&self, transaction: &ObservedTransaction) -> bool {
         transaction.appended().any(|(_, value)| self.is_present(value))
     }
@@ -140,8 +139,8 @@ impl<'e> Versions<'e> {
         })
     }
 
-    /// Returns the transaction that appended the first value after those that `transaction` read.
-    /// This append may have overwritten the append by `transaction`.
+    /// Returns the transaction that may have overwritten the append by `transaction`: the next
+    /// writer after the version that it read.
     fn overwriter(&self, key: i64, transaction: &ObservedTransaction) -> Option<usize> {
         let seen = transaction.actions.iter().find_map(|action| match action {
             ListAction::Read { key: read, found } if *read == key => Some(found.len()),

@@ -35,7 +35,7 @@ pub enum SearchVerdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
     pub explained: Vec<usize>,
-    /// The operation that cannot be linearized after the `explained` ones.
+    /// The operation that cannot follow the linearized prefix in `explained`.
     pub stuck: usize,
 }
 

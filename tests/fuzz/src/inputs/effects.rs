@@ -90,8 +90,8 @@ fn catalog_effect(choices: &mut Choices<'_>, collection: CollectionId) -> Effect
 fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
     let session = SessionKey { id: [choices.byte() % 2; 16], user: [0; 32] };
     if choices.one_in(4) {
-        // Choose the kind of change from the timestamp that was already generated instead of
-        // consuming another input byte, so that existing corpus inputs keep their meaning.
+        // Derive the choice from the timestamp: consuming another byte would change the meaning of
+        // existing corpus inputs.
         return match revision.increment() % 4 {
             0 => Effect::StagePart(part(session, revision)),
             1 => Effect::PublishParts { parts: 1 + u32::from(session.id[0]) },

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub struct StateMachineSafety {
     entries: BTreeMap<LogIndex, u64>,
     states: BTreeMap<(LogIndex, Term), [u8; 16]>,
-    /// Digests of the entries applied under a forced configuration.
+    /// Digests of the entries kept by, or applied after, a forced reconfiguration.
     forced: BTreeMap<LogIndex, u64>,
 }
 

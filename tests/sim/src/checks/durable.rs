@@ -16,7 +16,6 @@ struct SyncedState {
 #[derive(Default)]
 pub struct Durable {
     synced: BTreeMap<u64, SyncedState>,
-    /// Entries that were overwritten or discarded, as (node, index, term).
     discarded: BTreeSet<(u64, LogIndex, Term)>,
     /// Acknowledged entries lost to disk damage. The member still votes as if it had them.
     taken: BTreeSet<(u64, LogIndex, Term)>,

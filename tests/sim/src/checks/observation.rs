@@ -12,7 +12,7 @@ pub struct MemberObservation<'a> {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The term in which the member was leader just before or after processing its input, if any.
+    /// The member's term as leader, if it was leader before or after this step.
     pub led: Option<Term>,
     pub commit: LogIndex,
     /// The replica set membership before and after the member processed its input.

@@ -26,7 +26,6 @@ impl MessageRewriter {
         }
     }
 
-    /// Rewrites an outgoing message to emulate the planted bug.
     pub fn on_send(&mut self, rule: Planted, message: &mut Message, voters: usize, last: LogIndex) {
         match rule {
             Planted::CountOldTerms => self.old_terms.rewrite(message, voters, last),
@@ -91,7 +90,7 @@ impl StaleLogVotes {
 struct DoubleVotes(BTreeSet<(u64, u64, Term)>);
 
 impl DoubleVotes {
-    /// Records a vote request that is valid unless the member has already voted in that term.
+    /// Records a vote request for the current term from a candidate whose log is up to date.
     fn requested(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
         let Message::Consensus(message) = message else { return };
         let last = log.last_index();
@@ -134,8 +133,8 @@ impl OldTerms {
         if message.kind != ConsensusKind::Append {
             return;
         }
-        // Send only the entries of earlier terms, if any, so that they commit by counting replicas,
-        // which Raft forbids.
+        // Send only entries from earlier terms, if any. They are then committed by counting
+        // replicas, which Raft forbids.
         if message.entries.first().is_some_and(|first| first.term < message.term) {
             message.entries.retain(|entry| entry.term < message.term);
         }

@@ -36,13 +36,12 @@ pub enum Planted {
     CountOldTerms,
     /// Two entries of one batch are applied in the wrong order.
     ApplyOutOfOrder,
-    /// The changes in some log entries are not applied.
     SkipEntry,
     /// A redelivered entry is applied again.
     ApplyTwice,
     /// Applied data depends on the node's clock.
     OwnClock,
-    /// Field order differs between nodes, as if taken from a hash map.
+    /// Field order differs between nodes.
     OwnOrder,
     /// A snapshot is missing a chunk.
     CopyLosesPiece,
@@ -65,7 +64,7 @@ pub enum Planted {
     SplitBatch,
     /// A transaction is split into two independent entries.
     SplitTransaction,
-    /// Of a transaction that spans several log entries, only the first entry takes effect.
+    /// Only the first log entry of a multi-entry transaction takes effect.
     PublishFirst,
     /// A transaction does not check for writes committed after its snapshot.
     ForgetSnapshot,

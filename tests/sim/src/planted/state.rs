@@ -18,7 +18,7 @@ pub(super) struct BadState {
     snapshot_installed: AtomicBool,
 }
 
-/// A planted bug that corrupts only some log entries corrupts one in this many.
+/// Planted corruption affects one in this many log entries.
 const CORRUPT_EVERY: u64 = 50;
 
 /// Upper bound on the number of sessions in a run.

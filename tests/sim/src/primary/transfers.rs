@@ -225,7 +225,8 @@ impl Primary {
         Ok(TransferStep::Committing(ticket, open.seen))
     }
 
-    /// Restarts the transaction on a fresh snapshot. Returns the row as it was in the old snapshot.
+    /// Restarts the transaction on a fresh snapshot. Returns the row at `row_key` in the old
+    /// snapshot.
     fn restart(
         &mut self,
         open: &mut OpenTransfer,

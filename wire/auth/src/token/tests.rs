@@ -32,7 +32,6 @@ const ES256_TOKEN: &str = concat!(
     "xPMLGAfp_JjVfFeVHsA",
 );
 
-/// The claims of the RS256 token, signed with PS256 and the same RSA key under the id `r2`.
 const PS256_TOKEN: &str = concat!(
     "eyJhbGciOiJQUzI1NiIsImtpZCI6InIyIn0.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZG",
     "IiLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5i",

@@ -58,7 +58,8 @@ type Parts = (bool, u128, i32);
 fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent): Parts) -> Decimal {
     let shift = exponent.saturating_sub(low_exponent).unsigned_abs();
     if high == 0 {
-        // The sum has the sign of the second operand, except that `0 + -0` is positive.
+        // The first operand is zero, so use the second one's sign, except that `0 + -0` is
+        // positive.
         let negative = low_sign && (low != 0 || high_sign);
         return round_to_nearest(negative, low.into(), low_exponent.into());
     }

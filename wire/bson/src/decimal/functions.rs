@@ -1,9 +1,7 @@
 //! Decimal128 roots, powers, logarithms and trigonometric functions.
 //!
-//! Like MongoDB, this module converts to 113-bit binary floating point, computes there and converts
-//! back, so the last digits match. `dashu-float` supplies the correctly rounded functions. Overflow
-//! is detected beforehand, because its numbers have unbounded exponents and could use unbounded
-//! memory.
+//! Computed in 113-bit binary floating point, as in MongoDB, so that the last digits match.
+//! Overflow is detected beforehand, because `dashu-float` numbers could use unbounded memory.
 
 use super::{DIGITS_MAX, Decimal, DecimalKind, EXPONENT_MAX, EXPONENT_MIN, Rounding, digit_count};
 use dashu_float::round::mode::HalfEven;
@@ -54,7 +52,7 @@ impl Decimal {
         let text = format!("{}e{}", digits.repr().significand(), digits.repr().exponent());
         let result: Decimal = text.parse().unwrap_or(Decimal::NAN);
         match result.kind {
-            // Give integers the exponent 0 where possible.
+            // Write out trailing zeros where possible: `100` instead of `1E+2`.
             DecimalKind::Finite { exponent: 1.., .. } => {
                 result.quantize(0, Rounding::HalfEven).unwrap_or(result)
             }
@@ -194,8 +192,7 @@ impl Decimal {
         match self.scientific() {
             None => f64::INFINITY,
             Some((_, 0)) => f64::NEG_INFINITY,
-            // `filled` is the coefficient padded to 34 digits. Subtracting 33 scales it to one
-            // digit before the decimal point.
+            // The coefficient is padded to 34 digits, so divide it by 10^33 to get the significand.
             Some((first, filled)) => f64::from(first) + (filled as f64).log10() - 33.0,
         }
     }

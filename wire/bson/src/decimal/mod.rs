@@ -70,8 +70,8 @@ impl Decimal {
             0x1E => return Decimal::infinity(negative),
             _ => {}
         }
-        // In Decimal128's alternative encoding (top bits `11`), the exponent field starts two bits
-        // further right, and the coefficient is always out of range.
+        // If the two bits after the sign are `11`, the exponent starts two bits later and the
+        // coefficient is out of range.
         let long = (bits >> 125) & 0b11 == 0b11;
         let biased = if long { bits >> 111 } else { bits >> 113 } & 0x3FFF;
         let coefficient = if long { 0 } else { bits & ((1 << 113) - 1) };

@@ -1,8 +1,7 @@
 //! Computes the `$v: 2` diff of two document versions in one pass.
 //!
-//! A changed subdocument or array is recorded either in full or as a nested diff. For operator
-//! updates the modified paths decide; otherwise it is recorded in full if nothing of the old value
-//! remains.
+//! A changed subdocument or array becomes a nested diff, unless an update operator replaced it or,
+//! in other updates, none of its old content remains.
 
 use super::ReplacedPaths;
 use crate::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};

@@ -17,7 +17,6 @@ pub struct UnknownSection(pub String);
 
 type Result<T> = std::result::Result<T, UnknownSection>;
 
-/// Returns the document with the diff applied.
 pub fn apply(before: RawDoc<'_>, difference: RawDoc<'_>) -> Result<DocBuf> {
     let capacity = before.as_bytes().len().saturating_add(difference.as_bytes().len());
     let mut after = DocBuilder::in_buffer(Vec::with_capacity(capacity));
@@ -31,7 +30,7 @@ enum Change<'a> {
     Deleted,
     Updated(RawElement<'a>),
     Nested(RawDoc<'a>),
-    /// Replaces the bytes of a binary value from `offset` on with `tail`.
+    /// Replaces the end of a binary value, starting at `offset`.
     BinaryTail {
         offset: usize,
         tail: &'a [u8],
@@ -72,7 +71,7 @@ fn apply_to_document(
 }
 
 struct Sections<'a> {
-    /// By field name: the change to apply, and whether the field was found in the document.
+    /// Maps each field name to its change and whether the document has that field.
     changes: BTreeMap<&'a [u8], (Change<'a>, bool)>,
     updated: RawDoc<'a>,
     inserted: RawDoc<'a>,
@@ -249,8 +248,7 @@ impl<'a> Run<'a> {
         self.elements.next()
     }
 
-    /// Copies the pending unchanged elements that precede the most recently read element, and skips
-    /// that element.
+    /// Copies the pending unchanged elements, except the one read last.
     fn end_before_last(&mut self, after: &mut DocBuilder) {
         self.copy_until(self.last, after);
         self.bytes = self.elements.rest();

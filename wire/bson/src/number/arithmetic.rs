@@ -45,7 +45,6 @@ const PRODUCT: Operation =
     Operation { integers: |a, b| a * b, doubles: |a, b| a * b, decimals: |a, b| a * b };
 
 impl Operation {
-    /// Returns the result, or `None` on int64 overflow.
     fn apply(&self, a: Number, b: Number) -> Option<Number> {
         match Pair::of(a, b) {
             Pair::Integers { a, b, narrow } => {

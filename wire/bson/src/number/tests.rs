@@ -1,7 +1,6 @@
 use super::*;
 use proptest::prelude::*;
 
-/// Formats a number with its type, so that assertions compare both.
 fn describe(number: Number) -> String {
     match number {
         Number::Int32(n) => format!("int {n}"),

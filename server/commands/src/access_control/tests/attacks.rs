@@ -39,7 +39,6 @@ fn unauthenticated_client_runs_only_public_commands() {
     }
 }
 
-/// Authenticates as `root` and returns the two SASL commands that an eavesdropper would see.
 fn captured_login(client: &Rig) -> (Document, Document) {
     let (asking, first) = ScramClientFirst::start(SHA256, ("root", "secret"), "nonce").unwrap();
     let options = doc! { "skipEmptyExchange": true };

@@ -158,8 +158,8 @@ impl IndexChange {
         Ok(Some(Effect::ModifyIndex { collection, index, spec: edited }))
     }
 
-    /// Returns the changed index options and their previous values as MongoDB logs them, omitting
-    /// flags that already have the requested value. Returns `None` if no option remains.
+    /// Returns the new and old values of the changed index options, for the oplog, or `None` if
+    /// nothing changes.
     pub fn describe(&self, collection: &Collection) -> Result<Option<(DocBuf, DocBuf)>> {
         let index = self.find(collection)?;
         let spec = &index.spec;

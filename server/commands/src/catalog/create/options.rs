@@ -153,7 +153,6 @@ fn read_view(arguments: &mut FieldReader<'_>) -> Result<Option<ViewDefinition>> 
     }
 }
 
-/// Parses `changeStreamPreAndPostImages`. Returns `None` if it is absent.
 pub fn read_images(arguments: &mut FieldReader<'_>) -> Result<Option<bool>> {
     let Some(images) = arguments.optional_doc(Collection::IMAGES)? else { return Ok(None) };
     let mut images = FieldReader::arguments(Collection::IMAGES, images)?;

@@ -34,7 +34,8 @@ fn to_time_series_key(series: TimeSeries<'_>, key: RawDoc<'_>) -> Result<DocBuf>
             b.append(name, field.value());
         } else if !path.starts_with("control.max.") {
             let message = format!(
-                "an index on '{path}' of buckets is not supported; create it on the time series"
+                "cannot index '{path}' in a system.buckets collection; create the index on the \
+                 time-series collection instead"
             );
             return Err(CommandError::new(Code::CannotCreateIndex, message));
         }

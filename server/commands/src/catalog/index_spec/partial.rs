@@ -1,7 +1,7 @@
 //! Validation of `partialFilterExpression` for partial indexes.
 //!
-//! The planner uses a partial index only if it can prove that the query implies the index's filter.
-//! As in MongoDB, filters for which it cannot make such proofs are rejected.
+//! As in MongoDB, only operators for which the planner can prove that a query implies the filter
+//! are allowed.
 
 use super::cannot_create;
 use quire_bson::{DocBuilder, RawDoc, RawValue, shell_text};

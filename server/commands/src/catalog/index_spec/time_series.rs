@@ -27,8 +27,8 @@ pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     if spec.expire_after_seconds.is_none() {
         return Ok(());
     }
-    // A TTL index must have a partial filter on the meta field. Expiry of all measurements is set
-    // by the collection's `expireAfterSeconds` option instead.
+    // A TTL index needs a partial filter on the meta field. To expire all measurements, use the
+    // collection's `expireAfterSeconds`.
     let filter = spec.partial_filter.as_ref().map(|filter| filter.as_raw());
     if !filter.is_some_and(|filter| uses_only_meta_field(series, filter)) {
         return reject(

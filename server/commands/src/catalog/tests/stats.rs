@@ -143,8 +143,8 @@ fn coll_stats_stage_reports_latencies() {
     assert_eq!(counts.map(Result::unwrap).sum::<i64>(), 2);
     let scans = doc! {"collectionScans": {"total": 1_i64, "nonTailable": 1_i64}};
     assert_eq!(shown.get_document("queryExecStats").unwrap(), &scans);
-    // `latencyStats` must tolerate unknown fields, because the Prometheus MongoDB exporter sent
-    // some for years.
+    // `latencyStats` must ignore unknown fields, which the Prometheus MongoDB exporter used to
+    // send.
     let shown = stats("v", doc! {"latencyStats": {"key": "histograms", "value": true}});
     let latencies = shown.get_document("latencyStats").unwrap();
     assert_eq!(ops(latencies, "reads"), 1);

@@ -12,7 +12,7 @@ use quire_request::arguments::is_true;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SetMembership {
     Standalone,
-    /// A standalone that appears to this client as a replica set. The options of both are allowed.
+    /// A standalone advertised as a replica set. Accepts both standalone and replica set options.
     Advertised,
     Member,
 }

@@ -75,7 +75,6 @@ pub(super) async fn fill(
     filled.map_err(|error| error.context("PlanExecutor error during aggregation"))
 }
 
-/// The output of a pipeline, read in batches from a single snapshot.
 pub(crate) struct PipelineDocuments<'a> {
     context: &'a Context<'a>,
     query: Query,

@@ -133,8 +133,7 @@ pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
         return Err(change_stream_in_view_error(server));
     }
     let known = SOURCES.iter().find(|(name, ..)| *name == source.name());
-    // The default rejects `$listSessions`: it runs only on the sessions collection, which cannot
-    // have views.
+    // The default scope rejects `$listSessions`, which cannot run on a view.
     let scope = known.map_or(SourceScope::Database, |(_, scope, _)| *scope);
     check_target(source.name(), scope, true)
 }

@@ -22,7 +22,6 @@ const MEMORY_LIMITS: [&str; 7] = [
 
 pub struct ExplainRunStats {
     pub returned: u64,
-    /// The number of documents that an update would modify.
     pub modified: u64,
     pub upserts: bool,
     pub used_disk: bool,

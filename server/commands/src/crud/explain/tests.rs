@@ -491,8 +491,7 @@ fn covered_query_reads_only_index() {
         (find(a(), doc! {"a": 1, "b.c": 1, "_id": 0}), 4, &["PROJECTION_DEFAULT", "IXSCAN"]),
         (find(doc! {"a": 1, "b.c": {"$mod": [2, 0]}}, doc! {"_id": 1}), 4, &covered),
         (pipeline(vec![doc! {"$match": {"a": 1}}, sum.clone()]), 4, &covered),
-        // The result of the sum does not depend on document order, so the planner may use an index
-        // scan.
+        // A sum does not depend on document order, so the planner may use an index scan.
         (pipeline(vec![sum.clone()]), 12, &covered),
         (pipeline(vec![doc! {"$match": {"b.c": {"$gt": 3}}}, sum]), 12, &covered),
     ] {

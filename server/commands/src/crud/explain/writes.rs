@@ -51,7 +51,6 @@ impl TriedUpdate {
     }
 }
 
-/// Plans the query part of a write command.
 pub fn plan_write<'a>(
     context: &Context<'_>,
     command: RawDoc<'a>,

@@ -44,7 +44,6 @@ impl StoredQuerySettings {
         output.append_doc("representativeQuery", self.query.as_raw());
     }
 
-    /// Returns the shape of the representative query.
     fn shape(&self) -> Option<QueryShape> {
         let query = self.query.as_raw();
         QueryShape::of(query, query.get("$db")?.as_str()?)

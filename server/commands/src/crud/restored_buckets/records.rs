@@ -1,6 +1,7 @@
-//! `config.system.restoredBuckets`: the restored buckets that an oplog may still refer to.
+//! `config.system.restoredBuckets`: restored time series buckets that oplog replay may still
+//! modify.
 //!
-//! It is an ordinary replicated collection with a TTL index. The key is the UUID of the time series and the bucket's `_id`.
+//! It is a replicated TTL collection, keyed by collection UUID and bucket `_id`.
 
 use super::VERBATIM;
 use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX, validate};
@@ -25,7 +26,7 @@ const LIMITS: DocumentLimits = DocumentLimits { bytes_max: USER_BYTES_MAX, depth
 pub(super) struct BucketRecord {
     /// The version of the bucket that was last unpacked into the time series collection.
     pub(super) applied: DocBuf,
-    /// A newer version of the bucket from oplog replay, which cannot be unpacked yet.
+    /// A newer, still incomplete version of the bucket from oplog replay.
     pub(super) pending: Option<DocBuf>,
 }
 
@@ -34,13 +35,12 @@ pub(super) struct BucketRecords<'a, 'c> {
     context: &'a Context<'c>,
     series: [u8; 16],
     namespace: Namespace,
-    /// The write context for the `system.buckets` collection. A user who may write to that
-    /// collection may also write these records.
+    /// Write access to `system.buckets`, which also authorises writing these records.
     authorized: WriteContext<'a>,
 }
 
 impl<'a, 'c> BucketRecords<'a, 'c> {
-    /// Opens the records collection, creating it and its TTL index if necessary.
+    /// Opens `config.system.restoredBuckets`, creating it and its TTL index if necessary.
     pub(super) async fn open(
         context: &'a Context<'c>,
         authorized: WriteContext<'a>,
@@ -102,7 +102,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         b.finish()
     }
 
-    /// Inserts a record for each new bucket. On a retry, some of the records may already exist.
+    /// Inserts a record for each bucket, ignoring records that exist from an earlier attempt.
     pub(super) async fn insert_all(&self, buckets: &[RawDoc<'_>]) -> Result<()> {
         let documents: Vec<DocBuf> = buckets
             .iter()
@@ -181,7 +181,6 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         )))
     }
 
-    /// Upserts a record, or deletes it if `record` is `None`.
     pub(super) async fn replace(
         &self,
         bucket_id: RawValue<'_>,

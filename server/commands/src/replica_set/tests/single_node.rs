@@ -30,8 +30,8 @@ fn hello_advertises_only_reachable_addresses() {
     for (advertised, reached, host) in cases {
         let rig = Rig::single_node(advertised);
         let hello = rig.connect_at(address(reached)).ok("admin", doc! {"hello": 1});
-        // To a client on a Unix socket the server appears as a standalone, since it cannot
-        // advertise a socket path that is sure to be valid for the client.
+        // On a Unix socket the server appears as a standalone, because it has no address to
+        // advertise.
         assert_is_standalone(&rig.ok("admin", doc! {"hello": 1}));
         let Some(host) = host else {
             assert_is_standalone(&hello);

@@ -66,8 +66,8 @@ impl Drop for LinkNonceGuard {
 }
 
 impl LinksShared {
-    /// Reports to a peer whether this process opened the connection with the given nonce, and whether
-    /// the given node is in this member's configuration.
+    /// Answers a peer's verification request: whether this process opened the connection with that
+    /// nonce, and whether the named node is in its configuration.
     pub(super) fn attest(&self, opening: &Opening) -> PeerAttestation {
         PeerAttestation {
             opened_link: self.openings.contains(&opening.nonce),
@@ -114,8 +114,8 @@ impl LinksShared {
                 id = 7_100_068,
                 remote,
                 host = opening.host,
-                "Rejected a replication connection: the member it claims to be from did not \
-                 confirm it, or does not answer at its configured address"
+                "Rejected a replication connection: the member named in the handshake did not \
+                 confirm the connection, or is unreachable at its configured address"
             );
         }
     }

@@ -47,7 +47,7 @@ impl DialError {
         DialError::Broken("cut off by a fail point".to_owned())
     }
 
-    /// Returns a one-word category for the log.
+    /// Returns the error category to log.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             DialError::Refused => "refused",
@@ -97,7 +97,7 @@ impl HostResolver {
     }
 }
 
-/// Resolves `host:port` again and connects to it.
+/// Resolves the host name and connects to it.
 pub(super) async fn connect(
     name: &mut HostResolver,
     timing: &Timing,

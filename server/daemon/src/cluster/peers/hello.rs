@@ -16,8 +16,7 @@ use quire_protocol::Request;
 
 const OPEN: &str = "quirePeer";
 const PROVE: &str = "quirePeerProof";
-/// Version of the protocol that follows the handshake: frames of
-/// [`quire_consensus::Message::encode`].
+/// Version of the peer protocol used after the handshake.
 const PROTOCOL: i64 = 1;
 /// The maximum length of the `host` field in a handshake. It exceeds that of any valid `host:port`.
 const HOST_BYTES_MAX: usize = 300;
@@ -55,13 +54,12 @@ pub(crate) struct PeerHello {
     pub(super) attestation: PeerAttestation,
 }
 
-/// A member's replies to a request to verify a peer's connection.
+/// A member's answers when asked to verify a peer connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAttestation {
-    /// Whether the replying member opened a peer connection with the nonce given in the request.
+    /// Whether the replying member opened the connection being verified, identified by its nonce.
     pub(super) opened_link: bool,
-    /// Whether the answering member's replica set configuration includes the node that the
-    /// verification request names.
+    /// Whether the node being verified is in the replying member's configuration.
     pub(super) in_configuration: bool,
 }
 
@@ -202,8 +200,7 @@ pub(super) fn proof(doc: RawDoc<'_>) -> Option<&[u8]> {
 }
 
 impl PeerHello {
-    /// Appends the listening member's final handshake reply. The node id is omitted because the
-    /// first reply contains it.
+    /// Appends the final handshake reply. It omits the node id, which the first reply contains.
     pub(super) fn append(&self, proof: Option<Proof>, doc: &mut DocBuilder) {
         if let Some(proof) = proof {
             append_bytes(doc, "proof", &proof);

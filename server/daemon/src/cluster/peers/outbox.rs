@@ -212,9 +212,8 @@ impl PriorityClass {
         self.messages.push_back(message);
     }
 
-    /// Makes room in a full queue by dropping the newest Raft append message, or else the oldest
-    /// message. Appends go first because they are resent promptly, whereas a lost vote costs an
-    /// election timeout.
+    /// Drops the newest Raft append, or else the oldest message. A lost append is resent promptly,
+    /// whereas a lost vote costs an election timeout.
     fn drop_one(&mut self) {
         let append = match self.appends {
             0 => None,

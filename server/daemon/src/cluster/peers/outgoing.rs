@@ -35,7 +35,7 @@ const QUICK_RETRY_DELAY: Duration = Duration::from_millis(1);
 pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let timing = shared.timing;
     let mut backoff = timing.backoff_min;
-    // Fast reconnect attempts left. A refused attempt shows that the peer is dead.
+    // Fast reconnect attempts left. If one is refused, the peer is reported dead.
     let mut quick_retries = 0;
     let mut name = HostResolver::of(&peer.host);
     let _heartbeat_task =
@@ -78,9 +78,8 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     shared.registry.remove_guest(&peer);
 }
 
-/// Opens a link to a peer's configured address, falling back to the address that the peer
-/// announced. The fallback is needed if the peer's address changed in a newer configuration: this
-/// member can receive that configuration only if it can reply to the peer.
+/// Connects to a peer's configured address, or else to the address that it announced. Without this
+/// fallback, a member could never receive the configuration that holds a peer's new address.
 async fn open_with_fallback(
     shared: &LinksShared,
     peer: &Peer,

@@ -104,7 +104,7 @@ impl AdminServer {
         self.listener.local_addr()
     }
 
-    /// Accepts connections until `stop` completes. Open connections end with their tasks.
+    /// Accepts connections until `stop` completes. Connections already accepted stay open.
     pub(crate) async fn serve(self, source: Arc<dyn AdminSource>, stop: impl Future<Output = ()>) {
         let source = Responder { source, workers: Arc::new(Semaphore::new(WORKERS_MAX)) };
         let mut open: Vec<(IpAddr, JoinHandle<()>)> = Vec::new();

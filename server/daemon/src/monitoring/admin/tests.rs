@@ -92,7 +92,6 @@ impl Port {
     }
 }
 
-/// Reads until the server closes or resets the connection.
 async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
     let reading = async {

@@ -30,8 +30,8 @@ impl<S: Socket> ServedConnection<S> {
             ..self.limits()
         };
         let next = self.request_within(limits).await;
-        // An oversized message is rejected before its body is read, so it can be retried under the
-        // larger limit for logins.
+        // Reading stops at the header of an oversized message. Retry with the larger size limit for
+        // logins.
         let Err(CloseReason::ProtocolBroken(Violation::Length { length, .. })) = next else {
             return next;
         };

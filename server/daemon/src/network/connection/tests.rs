@@ -35,7 +35,6 @@ fn message(command: &Document) -> Vec<u8> {
     out
 }
 
-/// Sends a message and returns the reply, or `None` if the connection was closed instead.
 async fn answer(client: &mut UnixStream, message: &[u8]) -> Option<Document> {
     client.write_all(message).await.ok()?;
     let mut frames = FrameBuffer::new();

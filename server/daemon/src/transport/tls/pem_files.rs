@@ -124,7 +124,6 @@ fn decrypt_key(encrypted: &str, password: &SecretText) -> Result<PrivateKeyDer<'
     Ok(PrivatePkcs8KeyDer::from(decrypted.as_bytes().to_vec()).into())
 }
 
-/// Returns the part of `text` from the begin marker to the end marker, inclusive.
 fn section<'a>(text: &'a str, (begin, end): (&str, &str)) -> Option<&'a str> {
     let from = text.find(begin)?;
     let rest = text.get(from..)?;

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
-/// Temporary certificate files and the TLS settings that refer to them.
 struct Files {
     directory: TempDir,
     settings: TlsSettings,

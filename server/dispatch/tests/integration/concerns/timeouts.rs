@@ -50,7 +50,6 @@ fn increment(filter: Document) -> Document {
     doc! {"q": filter, "u": {"$inc": {"n": 1}}}
 }
 
-/// Asserts a `wtimeout` error, and returns the rest of the reply and the error's `errInfo`.
 #[track_caller]
 fn split(mut reply: Document) -> (Document, Document) {
     let Some(Bson::Document(mut error)) = reply.remove("writeConcernError") else {

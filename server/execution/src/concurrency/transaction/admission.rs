@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 impl ConcurrencyControl {
-    /// Reserves ids for one collection and `indexes` indexes. The ids stay unused if the
+    /// Reserves ids for one collection and the given number of indexes. They stay unused if the
     /// transaction aborts.
     pub fn reserve_ids(
         &mut self,
@@ -49,8 +49,8 @@ impl ConcurrencyControl {
         Arc::new(own)
     }
 
-    /// Acquires write locks for the changes that the transaction has made since the last call.
-    /// `read` is a view of the current data, not the transaction's snapshot.
+    /// Acquires write locks for the transaction's new changes. `read` must show the current data,
+    /// not the transaction's snapshot.
     pub fn acquire_locks(
         &mut self,
         read: &ReadView,
@@ -101,8 +101,8 @@ impl ConcurrencyControl {
                 None => {}
             }
             let Some(index) = collection.index(*index) else { continue };
-            // The unique index value was free in the transaction's snapshot. If a row holds it now,
-            // that is a conflict, unless this transaction has written that row.
+            // The unique key was unused in the transaction's snapshot. A row that has it now is a
+            // conflict, unless this transaction wrote that row.
             let holder = self.value_holder(read, collection, row_key, index, value)?;
             if holder.is_some_and(|holder| self.locks.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
@@ -149,6 +149,11 @@ impl ConcurrencyControl {
 
     pub fn lock_holder_in(&self, collection: CollectionId) -> Option<TransactionId> {
         self.locks.in_collection(collection)
+    }
+
+    /// Returns the number of transactions that have written and not yet committed.
+    pub fn lock_holder_count(&self) -> usize {
+        self.locks.holder_count()
     }
 
     /// Returns true if the transaction holds locks in the collection.
@@ -225,8 +230,7 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// At commit, replaces the placeholder timestamp of a row that the transaction wrote earlier.
-    /// Also updates the row key if that is a timestamp.
+    /// Replaces a row's placeholder timestamp at commit, including in a timestamp-based row key.
     fn resolve_provisional(
         &self,
         collection: &Collection,

@@ -11,8 +11,8 @@ use quire_documents::{Effect, Effects, Namespace, UpdatedRow};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
 
-/// Converts a logged change to a time series into an oplog operation on its buckets. Returns `None`
-/// if the change is not to a time series, or can be shown as an ordinary operation.
+/// Converts a time series change to an oplog operation on its buckets. Returns `None` if no
+/// conversion is needed.
 pub(super) fn operation(
     content: &Effects,
     effect: &Effect,

@@ -65,8 +65,8 @@ impl<'a> OplogTransaction<'a> {
             let mut b = DocBuilder::new();
             append_operation(&mut b, &operation);
             let doc = b.finish();
-            // Split an `applyOps` command only after a document write, because only those have
-            // their own unique timestamp.
+            // Split `applyOps` only after a document write: other operations have no timestamp of
+            // their own.
             let is_full = bytes.saturating_add(doc.as_bytes().len()) > BYTES_MAX;
             if is_full && last_time != Timestamp::ZERO {
                 commands.push(command(&part, last_time, CommandEnd::More));

@@ -111,8 +111,7 @@ impl MovingSum {
         }
     }
 
-    /// Returns the sum if the window contains a NaN or an infinity, which makes the finite values
-    /// irrelevant.
+    /// Returns the non-finite sum, or `None` if all values in the window are finite.
     fn infinite(&self) -> Option<Number> {
         let [double, decimal] = match (self.positive_infinities > 0, self.negative_infinities > 0) {
             _ if self.nan_count > 0 => [Number::Double(f64::NAN), Number::Decimal(Decimal::NAN)],
@@ -126,7 +125,6 @@ impl MovingSum {
         Some(if self.decimal_count > 0 { decimal } else { double })
     }
 
-    /// Returns the mean, or `None` if the window is empty.
     pub fn average(&self) -> Option<Number> {
         if self.count == 0 {
             return None;

@@ -25,8 +25,7 @@ impl Percentiles {
         Percentiles { ranks, numbers: Vec::new() }
     }
 
-    /// Creates a percentile accumulator holding one number. Every percentile equals that number,
-    /// even if it is NaN.
+    /// Creates an accumulator holding one number. Unlike `add`, this accepts NaN.
     pub fn of_one(ranks: PercentileRanks, number: f64) -> Percentiles {
         Percentiles { ranks, numbers: vec![number] }
     }

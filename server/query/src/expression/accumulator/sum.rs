@@ -31,15 +31,15 @@ impl Sum {
         Sum { doubles, seen_double: true, ..Sum::default() }
     }
 
-    /// Returns the sum of the doubles with its rounding error. Returns `None` if there are no
-    /// doubles, or if other inputs affect the result.
+    /// Returns the compensated sum of the doubles, or `None` if other numeric types affect the
+    /// total.
     pub(crate) fn as_doubles(&self) -> Option<Compensated> {
         let has_others = self.integers != 0 || self.seen_long || self.decimals.is_some();
         (self.seen_double && !has_others).then_some(self.doubles)
     }
 
-    /// Returns the total and whether any input was a long, if all inputs were integers and the
-    /// total fits in an `i64`.
+    /// Returns `(total, has_long_input)` if all inputs were integers and the total fits in an
+    /// `i64`.
     pub(crate) fn as_integers(&self) -> Option<(i64, bool)> {
         let has_others = self.seen_double || self.decimals.is_some();
         let total = i64::try_from(self.integers).ok().filter(|_| !has_others)?;

@@ -151,7 +151,6 @@ fn pair(item: Bson) -> Result<(String, Bson)> {
     }
 }
 
-/// Parses an element of the form `{k: "key", v: value}`.
 fn key_and_value(item: Bson) -> Result<(String, Bson)> {
     let Bson::Document(mut doc) = item else {
         return Err(inconsistent(40391, "Object", &item));

@@ -45,7 +45,6 @@ impl JsonReader<'_> {
         }
     }
 
-    /// Skips whitespace and consumes `expected` if it is next.
     fn take(&mut self, expected: u8) -> bool {
         self.skip_space();
         let found = self.peek() == Some(expected);

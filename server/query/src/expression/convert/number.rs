@@ -160,8 +160,8 @@ fn parse_double(text: &str) -> Result<f64> {
     Ok(x)
 }
 
-/// Parses a C-style hexadecimal float such as `+0x1.8p1`. Like MongoDB, rejects strings that start
-/// with `0x`.
+/// Parses a C-style hexadecimal float such as `+0x1.8p1`. As in MongoDB, a lowercase `0x` must be
+/// preceded by a sign.
 fn parse_hexadecimal(text: &str) -> Option<f64> {
     if text.starts_with("0x") {
         return None;

@@ -152,7 +152,6 @@ impl Convert {
     }
 }
 
-/// Parses a shorthand such as `{$toInt: <input>}`.
 fn parse_short(
     parser: &mut Parser<'_>,
     name: &'static str,

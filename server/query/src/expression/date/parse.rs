@@ -56,7 +56,7 @@ fn date(text: &str) -> Option<(Days, &str)> {
     forms.into_iter().find_map(|form| form(text))
 }
 
-/// Moves the year before the time in dates such as `Wed Jan 31 12:05:28 +03:30 1996`.
+/// Reorders dates such as `Wed Jan 31 12:05:28 +03:30 1996` so that the year precedes the time.
 fn year_last(text: &str) -> Option<String> {
     let text = match text.split_once(' ') {
         Some((day_name, rest)) if is_day_name(day_name) => rest.trim_start(),

@@ -10,7 +10,7 @@ pub(super) enum Unit {
     Months(i64),
     /// The unit's length in days: 7 for a week, 1 for a day.
     Days(i64),
-    /// A number of milliseconds, for units of an hour or less.
+    /// The unit's length in milliseconds, for an hour or less.
     Millis(i64),
 }
 

@@ -146,7 +146,7 @@ mod tests {
     const HOUR: i64 = 3_600_000;
     /// 2023-03-26T01:00:00Z, when Berlin went from +1 to +2.
     const SPRING: i64 = 1_679_792_400_000;
-    /// 2023-10-29T01:00:00Z, when Berlin went from +2 back to +1.
+    /// 2023-10-29T01:00:00Z, when daylight saving time ended in Berlin.
     const AUTUMN: i64 = 1_698_541_200_000;
 
     #[test]

@@ -73,8 +73,8 @@ impl Parser<'_> {
         if constant { self.compute(node) } else { node }
     }
 
-    /// Parses an operator that has a custom parser. Errors in its options are kept separate from
-    /// those of the enclosing operator.
+    /// Runs an operator's custom parser, keeping its option errors separate from the enclosing
+    /// operator's.
     pub(super) fn parse_custom(
         &mut self,
         parse: ParseOperands,
@@ -87,7 +87,7 @@ impl Parser<'_> {
         node
     }
 
-    /// Records an invalid constant option of the current operator.
+    /// Records an error in one of the current operator's constant options.
     pub(in crate::expression) fn reject_setting(&mut self, error: CommandError) {
         self.setting_errors.push(error);
     }

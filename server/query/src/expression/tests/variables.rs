@@ -6,8 +6,6 @@ use crate::expression::{Env, Expression, Value, Variables};
 use quire_bson::{Bson, DocBuf, bson, doc};
 use std::sync::Arc;
 
-/// Parses an expression once and evaluates it with each pair of values for `$$x` and `$$y`. The
-/// command's `let` also defines `x`, which is shadowed, and `z`.
 fn values(expression: Bson, rows: &[[Value; 2]]) -> Vec<Value> {
     let constants = Constants {
         variables: [("x", Some(bson!("hidden"))), ("z", Some(bson!(7)))].into(),

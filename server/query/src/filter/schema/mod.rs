@@ -79,7 +79,6 @@ enum Test {
     AnyOf(Vec<Rules>),
     OneOf(Vec<Rules>),
     Not(Rules),
-    /// A keyword that adds no constraint by itself.
     Nothing,
 }
 

@@ -180,8 +180,6 @@ fn json_type(element: RawElement<'_>) -> Result<TypeSet> {
     })
 }
 
-/// Returns the types denoted by the BSON type alias `bson_name`. `schema_name` is the name as
-/// written in the schema.
 fn type_named(schema_name: &str, bson_name: &str) -> Result<TypeSet> {
     if schema_name == "integer" {
         let message = "$jsonSchema type 'integer' is not currently supported.";

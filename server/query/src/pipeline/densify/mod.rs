@@ -66,7 +66,6 @@ impl StageDefinition for Densify {
     }
 }
 
-/// The state of the partition being densified.
 struct DensePartition {
     key: Vec<u8>,
     /// The partition fields, which are copied into each generated document.
@@ -231,8 +230,8 @@ impl Running {
         }
     }
 
-    /// Generates the missing documents before the next input row, or up to the end of the range if
-    /// that row is in another partition.
+    /// Generates the missing documents up to the partition's next input row, or else to the end of
+    /// the range.
     fn fill(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
         let next = self.lookahead.as_ref().filter(|row| row.partition == partition.key);

@@ -192,7 +192,7 @@ impl FusionCandidates {
         }
     }
 
-    /// Records a document emitted by the input pipeline at index `at`.
+    /// Records a document from the given input pipeline.
     fn add(&mut self, at: usize, row: PipelineRow<'_>) -> Result<Flow> {
         let order = &self.spec.constants.order;
         let mark = match (self.spec.scoring.is_rank_based(), self.rank_counters.get_mut(at)) {

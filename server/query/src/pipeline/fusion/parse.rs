@@ -26,7 +26,7 @@ const RANKED_SOURCES: &[&str] = &["$geoNear", "$search", "$vectorSearch"];
 
 const FUSIONS: &[&str] = &["$rankFusion", "$scoreFusion"];
 
-/// MongoDB's error codes for invalid input pipelines, which differ between the two fusion stages.
+/// MongoDB's error codes for an invalid input pipeline of `$rankFusion` or `$scoreFusion`.
 struct FusionErrorCodes {
     empty: i32,
     nested: i32,

@@ -50,8 +50,8 @@ impl StageDefinition for Score {
         }
     }
 
-    /// `$score` writes only metadata. It claims to write every field, which stops the optimiser
-    /// from moving a stage that reads the score ahead of `$score`.
+    /// Report all fields as written, so that the optimiser cannot move a stage that reads the score
+    /// before `$score`.
     fn writes(&self) -> FieldSet {
         FieldSet::ALL
     }

@@ -39,7 +39,6 @@ pub(super) struct Graph {
     found: Vec<IdList>,
     /// Join values that have not been looked up in the foreign collection yet.
     unqueried: ValueSearch,
-    /// Ids of the join values in the most recent query on the foreign collection.
     searched: Range<usize>,
     /// True if the whole collection is loaded instead of queried by value.
     is_full_scan: bool,

@@ -84,7 +84,6 @@ impl StageDefinition for GraphLookup {
 
 struct Running {
     spec: Arc<Spec>,
-    /// The batch of input rows that are traversed together.
     waiting: LookupRowBatch,
     walk: GraphWalk,
     scratch: ScratchBuffer,

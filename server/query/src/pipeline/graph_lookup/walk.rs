@@ -1,7 +1,5 @@
-//! Runs the `$graphLookup` traversals of a batch of rows in lockstep, one depth level at a time.
-//!
-//! Builds the shared graph from foreign queries, and retries with a smaller batch when memory runs
-//! out.
+//! Runs the `$graphLookup` traversals of a batch of rows together, one depth level at a time.
+//! Retries with a smaller batch if memory runs out.
 
 use super::graph::Graph;
 use super::traversal::Traversal;

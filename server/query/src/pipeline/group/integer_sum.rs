@@ -75,8 +75,7 @@ mod tests {
         ]
     }
 
-    /// Generates lists of mixed numeric types and lists of mostly doubles. Mixed lists alone would
-    /// rarely exercise the inline sum of doubles.
+    /// Includes lists of mostly doubles, since mixed lists rarely exercise the inline double sum.
     fn numbers() -> impl Strategy<Value = Vec<Bson>> {
         let double = prop_oneof![Just(1e17), Just(-0.0), -9.0..9.0_f64];
         let double = double.prop_map(Bson::Double).boxed();

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 const NAME: &str = "$_internalJsReduce";
 
-/// Number of buffered values that triggers a reduce call; `BYTES_MAX` does the same by size.
+/// A reduce call is triggered when either the value count or the byte size reaches its limit.
 const VALUES_MAX: usize = 1_000;
 const BYTES_MAX: usize = 1 << 20;
 

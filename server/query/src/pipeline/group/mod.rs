@@ -73,7 +73,7 @@ enum GroupKey {
     /// An `_id` object with a single field. Documents are grouped by that field's value, so missing
     /// and null share a group.
     Field(String, Expression),
-    /// The lower boundary of the `$bucket` range that contains the value.
+    /// Groups by `$bucket` range, keyed by its lower boundary.
     Range(ValueRanges),
 }
 

@@ -176,7 +176,7 @@ impl AccumulatorState for List {
 
 /// The state of `$minN` or `$maxN`, which ignore null and missing values.
 pub(super) struct MinMaxN {
-    /// The most extreme values so far, in result order.
+    /// The smallest or largest values so far, in result order.
     values: Vec<Bson>,
     held_bytes: usize,
     limit: usize,

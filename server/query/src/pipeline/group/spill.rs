@@ -75,8 +75,7 @@ impl GroupSpill {
         self.partitions.put(hash, &[], PipelineRow { doc: values, meta })
     }
 
-    /// Spills a group's accumulator states. The record stores the group's key, which distinguishes
-    /// it from the records of spilled input documents.
+    /// Spills a group's accumulator states. Unlike a spilled input row, the record has a key.
     pub(super) fn put_group(
         &mut self,
         key: &[u8],

@@ -7,7 +7,7 @@ use quire_bson::{Bson, Number, RawDoc};
 use quire_errors::Result;
 
 pub(super) trait AccumulatorState: Send {
-    /// Accumulates a document, given the value of the accumulator's argument for it.
+    /// Accumulates one document. `value` is the accumulator's evaluated argument.
     fn add(&mut self, doc: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth>;
 
     /// Returns the result and consumes the state.
@@ -72,7 +72,6 @@ impl AccumulatorSlot {
         AccumulatorSlot::Other(Box::new(state))
     }
 
-    /// Returns the initial memory size of the state.
     pub(super) fn bytes(&self) -> usize {
         size_of::<AccumulatorSlot>()
             + match self {
@@ -89,8 +88,8 @@ impl AccumulatorSlot {
         is_inline && argument.number_in(env).is_some_and(|number| self.add_inline(number))
     }
 
-    /// Adds a number to this slot's inline sum. Returns false if there is none or the number does
-    /// not fit.
+    /// Adds a number to the inline sum. Returns false if the slot has no inline sum or the number
+    /// does not fit.
     fn add_inline(&mut self, number: Number) -> bool {
         match self {
             AccumulatorSlot::Integers(sum) => match (sum.with(number), number) {

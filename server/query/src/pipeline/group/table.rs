@@ -43,8 +43,8 @@ type Key = SmallVec<[u8; 24]>;
 /// Estimated memory overhead per group, excluding its key and states.
 const GROUP_BYTES: usize = 256;
 
-/// If the groups use less memory than this, spilling does not help, so the query fails when server
-/// memory is exhausted.
+/// Minimum size of the groups for a spill to help. Below this size, exhausting server memory fails
+/// the query.
 const SPILLED_BYTES_MIN: usize = 1 << 20;
 
 impl GroupTable {
@@ -120,8 +120,8 @@ impl GroupTable {
         self.accumulate(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
     }
 
-    /// Feeds evaluated arguments to one group's accumulators. Charges their growth, plus `held`
-    /// bytes, to the memory limit.
+    /// Feeds the arguments to the accumulators of group `at`. `held` is extra memory to charge
+    /// along with their growth.
     fn accumulate<'a>(
         &mut self,
         spec: &GroupSpec,
@@ -242,7 +242,6 @@ impl GroupTable {
         (std::mem::take(&mut self.ids), std::mem::take(&mut self.states))
     }
 
-    /// Finishes and returns the spill file, if any.
     pub(super) fn take_spilled(&mut self) -> Result<Option<SpilledPartitions>> {
         let Some(spill) = self.spill.take() else { return Ok(None) };
         let spilled = spill.finish()?;

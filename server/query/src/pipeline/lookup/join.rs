@@ -94,8 +94,8 @@ impl Join {
         only.filter(|value| count == 1 && !matches!(value, RawValue::Array(_)))
     }
 
-    /// Returns whether the row's local field has the same type and bytes as this `_id`. If not,
-    /// they may still be numerically equal.
+    /// Returns whether the row's local field is byte-identical to this `_id`, including its type.
+    /// Equal numbers of different types do not match.
     #[inline]
     pub(super) fn has_bytes_of(&self, row: PipelineRow<'_>, id: RawElement<'_>) -> bool {
         let Local::Field(path) = &self.local else { return false };
@@ -152,8 +152,8 @@ impl Join {
         ))
     }
 
-    /// Returns the input rows' join keys and a range query that covers them, if a suitable range
-    /// exists.
+    /// Returns the input rows' join keys and a range query that covers them, or `None` if no range
+    /// is suitable.
     pub(super) fn range<'a>(
         &self,
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)> + Clone,
@@ -294,9 +294,8 @@ pub(super) struct KeySearch {
     pub(super) search: DocBuf,
 }
 
-/// A foreign query that scans the whole range spanned by the keys.
 pub(super) struct JoinRange {
-    /// A join key index that holds the keys to look for, but no matching foreign documents yet.
+    /// The join keys to look for. No foreign documents are attached yet.
     pub(super) keys: JoinKeyIndex,
     pub(super) search: DocBuf,
 }

@@ -16,7 +16,7 @@ pub(super) enum RowMatches {
 }
 
 impl RowMatches {
-    /// Calls `take` on each match from index `from` on. The callback can stop the iteration.
+    /// Calls the callback on each match from the given position, until it asks to stop.
     pub(super) fn for_each_match(
         &self,
         table: Option<&JoinTable>,

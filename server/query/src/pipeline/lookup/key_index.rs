@@ -17,7 +17,6 @@ pub(super) enum JoinKeyIndex {
         by_key: DocumentsByKey,
         /// True if the index accepts only the keys that it was created with.
         is_closed: bool,
-        /// The keys of the current foreign document.
         pending: Vec<JoinKey>,
     },
     InOrder(SortedJoinKeys),
@@ -36,8 +35,8 @@ impl JoinKeyIndex {
         JoinKeyIndex::Hashed { by_key, is_closed: true, pending: Vec::new() }
     }
 
-    /// Records a join key of the current foreign document, unless the index is limited to other
-    /// keys.
+    /// Records a join key of the current foreign document. An index with a fixed key set ignores
+    /// other keys.
     pub(super) fn record_key(&mut self, key: &[u8]) {
         match self {
             JoinKeyIndex::Hashed { by_key, is_closed, pending } => {
@@ -58,8 +57,8 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Adds the current foreign document to the index of join keys, at the given position in the
-    /// join table. Returns the memory that its keys use.
+    /// Maps the pending join keys to `position` in the join table. Returns the bytes of memory
+    /// used.
     pub(super) fn put(&mut self, position: usize) -> usize {
         match self {
             JoinKeyIndex::Hashed { by_key, pending, .. } => {

@@ -61,7 +61,7 @@ use table::{JoinTable, TableProgress};
 /// that is too large to cache.
 const SCAN_FACTOR: usize = 8;
 
-/// Factor by which the `$lookup` input batch grows when one range scan finds all of its matches.
+/// Growth factor of the input batch after a successful range scan.
 const RANGE_FACTOR: usize = 4;
 
 const ARRAY: u8 = 0x04;
@@ -217,8 +217,8 @@ impl Running {
         Ok(flow)
     }
 
-    /// Emits the first waiting row with its matches. The flag is true once that row is fully
-    /// emitted.
+    /// Emits the first buffered input row with its matches. Also returns whether that row is
+    /// finished.
     fn emit_first(
         &mut self,
         output: &mut dyn Output,
@@ -317,8 +317,8 @@ impl Running {
         self.table.as_ref().filter(|_| emits_unchanged)?.of_next_row()
     }
 
-    /// Returns whether sub-pipeline results are streamed. This requires a following `$unwind`, and
-    /// results that differ per input row or are too large to cache.
+    /// Returns whether sub-pipeline results are streamed into a following `$unwind` instead of
+    /// being cached.
     fn streams_results(&self) -> bool {
         self.unwound.is_some() && (self.spec.runs_per_row() || self.result_too_large)
     }
@@ -393,13 +393,13 @@ impl Running {
             TableProgress::Full(full) => full,
             TableProgress::Sparse => {
                 return Err(CommandError::internal(
-                    "$lookup did not abandon a range scan of the foreign collection in which too \
-                     few keys matched",
+                    "$lookup unexpectedly stopped scanning the foreign collection because too few \
+                     documents matched",
                 ));
             }
         };
-        // The matches exceed the memory limit. A sub-pipeline may reduce them, so if there is one,
-        // query for the first input document alone.
+        // The matches exceed the memory limit. A sub-pipeline may shrink them, so retry with just
+        // the first input document.
         match spec.stages.is_empty() {
             true => Err(self.memory_error(full)),
             false => self.search_for_first(join).map(Some),

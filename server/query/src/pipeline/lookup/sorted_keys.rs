@@ -19,9 +19,8 @@ pub(super) struct SortedJoinKeys {
     served: usize,
     /// For each join key, the positions of its foreign documents in the join table.
     positions: Vec<SmallVec<[usize; 2]>>,
-    /// Where the previous key search ended: the index of that key, or its insertion point.
+    /// The index, or insertion point, of the key that was last searched for.
     at: usize,
-    /// The indexes of the current foreign document's join keys.
     pending: Vec<usize>,
 }
 
@@ -106,7 +105,7 @@ impl SortedJoinKeys {
     }
 }
 
-/// Binary search: returns the first index in `0..count` for which `is_passed` is false.
+/// Binary search for the first index that fails the predicate.
 fn partition_point(count: usize, is_passed: impl Fn(usize) -> bool) -> usize {
     let (mut from, mut until) = (0, count);
     while from < until {

@@ -13,8 +13,8 @@ use quire_errors::Result;
 /// Cost of one index lookup, in sequentially scanned documents.
 const DOCUMENTS_FOR_KEY: u64 = 16;
 
-/// After `n` consecutive range scans that matched too few documents, range scans are skipped for
-/// 2^n batches. This is the limit on `n`.
+/// Caps the exponential backoff: after `n` consecutive range scans with too few matches, none is
+/// tried for 2^n batches.
 const BACKOFF_EXPONENT_MAX: u32 = 6;
 
 /// Statistics from earlier batches that guide the choice of join strategy.
@@ -24,7 +24,7 @@ pub(super) struct JoinStrategyChooser {
     searched: u64,
     /// Number of consecutive range scans abandoned because too few documents matched.
     sparse_scans: u32,
-    /// Number of batches to go before a range scan is tried again.
+    /// Number of batches to process before trying a range scan again.
     backoff: u32,
     /// True if the foreign documents are not returned in `_id` order.
     has_no_order: bool,
@@ -77,7 +77,7 @@ impl JoinStrategyChooser {
             return Ok(false);
         }
         let Some(ForeignSize { documents, bytes }) = size()? else { return Ok(false) };
-        // Require the table to fit in memory: reading from a spill file is no faster than an index
+        // The join table must fit in memory: reading a spill file is no faster than an index
         // lookup.
         let held = match self.pruned_size {
             Some(pruned_size) => {

@@ -39,8 +39,8 @@ pub(super) struct JoinTable {
     cursor: Option<ForeignCursor>,
     filter: Option<Arc<Filter>>,
     picker: FieldPicker,
-    /// Number of input documents still to be joined using this table, or `None` if it holds the
-    /// whole foreign collection.
+    /// The number of input documents that this table can still join, or `None` if the table holds
+    /// the whole foreign collection.
     rows: Option<usize>,
     documents: JoinedDocuments,
     count: usize,
@@ -69,8 +69,8 @@ pub(super) enum TableProgress {
 }
 
 impl JoinTable {
-    /// Creates a join table for the next `rows` input rows. `cursor` yields the foreign documents
-    /// that match those rows.
+    /// Creates a join table for the given number of input rows. `cursor` yields their matching
+    /// foreign documents.
     pub(super) fn of_rows(cursor: ForeignCursor, rows: usize, constants: &Constants) -> JoinTable {
         JoinTable {
             cursor: Some(cursor),
@@ -135,8 +135,7 @@ impl JoinTable {
         self.memory.used()
     }
 
-    /// Records that an input document was emitted. Returns true if it was the last one that the
-    /// table was loaded for.
+    /// Counts one input document as joined. Returns true if the table has no more input to serve.
     pub(super) fn served_one(&mut self) -> bool {
         self.rows = self.rows.map(|rows| rows.saturating_sub(1));
         self.by_key.advance_row();
@@ -171,8 +170,8 @@ impl JoinTable {
         })
     }
 
-    /// Adds a foreign document to the table unless it cannot match. Returns `Sparse`, to abandon
-    /// loading, if too many scanned documents have matched no join key.
+    /// Adds a foreign document if it can match. Returns `Sparse` to stop loading if too many
+    /// documents have matched no join key.
     fn add(&mut self, join: &Join, row: PipelineRow<'_>) -> Result<Option<TableProgress>> {
         let by_key = &mut self.by_key;
         join.foreign_keys(row.doc, &self.order, &mut self.key, &mut |key| by_key.record_key(key));
@@ -208,8 +207,8 @@ impl JoinTable {
         }
     }
 
-    /// Spills the documents to disk. Returns the given limit error if disk use is forbidden or they
-    /// are already spilled.
+    /// Spills the documents to disk. Returns `Some(full)` if disk use is forbidden or they are
+    /// already spilled.
     fn spill(&mut self, full: MemoryLimitHit) -> Result<Option<MemoryLimitHit>> {
         let (JoinedDocuments::InMemory(documents), DiskUse::Allowed(store)) =
             (&mut self.documents, &self.disk)
@@ -229,8 +228,7 @@ impl JoinTable {
         Ok(None)
     }
 
-    /// Returns the join table positions of the foreign documents that match the next input
-    /// document, whose join keys are `keys`.
+    /// Returns the positions of the foreign documents that match these join keys.
     pub(super) fn matching(&self, keys: &[JoinKey]) -> JoinPositions {
         self.by_key.of_row(keys)
     }

@@ -108,10 +108,7 @@ impl Running {
     }
 
     /// Starts a merge join if the foreign field is `_id` and the input's join values are strictly
-    /// ascending. Returns false otherwise.
-    ///
-    /// Not used with `preserveNullAndEmptyArrays`, which could emit several rows per foreign
-    /// document.
+    /// ascending. Returns false otherwise, and always with `preserveNullAndEmptyArrays`.
     fn start_merge(&mut self, join: &Join, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         let drops_unmatched = self.unwound.as_ref().is_some_and(|unwound| !unwound.unwind.preserve);
         let is_by_id = join.foreign.as_str() == "_id" && self.strategy.may_merge();

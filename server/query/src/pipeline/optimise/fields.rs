@@ -35,8 +35,8 @@ pub(super) fn prune_fields(stages: &mut [StageSpec]) {
     }
 }
 
-/// Returns whether the order of fields in a stage's input can affect the pipeline's result.
-/// `downstream` tells whether their order in its output can.
+/// Returns whether the field order of a stage's input can affect the pipeline's result.
+/// `downstream` is true if later stages depend on field order.
 fn exposes_field_order(stage: &StageSpec, downstream: bool) -> bool {
     let is_whole = |reads: &FieldSet| matches!(reads, FieldSet::AllBut(_));
     match &stage.kind {
@@ -49,7 +49,7 @@ fn exposes_field_order(stage: &StageSpec, downstream: bool) -> bool {
     }
 }
 
-/// Returns the input fields that `stages` need when all output fields are needed.
+/// Returns the input fields needed to produce the full output of `stages`.
 pub(in crate::pipeline) fn needed(stages: &[StageSpec]) -> FieldSet {
     needed_for(stages, FieldSet::ALL)
 }

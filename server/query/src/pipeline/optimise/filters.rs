@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Maximum number of bytes that the optimiser copies while splitting filters around stages.
 pub(super) const COPY_BUDGET: usize = 32 << 20;
 
-/// Maximum number of a stage's renamed fields to consider, since each is compared with every
+/// Maximum number of renamed fields to track per stage, since each is compared with every
 /// predicate.
 const RENAMES_MAX: usize = 256;
 
@@ -26,8 +26,7 @@ pub(super) fn push_down(
 ) -> Result<()> {
     let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
-    // Pass an earlier filter only in order to pass a stage before it, so that adjacent filters keep
-    // their order.
+    // Keep adjacent filters in order, unless this one can also move past a non-filter stage.
     let mut push_down = placed.len();
     for at in (0..placed.len()).rev() {
         checkpoint()?;
@@ -130,8 +129,8 @@ fn rewrite_for_input(
     if passes && !writes.intersects(&condition.reads()) {
         return Ok(Some(condition.clone()));
     }
-    // Grouping merges equal values such as `1` and `1.0`, so only a predicate made of comparisons
-    // can move before it.
+    // `$group` merges equal values such as `1` and `1.0`, so only comparisons can be pushed down
+    // past it.
     if renames.is_empty() || !(passes || condition.only_compares()) {
         return Ok(None);
     }

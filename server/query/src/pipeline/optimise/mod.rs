@@ -75,7 +75,7 @@ fn optimise(stages: Vec<StageSpec>) -> Result<Vec<StageSpec>> {
     Ok(placed)
 }
 
-/// Inserts `stage` before the longest run of trailing stages that it may swap with.
+/// Adds `stage` to the pipeline, moving it ahead of preceding stages while `may_pass` allows.
 fn insert_before(
     placed: &mut Vec<StageSpec>,
     stage: StageSpec,

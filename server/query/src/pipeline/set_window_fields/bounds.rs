@@ -32,7 +32,7 @@ impl WindowBounds {
     pub(super) const UNTIL_CURRENT: WindowBounds =
         WindowBounds::Documents([WindowEdge::Unbounded, WindowEdge::Current]);
 
-    /// Returns the window that contains only the document at offset `by`.
+    /// Returns a one-document window at the given offset.
     pub(super) fn only(by: i32) -> WindowBounds {
         WindowBounds::Documents([WindowEdge::At(Number::Int32(by)); 2])
     }

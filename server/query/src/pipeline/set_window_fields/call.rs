@@ -1,5 +1,4 @@
-//! An unparsed window function call, such as `{$sum: "$x", window: {documents: [-1, 1]}}`, with
-//! parsing helpers.
+//! An unparsed window function call, such as `{$sum: "$x", window: {documents: [-1, 1]}}`.
 
 use super::bounds::WindowBounds;
 use super::function_spec::{WindowAggregate, WindowFunctionSpec};

@@ -111,8 +111,8 @@ impl WindowFrame {
         Some(start.min(end)..end)
     }
 
-    /// Advances the window's start and end over the documents read so far. Returns true if both are
-    /// final.
+    /// Advances the window's bounds over the documents read so far. Returns true if further input
+    /// cannot move them.
     fn move_by_range(
         &mut self,
         from: WindowEdge,
@@ -155,7 +155,7 @@ impl WindowFrame {
         at
     }
 
-    /// Returns whether further input cannot move a window bound at this index.
+    /// Returns whether a window bound at this index is final, regardless of further input.
     fn is_known(&self, at: usize) -> bool {
         at < self.read || self.is_complete
     }

@@ -12,7 +12,7 @@ type Point = (AxisPoint, Number);
 
 #[derive(Default)]
 pub(super) struct LinearFill {
-    /// The documents without a result yet, each with its value, if any.
+    /// The documents awaiting a result: their `sortBy` position and value.
     waiting: VecDeque<(AxisPoint, Option<Number>)>,
     /// A deferred type error and the index of the document for which to report it.
     deferred_error: Option<(usize, CommandError)>,
@@ -77,8 +77,7 @@ impl WindowFunction for LinearFill {
 }
 
 impl LinearFill {
-    /// Rejects `sortBy` values that cannot be interpolated: duplicates, mixed types and non-numeric
-    /// values other than dates.
+    /// Rejects `sortBy` values that are duplicates, or are not all numbers or all dates.
     fn check_position(&mut self, position: AxisPoint) -> Result<()> {
         if let AxisPoint::Other(found) = position {
             return Err(CommandError::type_mismatch(format!(

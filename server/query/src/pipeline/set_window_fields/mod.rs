@@ -162,8 +162,7 @@ impl Spec {
         self.functions.iter().for_each(|function| function.add_reads(reads));
     }
 
-    /// Returns the row with the window function results added as output fields. The results are the
-    /// last values in `results`.
+    /// Returns the row with the window function results added as output fields.
     fn with_results<'a>(
         &self,
         row: PipelineRow<'a>,

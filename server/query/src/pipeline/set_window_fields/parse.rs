@@ -64,8 +64,8 @@ fn sorted_value(sort: &SortPattern, constants: &Arc<Constants>) -> Result<Option
     Expression::parse_in_pipeline(RawValue::String(&format!("${field}")), constants).map(Some)
 }
 
-/// Parses each output path as an assignment from `$$result0`, `$$result1` and so on. These
-/// variables hold the window functions' results at run time.
+/// Parses the output paths as assignments from the variables `$$result0`, `$$result1` and so on,
+/// which hold the window functions' results.
 fn read_fields(output: RawDoc<'_>, constants: &Arc<Constants>) -> Result<AssignedFields> {
     let mut constants = Constants::clone(constants);
     let mut fields = DocBuilder::new();

@@ -137,9 +137,8 @@ impl WindowPartition {
         Ok(self.rows.pop()?.map(|row| (row, results)))
     }
 
-    /// Stores the latest document's window function results in consecutive variables, starting at
-    /// slot `first`. Returns false if the document must be buffered, because earlier documents are
-    /// waiting or a result is not ready.
+    /// Stores the current document's results in the variable slots starting at `first`. Returns
+    /// false if the document must be buffered instead.
     pub(super) fn put_results(&mut self, results: &mut Variables, first: usize) -> Result<bool> {
         if !self.rows.is_empty() || !self.is_next_ready()? {
             return Ok(false);

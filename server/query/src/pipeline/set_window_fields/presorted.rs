@@ -20,7 +20,6 @@ pub(super) struct PresortedWindowStage {
     variables: Variables,
     partition: Option<WindowPartition>,
     seen: usize,
-    /// Scratch buffer for the current document's sort key.
     order_key: Vec<u8>,
     needs_sort_key: bool,
     /// The pipeline's variables, followed by the current document's window function results.

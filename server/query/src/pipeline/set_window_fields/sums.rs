@@ -25,7 +25,7 @@ impl<A: RunningResult> WindowState for Growing<A> {
 
 /// An aggregate that supports removing values.
 pub(super) trait Removable: Send {
-    /// What the aggregate stores per input value, such as a number.
+    /// One input value's contribution to the aggregate.
     type Part: Copy + Send;
 
     fn part_of(value: &Value) -> Option<Self::Part>;
@@ -45,8 +45,8 @@ pub(super) trait Removable: Send {
 /// the window.
 pub(super) struct Sliding<S: Removable> {
     summary: S,
-    /// What each document in the window added to `summary`, oldest first. `None` if documents never
-    /// leave the window.
+    /// Each document's contribution to the aggregate, oldest first. `None` if documents never leave
+    /// the window.
     parts: Option<VecDeque<Option<S::Part>>>,
 }
 

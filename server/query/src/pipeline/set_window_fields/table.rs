@@ -53,7 +53,6 @@ const TABLE: &[(&str, ReadCall)] = &[
     ("$topN", with_options),
 ];
 
-/// For these functions, a `window` option is an error that takes precedence over all others.
 const RANK_FUNCTIONS: [&str; 3] = ["$denseRank", "$documentNumber", "$rank"];
 
 /// Returns the names of MongoDB 8.0's window functions, for query generators.

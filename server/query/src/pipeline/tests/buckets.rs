@@ -134,7 +134,6 @@ fn malformed_bucket_is_rejected() {
     ]);
 }
 
-/// Runs `$bucketAuto` and returns each bucket as `[min, max, count]`.
 #[track_caller]
 fn auto_buckets(options: Document, docs: impl IntoIterator<Item = Document>) -> Vec<Bson> {
     let shown = doc! { "$replaceWith": { "is": ["$_id.min", "$_id.max", "$count"] } };

@@ -5,8 +5,7 @@ use super::{assert_output, parse, run_both};
 use crate::pipeline::parse::STAGES_MAX;
 use quire_bson::{Document, doc};
 
-/// A thread stack size that allows only about 130 bytes per pipeline stage, so the stack would
-/// overflow if stages called each other recursively.
+/// About 130 bytes per pipeline stage, so recursion between stages would overflow the stack.
 const STACK_BYTES: usize = 128 << 10;
 
 /// Runs a pipeline of the greatest permitted length, made by repeating `stages`, on a small stack.
@@ -25,7 +24,6 @@ fn longest_pipeline_runs_on_a_small_stack() {
 
 #[test]
 fn suspended_and_blocking_stages_run_on_a_small_stack() {
-    // Each `$unwind` is suspended while its first output row goes through all later stages.
     let unwinding = [
         doc! { "$set": { "a": [1, 2, 3] } },
         doc! { "$unwind": "$a" },

@@ -15,8 +15,7 @@ use std::collections::BTreeMap;
 pub(super) struct CollectionsInMemory {
     collections: BTreeMap<&'static str, Vec<Document>>,
     has_indexes: bool,
-    /// The bytes per document used to compute a collection's reported size. If `None`, no size is
-    /// reported.
+    /// The simulated document size. If `None`, collections report no size.
     document_bytes: Option<u64>,
     open: BTreeMap<usize, (YieldingInput, StageChain, CollectionsInMemory)>,
     /// The first stage of each query that was run on a foreign collection.

@@ -46,8 +46,6 @@ impl Script for EchoScripts {
     }
 }
 
-/// Runs a `$group` with little and with ample memory. Returns both results and the number of spill
-/// files.
 fn both(group: &Document, docs: &[Document]) -> (Vec<Document>, Vec<Document>, usize) {
     let store = MemoryStore::default();
     let workspace = small_workspace(&store);

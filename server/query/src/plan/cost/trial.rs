@@ -47,8 +47,7 @@ pub(super) fn choose_by_trial(
 }
 
 impl Contender<'_> {
-    /// Blends the trial's result into the plan's cost. The earlier estimate counts as one extra
-    /// match.
+    /// Updates the plan's cost from a trial run, using the earlier estimate as a prior.
     fn learn(&mut self, PlanTrial { examined, matching }: PlanTrial, wanted: u64) {
         let cost = match matching >= wanted {
             true => examined,

@@ -178,7 +178,6 @@ fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> 
             );
             (found, parts.first().is_some_and(|part| part.scan.backwards))
         }
-        // Index intersection requires statistics, which this test does not supply.
         AccessPath::Intersection(_) => panic!("an intersection without statistics"),
         AccessPath::Union(parts) => {
             (parts.iter().flat_map(|part| visited(part, entries, rows)).collect(), false)

@@ -72,7 +72,6 @@ fn integer_argument(name: &str, value: RawValue<'_>) -> Result<i64> {
 }
 
 impl Push {
-    /// Inserts the values into `items`, and then sorts and slices.
     fn put(&self, items: &mut Vec<Tree<'_>>) -> Result<OperatorChange> {
         let appends = self.position.is_none() && self.sort.is_none() && !items.is_empty();
         let at = match self.position {

@@ -72,7 +72,7 @@ fn is_below(path: &str, above: &str) -> bool {
 enum Found<'a> {
     Value(RawValue<'a>),
     Nothing,
-    /// A scalar blocks the path. Holds the scalar's field name and value, and the next path
+    /// The path continues below a scalar. Holds the scalar's name, its value and the next path
     /// component.
     Blocked(&'a str, RawValue<'a>, &'a str),
 }

@@ -168,8 +168,8 @@ fn repeated_large_value_fails_before_materialising() {
         doc! { "$set": { "a.$[]": &long[..1 << 18], "b.$[]": &long[..1 << 18] } },
     ] {
         let (code, message) = update(before.clone(), change).unwrap_err();
-        // The size limit must stop the update before the whole document is built. Otherwise the
-        // error message would contain "First element".
+        // The update must fail before building the whole document. Only the later size check says
+        // "First element".
         assert!(code == 10334 && !message.contains("First element"), "{code} {message:.200}");
     }
     let change = doc! { "$set": { "a.$[]": &long[..1 << 18] } };

@@ -25,7 +25,10 @@ impl Step<'_> {
         let Some(collection) = self.catalog.collection(id).cloned() else { return Ok(()) };
         let Some(index) = collection.index(index) else { return Ok(()) };
         if !index.is_maintained() {
-            return Err(mismatch(format!("index {} has no entries", index.spec.name)));
+            return Err(mismatch(format!(
+                "cannot build index {}: it does not store its own index entries",
+                index.spec.name
+            )));
         }
         for (row_key, expected) in rows {
             let present = self.current_row(id, row_key)?;
@@ -40,7 +43,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Returns the keys to write for a new document: none if a partial index excludes it.
+    /// Returns a new document's keys in `index`. `partial` lists the partial indexes that include
+    /// the document.
     pub(super) fn new_keys(
         &mut self,
         index: &Index,

@@ -17,13 +17,13 @@ use std::sync::Arc;
 const MERGED_LAYER_BYTES_MAX: usize = 4 << 20;
 const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 
-/// When copy-on-write layers are merged, each key counts as this many bytes more than its length,
-/// so that the byte limits also bound the number of keys.
+/// Added to each key's length when merging layers, so that the byte limits also bound the number of
+/// keys.
 const KEY_COST_BYTES: usize = 32;
 
 impl<'a> Step<'a> {
-    /// Merges adjacent copy-on-write layers that no named snapshot keeps apart. Returns the writes
-    /// that copy each newer layer into the older one. The `unpacked` reader must yield the same
+    /// Merges adjacent copy-on-write layers unless a named snapshot reads only the older one.
+    /// Returns the writes that copy each newer layer into the older. `unpacked` must yield the same
     /// keys on every member.
     pub(in crate::machine) fn merge_layers(
         &mut self,
@@ -79,9 +79,8 @@ impl<'a> Step<'a> {
         self.is_isolated = is_isolated;
     }
 
-    /// Applies a change that creates or drops a named snapshot, or forks a collection from one. The
-    /// result depends on stored data, so the log entry needs its own write batch for every member
-    /// to get the same result.
+    /// Creates or drops a named snapshot, or forks a collection from one. The change reads stored
+    /// data, so it needs its own write batch to be deterministic across members.
     pub(super) fn apply_snapshot_effect(&mut self, effect: &Effect) -> Result<(), EngineError> {
         let outcome = match effect {
             _ if !self.is_isolated => Err(CatalogError::NoSnapshot),
@@ -108,8 +107,9 @@ impl<'a> Step<'a> {
         for id in collections {
             let counts =
                 self.counts.get(id).copied().unwrap_or_else(|| self.counts_before.get(id).copied());
-            let counts =
-                counts.ok_or_else(|| mismatch(format!("collection {id} has no counts")))?;
+            let counts = counts.ok_or_else(|| {
+                mismatch(format!("collection {id} has no stored document count and data size"))
+            })?;
             saved_counts.insert(*id, counts);
         }
         let counts = |id: CollectionId| saved_counts[&id];

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 /// most changes do not read the existing row.
 #[derive(Default)]
 pub(super) struct WrittenRows {
-    /// The batch position of each key's latest write.
+    /// For each key, the position of its latest write in the batch.
     positions: BTreeMap<Vec<u8>, usize>,
     seen: usize,
 }

@@ -20,8 +20,8 @@ pub(in crate::machine) struct EntryOrigin {
 /// header is rewritten often.
 const INLINE_BYTES_MAX: usize = 1024;
 
-/// Session records with at most this many additional storage keys are deleted key by key, avoiding
-/// a range tombstone.
+/// A session record that spans at most this many extra keys is deleted key by key, avoiding a range
+/// tombstone.
 const DELETED_SINGLY_MAX: u32 = 16;
 
 impl<'a> Step<'a> {

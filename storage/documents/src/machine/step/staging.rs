@@ -66,7 +66,8 @@ impl Step<'_> {
         for key in whole.keys() {
             let corrupt = |why: String| {
                 EngineError::Corruption(format!(
-                    "corrupt stored part {key:02x?} of a multi-entry transaction: {why}"
+                    "cannot commit a transaction that spans several log entries: its stored part \
+                     {key:02x?} is corrupt: {why}"
                 ))
             };
             let payload = self.below.get(space(KeySpace::Meta), &key)?;

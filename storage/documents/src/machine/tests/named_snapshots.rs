@@ -152,8 +152,8 @@ fn snapshot_result_is_independent_of_batching() {
     assert_eq!(one_by_one.state_hash().unwrap(), at_once.state_hash().unwrap());
 }
 
-/// Builds a change that copies the test collection from a named snapshot created in the same log
-/// entry. The copy's ids come after the three ids that the snapshot allocates.
+/// Forks the test collection from a snapshot created in the same log entry, skipping the three ids
+/// that the snapshot allocates.
 fn fork_after_save(documents: &Documents) -> Effect {
     let Effect::ForkCollection(forked) = fork(documents, "f") else {
         panic!("expected a fork effect")

@@ -77,7 +77,6 @@ fn is_recorded(documents: &Documents) -> bool {
 
 type Store = (Arc<MemoryEngine>, Documents);
 
-/// An event, such as a restart, that a member goes through between two entries.
 type MemberEvent = fn(Store) -> Store;
 
 fn restarted((engine, documents): Store) -> Store {

@@ -3,8 +3,8 @@
 use super::*;
 use quire_bson::{Bson, DateTime, bson};
 
-/// Creates a time series collection with `count` measurements, each inserted by its own log entry.
-/// The index `a` orders them from last to first.
+/// Creates a time series with one log entry per measurement. The index on `a` is in reverse
+/// insertion order.
 pub(super) fn series(count: i32) -> (Arc<MemoryEngine>, Documents) {
     let series = doc! { "timeseries": { "timeField": "at", "metaField": "of" } };
     let created = Effect::CreateCollection {

@@ -4,7 +4,7 @@
 use super::*;
 use quire_engine::FailedCallEffect as Done;
 
-/// How far the snapshot installation has progressed, judged by which of its calls succeeded.
+/// The progress of a snapshot installation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Old,

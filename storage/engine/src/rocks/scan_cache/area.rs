@@ -33,9 +33,9 @@ type PagesByKey = BTreeMap<FirstKey, Arc<ScanPage>>;
 
 pub(super) struct PageArea {
     pub(super) number: usize,
-    /// Number of in-progress writes to this cache shard for which the written keys are not tracked.
+    /// The number of running writes to this shard whose keys are not tracked.
     writing: AtomicUsize,
-    /// Upper bound on the sequence numbers of completed writes whose keys were not tracked.
+    /// The highest sequence number that a completed write with untracked keys may have.
     untracked_until: AtomicU64,
     has_pages: AtomicBool,
     /// Number of point lookups that missed the cache since the last write to this shard.
@@ -46,8 +46,8 @@ pub(super) struct PageArea {
 #[derive(Default)]
 struct AreaState {
     pages: PagesByKey,
-    /// The keys changed by recent writes. A write is recorded only if this cache shard held pages
-    /// when the write started.
+    /// The keys changed by recent writes. Writes that start while this shard is empty are not
+    /// recorded.
     writes: TrackedWrites,
     /// The uncached key range around the last key written. Further writes in this range need not
     /// search for pages to invalidate.
@@ -67,8 +67,8 @@ impl KeysBetween {
 
 pub(super) enum PageSearchResult {
     Here(Arc<ScanPage>),
-    /// No cached page covers the position. Holds the start of the next page and the page that ends
-    /// exactly here, if any.
+    /// No cached page covers the position. `next` is the start of the next page; `before` is the
+    /// page that ends at the position.
     Gap {
         next: Option<Vec<u8>>,
         before: Option<Arc<ScanPage>>,
@@ -113,8 +113,7 @@ impl PageArea {
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Records the keys of one operation in a write batch, and invalidates the cached pages that
-    /// cover them.
+    /// Records the keys that `change` writes and invalidates the cached pages that cover them.
     pub(super) fn track_change(&self, write: u64, change: BatchOperation<'_>) {
         let state = &mut *self.state.lock();
         let is_first = state.writes.add(write, KeySpan::of(change));
@@ -133,7 +132,7 @@ impl PageArea {
         self.update_has_pages(&state.pages);
     }
 
-    /// Marks a write's keys as fully recorded. From now on the write prevents caching only of
+    /// Called once all keys of a write are recorded. The write then blocks caching only of
     /// overlapping pages, not of the whole shard.
     pub(super) fn finish_tracking(&self) {
         self.writing.fetch_sub(1, Ordering::SeqCst);
@@ -149,8 +148,8 @@ impl PageArea {
         self.has_pages.load(Ordering::SeqCst)
     }
 
-    /// Returns whether pages read from `snapshot` may be cached: false if a later write changed
-    /// unknown keys in this shard.
+    /// Returns whether pages read from `snapshot` may be cached, which requires that all later
+    /// writes to this shard were tracked.
     pub(super) fn accepts_snapshot(&self, snapshot: u64) -> bool {
         self.untracked_until.load(Ordering::SeqCst) <= snapshot
     }
@@ -158,7 +157,7 @@ impl PageArea {
     /// Returns the sequence number since which `keys` are unchanged, or `None` if they may have
     /// been written after `snapshot`.
     fn unchanged_since(&self, writes: &TrackedWrites, keys: KeySpan, snapshot: u64) -> Option<u64> {
-        // Order matters: a writer publishes its sequence number before decrementing `writing`.
+        // Read `writing` first: a writer publishes its sequence number before decrementing it.
         let is_quiet = self.writing.load(Ordering::SeqCst) == 0;
         let untracked_until = self.untracked_until.load(Ordering::SeqCst);
         let since = untracked_until.max(writes.last_write_to(keys));
@@ -205,7 +204,7 @@ impl PageArea {
             return Vec::new();
         }
         let pages = &self.state.lock().pages;
-        // Process the keys in several passes, so that the CPU can overlap their cache misses.
+        // Use separate passes, so that CPU cache misses for different keys overlap.
         let found: Vec<_> = keys.iter().map(|key| floor_page(pages, key)).collect();
         let found: Vec<_> =
             found.into_iter().map(|page| page.filter(|it| it.is_valid_at(snapshot))).collect();
@@ -241,8 +240,8 @@ impl PageArea {
         }
     }
 
-    /// Finds where a backward scan from just before key `at` continues: in a cached page, or in an
-    /// uncached key range.
+    /// Returns the cached page or uncached range in which a backward scan continues from the given
+    /// key.
     pub(super) fn find_backward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
         if !self.has_pages() {
             return PageSearchResult::NOTHING;

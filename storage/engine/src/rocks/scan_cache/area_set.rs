@@ -68,8 +68,8 @@ fn bit(id: i64) -> usize {
     id.rem_euclid(AREAS as i64) as usize
 }
 
-/// Returns the collection or index id that prefixes a key. A key shorter than an id maps to the
-/// last id that sorts before it, possibly -1.
+/// Returns the collection or index id that prefixes a key. A shorter key maps to the preceding id,
+/// possibly -1.
 fn id_at(key: &[u8]) -> i64 {
     let whole = key.len() >= ID_BYTES;
     padded_id(key) - i64::from(!whole)

@@ -17,8 +17,8 @@ use std::sync::Arc;
 /// Point lookups start to create cache pages only after this many cache misses with no write to the
 /// shard.
 pub(super) const QUIET_LOOKUPS: usize = 16_384;
-/// Minimum number of misses per cache page that point lookups create. Building a page costs about
-/// 40 uncached lookups.
+/// Point lookups build at most one cache page per this many misses. A page costs about 40 uncached
+/// lookups to build.
 pub(super) const LOOKUPS_PER_PAGE: usize = 128;
 
 pub(in super::super) type UncachedRangeReader<'r> =
@@ -72,8 +72,7 @@ impl PageLookup<'_> {
         CandidatePages(self.area.covering(keys, self.snapshot))
     }
 
-    /// Records cache misses. After enough misses, builds a cache page for the key range around the
-    /// first of `keys`.
+    /// Records cache misses. After enough misses, caches a page around the first key.
     pub(in super::super) fn record_misses(&self, keys: &[&[u8]], read: &UncachedRangeReader<'_>) {
         let before = self.area.count_misses(keys.len());
         let pages = |misses: usize| misses.saturating_sub(QUIET_LOOKUPS) / LOOKUPS_PER_PAGE;
@@ -87,8 +86,8 @@ impl PageLookup<'_> {
         }
     }
 
-    /// Caches a page of entries around `key`, starting where a nearby cached page ends if there is
-    /// one.
+    /// Caches a page of entries around `key`. The page starts at the end of a nearby cached page,
+    /// if any.
     fn build_page_around(&self, key: &[u8], read: &UncachedRangeReader<'_>) -> EngineResult<()> {
         let PageLookup { cache, area, snapshot, id } = *self;
         let after_key = successor(key);

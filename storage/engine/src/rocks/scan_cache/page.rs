@@ -42,8 +42,7 @@ pub(super) struct ScanPageBuilder {
 /// An immutable copy of all entries in the key range `[from, to)`.
 pub(super) struct ScanPage {
     entries: ScanPageBuilder,
-    /// Length of the prefix shared by all keys. `heads` holds the bytes that follow this prefix in
-    /// each key, for cache-friendly binary search.
+    /// Length of the prefix shared by all keys. Binary search compares the bytes after this prefix.
     common: usize,
     heads: Vec<KeyHead>,
     to: Vec<u8>,
@@ -139,8 +138,8 @@ impl ScanPageBuilder {
 }
 
 impl ScanPage {
-    /// `entries` must hold everything in the page's key range, as seen by snapshots from sequence
-    /// number `since` on.
+    /// `entries` must cover the page's whole key range, and be valid from the sequence number in
+    /// `since` onwards.
     pub(super) fn new(
         entries: ScanPageBuilder,
         to: Vec<u8>,
@@ -164,8 +163,7 @@ impl ScanPage {
         self.heads.partition_point(|other| *other < head)
     }
 
-    /// Looks up `key`, starting at entry number `slot`. The key must not be below the page's key
-    /// range.
+    /// Looks up `key`, starting at the given slot. The key must not precede the page's range.
     #[inline]
     pub(super) fn lookup_from(&self, key: &[u8], slot: usize) -> PageLookupResult<'_> {
         self.mark_used();
@@ -173,8 +171,7 @@ impl ScanPage {
         let entry = |at: usize| rest.get(at).map(|slot| self.entries.entry(slot));
         let value = |at| entry(at).filter(|(found, _)| *found == key).map(|(_, value)| value);
         let searched = || value(rest.partition_point(|slot| self.entries.entry(slot).0 < key));
-        // The four-byte key abbreviations are usually unique, so check the first candidate entry
-        // before doing a binary search.
+        // Abbreviated keys are usually unique, so try the first candidate before a binary search.
         match value(0).or_else(searched) {
             None if key >= self.to() => PageLookupResult::Unknown,
             value => PageLookupResult::Known(value),

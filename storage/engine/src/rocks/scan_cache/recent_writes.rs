@@ -13,8 +13,7 @@ const CHANGES_MAX: usize = 32;
 /// Sentinel sequence number of a write that is still in progress.
 const IN_PROGRESS: u64 = u64::MAX;
 
-/// An approximate key range. Each bound keeps only the first 16 bytes of a key after its collection
-/// or index id, so different keys may give the same bound.
+/// An approximate key range. Bounds are truncated to 16 bytes after the collection or index id.
 #[derive(Clone, Copy)]
 pub(super) struct KeySpan {
     first: u128,
@@ -75,8 +74,8 @@ fn number(key: &[u8]) -> u128 {
 }
 
 impl TrackedWrites {
-    /// Starts tracking a write's keys. If this evicts an older write, returns the sequence number
-    /// up to which writes are no longer tracked.
+    /// Starts tracking a write's keys. If this evicts an older write, returns the highest sequence
+    /// number that is no longer tracked.
     pub(super) fn begin(&mut self, number: u64) -> Option<u64> {
         let evicted = (self.0.len() >= WRITES_MAX).then(|| self.evict_one());
         self.0.push_back(TrackedWrite { number, until: IN_PROGRESS, keys: Vec::new() });

@@ -79,8 +79,8 @@ impl<'p> PageRecorder<'p> {
 
     fn open(&mut self, draft: impl FnOnce() -> ScanPageBuilder) {
         if !self.area.accepts_snapshot(self.snapshot) {
-            // Stop caching: a write newer than this snapshot changed unknown keys in this cache
-            // shard, so pages from this scan could be stale.
+            // Stop caching: the shard has an untracked write newer than this snapshot, so pages
+            // could be stale.
             self.pause = usize::MAX;
         } else if self.cache.can_admit() {
             self.draft = Some(draft());

@@ -397,7 +397,7 @@ proptest! {
     }
 }
 
-/// Two interleaved writes of three steps each.
+/// The total number of steps: two writes of three steps each.
 const STEPS: usize = 6;
 const POSITIONS: usize = STEPS + 1;
 

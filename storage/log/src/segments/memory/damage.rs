@@ -64,8 +64,7 @@ impl MemorySegments {
 }
 
 impl MemorySegments {
-    /// Returns an independent copy of all files, to simulate a restored backup. `is_copy` returns
-    /// true for the result.
+    /// Returns an independent copy of all files, to simulate a restored backup.
     #[must_use]
     pub fn copy(&self) -> MemorySegments {
         let copy = MemorySegments::default();

@@ -67,8 +67,7 @@ impl Run {
     fn compact(&mut self, log: &SegmentLog) -> bool {
         let mut model = self.acknowledged();
         let wanted = LogIndex(self.below(model.hard_state.commit.0 + 1));
-        // Purging stops at the last index whose term is known without I/O, which may be before
-        // `wanted`.
+        // The purge may stop early, at the last index whose term is known without I/O.
         let through = log.state.read().known_up_to(wanted).0;
         assert!(through <= wanted);
         if log.compact(wanted).is_ok() {

@@ -31,7 +31,6 @@ pub(super) enum ListPlan {
 pub(super) struct ListStep {
     kind: StepKind,
     key: i64,
-    /// The value to append, if the statement writes.
     value: i64,
     think_time: Duration,
 }
@@ -179,7 +178,7 @@ impl ListStep {
                 return Ok(());
             }
         };
-        // The read observed the list before this statement's append, so record the read first.
+        // The read saw the list before the append, so record it first.
         let found = found.as_ref().map(values_in).unwrap_or_default();
         done.insert(position, ListAction::Read { key, found });
         Ok(())

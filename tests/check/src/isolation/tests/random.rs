@@ -135,7 +135,6 @@ fn any_simulated_plan() -> impl Strategy<Value = SimulatedPlan> {
 
 type SimulatedEvent = (u64, usize, bool);
 
-/// Simulates concurrent client sessions on the reference store.
 fn simulate(clients: &[Vec<SimulatedPlan>]) -> (Vec<ObservedTransaction>, Lists, ObservedStream) {
     let (mut history, mut plans, mut events) =
         (Vec::new(), Vec::new(), Vec::<SimulatedEvent>::new());

@@ -92,7 +92,6 @@ fn any_plan() -> impl Strategy<Value = Plan> {
     (kind, 0..4u64, 0..6u64, 0..6u64, prop::bool::weighted(0.04))
 }
 
-/// Builds a valid history by running the clients' plans against a correct register.
 fn valid_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>> {
     let mut effects = Vec::new();
     for (client, plans) in clients.iter().enumerate() {

@@ -28,7 +28,7 @@ const ATTEMPTS_MAX: u32 = 10;
 
 struct Merge {
     spec: MergeSpec,
-    /// The `whenMatched` pipeline. Its variables are bound separately for each output document.
+    /// The parsed `whenMatched` pipeline. Its variables are bound once per document.
     stages: Option<Update>,
 }
 
@@ -179,8 +179,8 @@ impl Merge {
         }
     }
 
-    /// Builds the update statement that merges one output document into the target. A `whenMatched`
-    /// pipeline never upserts: an unmatched document is inserted unchanged.
+    /// Builds the update that merges one output document into the target. An unmatched document is
+    /// inserted without running the `whenMatched` pipeline.
     fn statement(
         &self,
         writer: &WriteContext<'_>,
@@ -219,7 +219,8 @@ impl Merge {
             Some(stages) if names.len() == self.spec.variables.len() => {
                 Ok(stages.with_variables(variables))
             }
-            // Reparse without the variables that have no value, so that using one is an error.
+            // Reparse with only the variables that have values, so that referring to any other
+            // variable is an error.
             _ => {
                 let stages = self.spec.stages().unwrap_or(RawValue::Null);
                 let names = names.into_iter().cloned().collect();

@@ -462,7 +462,6 @@ fn sinks_are_not_retryable_writes() {
     assert_eq!(rig.rejected("db", command).0, 50768);
 }
 
-/// Starts replacing a collection, as `$out` does.
 fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     let server = rig.server.as_ref();
     let target = Namespace::new("db", target).unwrap();

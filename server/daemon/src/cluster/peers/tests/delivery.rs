@@ -48,7 +48,7 @@ async fn unconfigured_sender_can_receive_replies() {
     a.set_peer(&b);
     a.wait_until_reaches(&b).await;
     b.wait_until_reaches(&a).await;
-    // Two nodes that are not in each other's configuration must not keep each other's links open.
+    // Links close once neither node has the other in its configuration.
     a.links.set_peers(Vec::new());
     eventually("both links end", || {
         let [a, b] = [(&a, 2), (&b, 1)].map(|(node, other)| {
@@ -159,7 +159,6 @@ async fn probe_of_unreachable_host_fails_fast() {
         let failure = a.links.probe(unknown, TEST_TIMEOUT).await.expect_err(unknown);
         assert!(matches!(failure, DialError::Unreachable(_)), "{unknown}: {failure:?}");
     }
-    // This listener accepts connections but never replies.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let host = silent.local_addr().expect("an address").to_string();
     let since = Instant::now();

@@ -215,7 +215,6 @@ pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Sleeps long enough that an event which must not happen would have happened.
 pub(super) async fn short_pause() {
     tokio::time::sleep(Duration::from_millis(250)).await;
 }

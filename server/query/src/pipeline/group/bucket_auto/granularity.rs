@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Granularity {
-    /// A series of preferred numbers and a step `n`: every `n`th number of the series is used.
+    /// Uses every `n`th number of a preferred number series.
     Series(&'static [u16], usize),
     PowersOfTwo,
 }
@@ -107,8 +107,8 @@ impl Granularity {
     }
 }
 
-/// Returns the series values within the number's decade, and the first value of the next decade.
-/// `is_beyond` decides which decade a boundary value belongs to.
+/// Returns the preferred numbers between the powers of ten around `number`, and the first one after
+/// them. `is_beyond` decides the range of a boundary value.
 fn steps(
     numbers: &'static [u16],
     every: usize,

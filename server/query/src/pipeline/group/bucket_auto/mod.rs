@@ -93,7 +93,7 @@ struct Running {
 /// cannot refer to it.
 const VALUE: &str = "";
 
-/// Copies of a `groupBy` value held in the sort key, metadata and bucket bounds.
+/// Number of copies of a `groupBy` value in the sort key, metadata and bucket bounds.
 const VALUE_COPIES: usize = 5;
 
 fn value_in(meta: RawDoc<'_>) -> RawValue<'_> {
