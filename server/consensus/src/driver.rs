@@ -424,6 +424,12 @@ impl ReplicaShared {
         self.wait_until_idle();
     }
 
+    /// Applies the committed entries that a crash removed from the state machine. Until then the
+    /// server must not serve clients: it would authenticate them against an old set of users.
+    pub(crate) fn replay(&self) {
+        while self.process_ready(self.member.lock(), ReadyOutcome::default()) {}
+    }
+
     /// Main loop of the replica thread. Runs until the queue is closed.
     pub(crate) fn run(&self) {
         let mut timers = ReplicaTimers::default();

@@ -103,7 +103,8 @@ impl Replica {
         Replica::start(log, machine, options, StartMode::Standalone, ReplicaContext::default())
     }
 
-    /// Recovers from disk and joins the replica set in the stored configuration.
+    /// Recovers from disk and joins the replica set in the stored configuration. Entries that the log
+    /// records as committed are applied on return.
     pub fn join(
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
@@ -127,6 +128,7 @@ impl Replica {
             elect_single_node(&mut member)?;
         }
         let shared = Arc::new(ReplicaShared::new(member, machine.clone(), options, context));
+        shared.replay();
         let mut threads = vec![start_thread("replica", &shared, ReplicaShared::run)?];
         if start == StartMode::ReplicaSetMember {
             threads.push(start_thread("heartbeats", &shared, ReplicaShared::keep_alive)?);

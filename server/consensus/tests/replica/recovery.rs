@@ -1,7 +1,7 @@
 //! Tests for startup recovery.
 
 use crate::fixture::{EntryLedger, ReplicaFixture, open_log};
-use quire_consensus::{RecoveryError, Replica, ReplicaOptions};
+use quire_consensus::{RecoveryError, Replica, ReplicaContext, ReplicaOptions};
 use quire_log::{Entry, EntryKind, LogStore, MemorySegments, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
@@ -33,6 +33,21 @@ fn startup_replays_only_unapplied_entries() {
         assert_eq!((start.kind, start.term), (EntryKind::TermStart, Term(2)));
         assert!(entries.windows(2).all(|pair| pair[0].timestamp < pair[1].timestamp));
     }
+}
+
+/// Otherwise the server would accept logins against the users of its last flush.
+#[test]
+fn member_replays_committed_entries_before_it_starts() {
+    let bench = ReplicaFixture::new(ReplicaOptions::default());
+    for n in 0..200_u8 {
+        bench.commit(&[n]).unwrap();
+    }
+    let (log, ledger) = (open_log(Arc::new(bench.files.after_crash(0))), first(&bench.ledger, 0));
+    let committed = log.hard_state().commit;
+    assert!(committed.0 >= 200);
+    let options = ReplicaOptions { node: 7, ..ReplicaOptions::default() };
+    let _member = Replica::join(log, ledger.clone(), options, ReplicaContext::default()).unwrap();
+    assert_eq!(ledger.applied().index, committed);
 }
 
 #[test]
