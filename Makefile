@@ -157,9 +157,12 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 
 # ---- Measurements
 
-bench: build ## Run the benchmarks (WORKLOAD=find-by-id, BENCH_ARGS=--help)
+# conda-forge's 8.x packages are debug builds, so the baseline is 7.0.
+MONGOD ?= $(shell tests/mongodb 7.0.34)/mongod
+
+bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \
-		$(WORKLOAD:%=--workload %) $(BENCH_ARGS)
+		$(MONGOD:%=--mongod %) $(WORKLOAD:%=--workload '%') $(BENCH_ARGS)
 
 bench-compare: build ## Benchmark against another revision (REV=main~10)
 	tests/bench/compare "$(REV)" --quired "$(QUIRED)" $(WORKLOAD:%=--workload %) $(BENCH_ARGS)

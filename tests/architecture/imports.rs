@@ -69,8 +69,8 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("stop-words", &["quire-text"]),
     ("s2rst", &["quire-geometry"]),
     ("config", &["quire-config"]),
-    // Only the benchmark and chaos tools may use the MongoDB driver.
-    ("mongodb", &["quire-bench", "quire-chaos"]),
+    // Only the chaos tool may use the MongoDB driver.
+    ("mongodb", &["quire-chaos"]),
     ("tokio", &["quired"]),
     ("hyper", &["quired"]),
     ("hyper-util", &["quired"]),

@@ -1,10 +1,8 @@
 //! The benchmark's command-line options.
-//!
-//! With the defaults, one workload takes under a minute and all of them under ten.
 
 use crate::measures;
 use crate::options::BenchOptions;
-use crate::workloads::{self, BenchWorkload};
+use crate::{scenarios, workloads};
 use quire_tests::{TestFailure, TestResult};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,21 +12,20 @@ const CONNECTIONS_MAX: u16 = 20_000;
 
 pub(crate) enum BenchInvocation {
     Help,
-    /// Runs as a stub server that sends fixed replies for a workload. The benchmark starts a copy
-    /// of itself in this mode.
-    Canned(&'static BenchWorkload),
     Run(BenchOptions),
 }
 
 pub(crate) fn help() -> String {
     let mut text = String::from(
-        "Benchmarks quired against baselines that are measured in the same run.
+        "Benchmarks quired against mongod or another build, measured in the same run.
 
 Usage: quire-bench [OPTIONS]
 
 Options:
   --quired PATH        Server binary [default: $QUIRE_BIN]
-  --workload NAME      Workload or measurement to run; may be repeated [default: all]
+  --workload NAME      Workload, scenario or measurement to run; may be repeated. A trailing *
+                       selects all scenarios with that prefix
+                       [default: all workloads and scenarios]
   --connections LIST   Comma-separated connection counts [default: depends on the workload]
   --rounds N           Number of rounds [default: 5 with --workload, otherwise 3]
   --seconds S          Length of each measurement; use 60 for sustained load
@@ -36,16 +33,18 @@ Options:
   --records N          Number of documents in each preloaded collection [default: 200000]
   --cache-gib N        Block cache size in GiB [default: 2]
   --directory PATH     Data directory; must not be a tmpfs [default: the temporary directory]
-  --other PATH         Also measure a second server binary, alternating with the first
-  --fail-points        Also measure a server with fail points available but inactive
-  --driver             Also send the same commands through the official Rust driver
-  --no-baselines       Skip the baselines, for example when comparing two binaries
+  --mongod PATH        Also measure this mongod, which should be a release build
+  --other PATH         Also measure a second quired binary
 
 Workloads:
 ",
     );
     for workload in workloads::ALL {
         text.push_str(&format!("  {:<20} {}\n", workload.name, workload.summary));
+    }
+    text.push_str("\nScenarios:\n");
+    for scenario in scenarios::all() {
+        text.push_str(&format!("  {}\n", scenario.name));
     }
     text.push_str("\nOther measurements (not load tests):\n");
     for measure in measures::ALL {
@@ -66,6 +65,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
     let mut options = BenchOptions {
         workloads: Vec::new(),
         measures: Vec::new(),
+        scenarios: Vec::new(),
         connections: Vec::new(),
         rounds: 0,
         window: Duration::ZERO,
@@ -74,18 +74,13 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
         directory: std::env::temp_dir(),
         quired: std::env::var_os("QUIRE_BIN").map(PathBuf::from).unwrap_or_default(),
         other: None,
-        with_fail_points: false,
-        through_driver: false,
-        without_baselines: false,
+        mongod: None,
     };
     let mut explicit = ExplicitOptions::default();
     let mut arguments = arguments;
     while let Some(flag) = arguments.next() {
         match flag.as_str() {
             "--help" | "-h" => return Ok(BenchInvocation::Help),
-            "--fail-points" => options.with_fail_points = true,
-            "--driver" => options.through_driver = true,
-            "--no-baselines" => options.without_baselines = true,
             _ => {
                 let value = arguments
                     .next()
@@ -95,19 +90,15 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
                         "unknown option or invalid value: {flag} {value}; see --help"
                     ))
                 };
-                if flag == "--canned" {
-                    return workloads::by_name(&value)
-                        .map(BenchInvocation::Canned)
-                        .ok_or_else(invalid);
-                }
                 set(&mut options, &mut explicit, &flag, &value).ok_or_else(invalid)?;
             }
         }
     }
-    let all = options.workloads.is_empty() && options.measures.is_empty();
+    let all =
+        options.workloads.is_empty() && options.measures.is_empty() && options.scenarios.is_empty();
     if all {
         options.workloads = workloads::ALL.to_vec();
-        options.measures = measures::ALL.to_vec();
+        options.scenarios = scenarios::all();
     }
     options.rounds = explicit.rounds.unwrap_or(if all { 3 } else { 5 });
     let seconds = explicit.seconds.unwrap_or(if all { 0.6 } else { 1.2 });
@@ -131,7 +122,7 @@ fn set(
         "--workload" => match (workloads::by_name(value), measures::by_name(value)) {
             (Some(workload), _) => options.workloads.push(workload),
             (None, Some(measure)) => options.measures.push(measure),
-            (None, None) => return None,
+            (None, None) => options.scenarios.extend(scenarios::by_name(value)?),
         },
         "--connections" => {
             let numbers = value.split(',').map(|number| within(number, 1, CONNECTIONS_MAX));
@@ -144,6 +135,7 @@ fn set(
         "--directory" => options.directory = PathBuf::from(value),
         "--quired" => options.quired = PathBuf::from(value),
         "--other" => options.other = Some(PathBuf::from(value)),
+        "--mongod" => options.mongod = Some(PathBuf::from(value)),
         _ => return None,
     }
     Some(())
@@ -159,11 +151,11 @@ mod tests {
 
     #[test]
     fn flags_override_defaults() {
-        let line = "--quired q --workload insert --connections 2,4 --seconds 0.5 --driver";
+        let line = "--quired q --workload insert --connections 2,4 --seconds 0.5 --mongod m";
         let Ok(BenchInvocation::Run(options)) = parsed(line) else { panic!() };
         assert_eq!(options.connections, [2, 4]);
         assert_eq!(options.window, Duration::from_millis(500));
-        assert_eq!((options.rounds, options.through_driver), (5, true));
+        assert_eq!((options.rounds, options.mongod.is_some()), (5, true));
         assert_eq!(options.workloads.iter().map(|w| w.name).collect::<Vec<_>>(), ["insert"]);
         assert!(options.measures.is_empty());
     }
@@ -172,7 +164,7 @@ mod tests {
     fn all_workloads_run_by_default() {
         let Ok(BenchInvocation::Run(options)) = parsed("--quired q") else { panic!() };
         assert_eq!(options.workloads.len(), workloads::ALL.len());
-        assert_eq!(options.measures.len(), measures::ALL.len());
+        assert_eq!(options.scenarios.len(), scenarios::all().len());
         assert_eq!((options.rounds, options.window), (3, Duration::from_millis(600)));
     }
 

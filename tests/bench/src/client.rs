@@ -4,7 +4,7 @@
 
 use crate::dataset::Dataset;
 use crate::op_msg::DATABASE;
-use quire_bson::{DocBuf, Document, RawDoc, as_exact_i64, doc};
+use quire_bson::{DocBuf, Document, RawDoc, RawValue, as_exact_i64, doc};
 use quire_protocol::{
     ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags, MsgRequest,
 };
@@ -15,12 +15,13 @@ use std::time::Duration;
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(600);
 
-const LOAD_BATCH_DOCUMENTS: usize = 2000;
+pub(crate) const LOAD_BATCH_DOCUMENTS: usize = 2000;
 
 pub(crate) struct BenchClient {
     stream: TcpStream,
     frames: FrameBuffer,
     next_request: i32,
+    received: Vec<u8>,
 }
 
 impl BenchClient {
@@ -28,7 +29,12 @@ impl BenchClient {
         let stream = TcpStream::connect(address).map_err(TestFailure::during("connecting"))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
-        Ok(BenchClient { stream, frames: FrameBuffer::new(), next_request: 1 })
+        Ok(BenchClient {
+            stream,
+            frames: FrameBuffer::new(),
+            next_request: 1,
+            received: vec![0; 256 << 10],
+        })
     }
 
     pub(crate) fn command(
@@ -64,13 +70,41 @@ impl BenchClient {
 
     /// Reads the next reply. Returns an error if the command failed or had write errors.
     pub(crate) fn receive(&mut self) -> TestResult<Document> {
+        Ok(self.successful_reply()?.body().to_document())
+    }
+
+    fn successful_reply(&mut self) -> TestResult<ClientReply> {
         let reply = self.reply()?;
-        let reply = reply.body();
-        let ok = reply.get("ok").and_then(as_exact_i64) == Some(1);
-        if !ok || reply.get("writeErrors").is_some() {
-            return Err(TestFailure::new(format!("a request failed: {reply:?}")));
+        let body = reply.body();
+        let ok = body.get("ok").and_then(as_exact_i64) == Some(1);
+        if !ok || body.get("writeErrors").is_some() {
+            return Err(TestFailure::new(format!("a request failed: {body:?}")));
         }
-        Ok(reply.to_document())
+        Ok(reply)
+    }
+
+    /// Runs a command and exhausts its cursor. Returns the number of documents or values that it
+    /// returned, counted or wrote.
+    pub(crate) fn count_results(&mut self, command: Document) -> TestResult<usize> {
+        let length = |list: Option<RawValue<'_>>| Some(list?.as_array()?.iter().count());
+        let collection = command.values().next().cloned();
+        self.send(DATABASE, command)?;
+        let mut total = 0;
+        loop {
+            let reply = self.successful_reply()?;
+            let body = reply.body();
+            let Some(cursor) = body.get("cursor").and_then(RawValue::as_document) else {
+                let count = body.get("n").and_then(as_exact_i64).unwrap_or(1);
+                return Ok(length(body.get("values")).unwrap_or(count as usize));
+            };
+            total += length(cursor.get("firstBatch").or(cursor.get("nextBatch"))).unwrap_or(0);
+            match cursor.get("id").and_then(as_exact_i64) {
+                None | Some(0) => return Ok(total),
+                Some(id) => {
+                    self.send(DATABASE, doc! { "getMore": id, "collection": collection.clone() })?;
+                }
+            }
+        }
     }
 
     pub(crate) fn load(&mut self, dataset: Dataset, records: u64) -> TestResult<()> {
@@ -112,13 +146,16 @@ impl BenchClient {
                 return ClientReply::decode(message, DecodeLimits::default())
                     .map_err(|fault| TestFailure::new(fault.to_string()));
             }
-            let mut received = [0; 4096];
-            let length =
-                self.stream.read(&mut received).map_err(TestFailure::during("reading a reply"))?;
+            let length = self
+                .stream
+                .read(&mut self.received)
+                .map_err(TestFailure::during("reading a reply"))?;
             if length == 0 {
                 return Err(TestFailure::new("the server closed the connection"));
             }
-            self.frames.read_buffer().extend_from_slice(received.get(..length).unwrap_or_default());
+            self.frames
+                .read_buffer()
+                .extend_from_slice(self.received.get(..length).unwrap_or_default());
         }
     }
 }

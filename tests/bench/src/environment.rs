@@ -1,15 +1,12 @@
-//! The benchmark environment: starts, loads and stops the servers under test and the baselines.
+//! The benchmark environment: starts, loads and stops the servers.
 //!
 //! Workloads that read or update existing data share one server. Workloads that grow the store get
 //! an empty server each round, so that no round pays for the compactions of an earlier one.
 
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
-use crate::histogram::Histogram;
-use crate::in_process::{InProcess, MeasuredWork};
 use crate::options::BenchOptions;
-use crate::servers::canned::CannedServer;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::replica_set::Members;
 use crate::servers::settle;
 use crate::stream::Store;
@@ -19,7 +16,6 @@ use crate::zipf::Zipf;
 use quire_bson::doc;
 use quire_tests::{TestCertificates, TestResult};
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(crate) struct BenchEnvironment<'a> {
     options: &'a BenchOptions,
@@ -35,9 +31,6 @@ pub(crate) struct BenchEnvironment<'a> {
     /// Servers for the TLS workloads.
     encrypted: Vec<Subject>,
     certificates: TestCertificates,
-    /// A baseline server that sends one fixed reply to every request of the current workload.
-    wire: Option<CannedServer>,
-    in_process: InProcess<'a>,
 }
 
 struct Subject {
@@ -48,7 +41,7 @@ struct Subject {
 }
 
 enum Server {
-    One(Quired),
+    One(ServerInstance),
     Set(Members),
 }
 
@@ -64,8 +57,7 @@ impl Deployment {
     fn of(workload: &BenchWorkload) -> Deployment {
         match (workload.members, workload.dataset) {
             _ if workload.uses_tls => Deployment::Encrypted,
-            // Run transactional workloads on a separate server, because the second collection that
-            // they use would take cache space from later workloads.
+            // `mongod` supports transactions only in a replica set.
             (1, Some(_)) if workload.is_transactional() => Deployment::Set,
             (1, Some(_)) => Deployment::Filled,
             (1, None) => Deployment::Growing,
@@ -76,29 +68,15 @@ impl Deployment {
 
 impl<'a> BenchEnvironment<'a> {
     pub(crate) fn new(options: &'a BenchOptions) -> BenchEnvironment<'a> {
-        let cache = options.cache_gib.to_string();
-        let flags = ["--wiredTigerCacheSizeGB", cache.as_str()];
-        let subject = ServerLaunch::new(&options.quired).with(&flags);
-        let mut launches = vec![("quired", subject.clone())];
-        if options.with_fail_points {
-            let flags = ["--setParameter", "enableTestCommands=1"];
-            launches.push(("with-fail-points", subject.with(&flags)));
-        }
-        if let Some(other) = &options.other {
-            launches.push(("other", ServerLaunch::new(other).with(&flags)));
-        }
-        let cache_bytes = usize::from(options.cache_gib) << 30;
         BenchEnvironment {
             options,
             zipf: Arc::new(Zipf::new(options.records)),
-            launches,
+            launches: ServerLaunch::all(options),
             filled: Vec::new(),
             growing: Vec::new(),
             sets: Vec::new(),
             encrypted: Vec::new(),
             certificates: TestCertificates::default(),
-            wire: None,
-            in_process: InProcess::new(&options.directory, options.records, cache_bytes),
         }
     }
 
@@ -112,7 +90,6 @@ impl<'a> BenchEnvironment<'a> {
         self.growing.clear();
         self.sets.clear();
         self.encrypted.clear();
-        self.wire = None;
     }
 
     pub(crate) fn variants(
@@ -126,11 +103,6 @@ impl<'a> BenchEnvironment<'a> {
             .zip(self.deployment(Deployment::of(workload)))
             .map(|(name, s)| Ok((name, s.target()?)))
             .collect()
-    }
-
-    pub(crate) fn subject(&mut self, workload: &BenchWorkload) -> TestResult<Option<BenchTarget>> {
-        self.ensure(workload)?;
-        self.deployment(Deployment::of(workload)).first().map(Subject::target).transpose()
     }
 
     fn deployment(&mut self, deployment: Deployment) -> &mut Vec<Subject> {
@@ -170,17 +142,17 @@ impl<'a> BenchEnvironment<'a> {
         let parent = &self.options.directory;
         let server = match deployment {
             Deployment::Filled => {
-                Server::One(Quired::start(launch, parent, &format!("{name}-filled"))?)
+                Server::One(ServerInstance::start(launch, parent, &format!("{name}-filled"))?)
             }
             Deployment::Growing => {
-                Server::One(Quired::start(launch, parent, &format!("{name}-grows"))?)
+                Server::One(ServerInstance::start(launch, parent, &format!("{name}-grows"))?)
             }
             Deployment::Set => {
                 Server::Set(Members::start(launch, parent, &format!("{name}-member"), members)?)
             }
             Deployment::Encrypted => {
                 let launch = launch.with_tls(&self.certificates);
-                Server::One(Quired::start(&launch, parent, &format!("{name}-tls"))?)
+                Server::One(ServerInstance::start(&launch, parent, &format!("{name}-tls"))?)
             }
         };
         let protocol = match deployment {
@@ -192,34 +164,6 @@ impl<'a> BenchEnvironment<'a> {
 
     fn store(&self) -> Arc<Store> {
         Store::new(self.options.records, self.zipf.clone())
-    }
-
-    pub(crate) fn wire(&mut self, workload: &BenchWorkload) -> TestResult<BenchTarget> {
-        let running = match self.wire.take() {
-            Some(running) => running,
-            None => CannedServer::start(workload)?,
-        };
-        let target = BenchTarget {
-            address: running.address,
-            processes: vec![running.process_id()],
-            protocol: TargetProtocol::OpMsg,
-            store: self.store(),
-        };
-        self.wire = Some(running);
-        Ok(target)
-    }
-
-    pub(crate) fn in_process(
-        &mut self,
-        workload: &BenchWorkload,
-        work: MeasuredWork,
-        seed: u64,
-        duration: Duration,
-    ) -> TestResult<(Histogram, Duration)> {
-        if let Some(dataset) = workload.dataset {
-            self.in_process.prepare(dataset)?;
-        }
-        self.in_process.measure(work, workload.dataset, seed, duration)
     }
 }
 

@@ -1,15 +1,11 @@
-//! `quire-bench`: benchmarks the server against baselines on the same machine.
+//! `quire-bench`: benchmarks the server against `mongod`, or against another build of itself.
 //!
-//! The server and its baselines are measured alternately in one run. Their ratios are meaningful,
-//! whereas absolute numbers depend on the machine and its current load.
+//! The servers are measured alternately in one run. Their ratios are meaningful, whereas absolute
+//! numbers depend on the machine and its current load. There are three kinds of benchmark:
 //!
-//! ```text
-//! generator (threads here) --OP_MSG--> quired          the subject: one process, or a set of three
-//!                          --OP_MSG--> another quired  another build, or other startup options
-//!                          --OP_MSG--> canned server   the network upper bound; a separate process
-//! one thread here          ----------> the engine and the log, called without a server
-//!                          ----------> fdatasync in the same directory: the disk upper bound
-//! ```
+//! - `workloads`: many connections send small requests from a load generator;
+//! - `scenarios`: one client runs the queries and operations of an application;
+//! - `measures`: memory, startup time and other figures of `quired` alone.
 
 mod action;
 mod arguments;
@@ -18,14 +14,11 @@ mod business;
 mod client;
 mod cpu_affinity;
 mod dataset;
-mod disk;
 mod documents;
 mod environment;
 mod generator;
 mod geo_points;
-mod goals;
 mod histogram;
-mod in_process;
 mod measure;
 mod measures;
 mod op_msg;
@@ -33,6 +26,7 @@ mod options;
 mod process;
 mod report;
 mod run;
+mod scenarios;
 mod scratch;
 mod servers;
 mod stats;
@@ -43,7 +37,6 @@ mod workloads;
 mod zipf;
 
 use arguments::BenchInvocation;
-use servers::canned;
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -53,7 +46,6 @@ fn main() -> ExitCode {
             BenchInvocation::Help => {
                 Ok(writeln!(std::io::stdout().lock(), "{}", arguments::help())?)
             }
-            BenchInvocation::Canned(workload) => canned::serve(workload),
             BenchInvocation::Run(options) => run::run(&options),
         });
     match outcome {

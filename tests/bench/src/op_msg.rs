@@ -4,15 +4,13 @@
 //! Requests carry `lsid`, document sequences and a write concern. Every reply is checked, so that a
 //! fast but wrong server gets no result.
 
-use crate::action::{
-    Analysis, BATCH_DOCUMENTS, BenchAction, GROUP_DOCUMENTS, GeoSurface, Ids, TransactionStep,
-};
+use crate::action::{Analysis, BenchAction, GROUP_DOCUMENTS, GeoSurface, Ids, TransactionStep};
 use crate::dataset::Dataset;
 use crate::documents::{BenchDocuments, split, text};
 use crate::geo_points::QueryCircle;
 use crate::stream::Stream;
 use crate::{articles, business};
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, doc};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_protocol::{MessageFlags, MsgRequest};
 use quire_tests::Random;
 
@@ -306,46 +304,6 @@ pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static s
             })
         }
     }
-}
-
-/// Returns a valid reply to a benchmark request, for the baseline server that only sends fixed
-/// replies.
-pub(crate) fn canned_reply(action: BenchAction) -> DocBuf {
-    match action {
-        BenchAction::Find(_) => canned_batch(1),
-        BenchAction::Range { count, .. } => canned_batch(count),
-        BenchAction::Group(_) | BenchAction::TextSearch(_) | BenchAction::SearchCircle(..) => {
-            canned_batch(GROUP_DOCUMENTS as u16)
-        }
-        BenchAction::Analysis(analysis) => canned_batch(analysis.documents_min as u16),
-        BenchAction::Insert { count, .. } => {
-            DocBuf::from(&doc! { "n": i32::from(count), "ok": 1.0 })
-        }
-        BenchAction::InsertOrder => DocBuf::from(&doc! { "n": 1, "ok": 1.0 }),
-        BenchAction::Increment(_) | BenchAction::SetText { .. } | BenchAction::Transaction(_) => {
-            DocBuf::from(&doc! { "n": 1, "nModified": 1, "ok": 1.0 })
-        }
-    }
-}
-
-fn canned_batch(count: u16) -> DocBuf {
-    debug_assert!(count <= BATCH_DOCUMENTS);
-    let mut documents = Vec::new();
-    let mut random = Random::new(1);
-    for id in 0..i64::from(count) {
-        BenchDocuments::numbered().append(&mut documents, &mut random, &id.to_le_bytes());
-    }
-    let mut builder = DocBuilder::new();
-    builder.append_with("cursor", |cursor| {
-        cursor.append_array("firstBatch", |batch| {
-            for document in split(&documents) {
-                batch.push_doc(document);
-            }
-        });
-        cursor.append_i64("id", 0).append_str("ns", "bench.documents");
-    });
-    builder.append_f64("ok", 1.0);
-    builder.finish()
 }
 
 fn number(reply: RawDoc<'_>, field: &str) -> Option<i64> {

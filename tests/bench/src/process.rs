@@ -58,6 +58,14 @@ pub(crate) fn proportional_memory(process_id: u32) -> TestResult<u64> {
         .ok_or_else(|| TestFailure::new("no Pss line in /proc/PID/smaps_rollup"))
 }
 
+/// Returns the highest resident set size that a process has had, in MiB.
+pub(crate) fn peak_memory_mib(process_id: u32) -> TestResult<f64> {
+    let status = fs::read_to_string(format!("/proc/{process_id}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    let kib = line.and_then(|line| line.trim().strip_suffix("kB")?.trim().parse::<f64>().ok());
+    Ok(kib.ok_or_else(|| TestFailure::new("no VmHWM line in /proc/PID/status"))? / 1024.0)
+}
+
 fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
     let line = smaps_rollup.lines().find_map(|line| line.strip_prefix("Pss:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;

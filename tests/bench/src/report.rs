@@ -1,8 +1,7 @@
-//! Benchmark output: a table, and one JSON line per metric.
+//! Benchmark output: tables, and one JSON line per metric.
 //!
 //! Both go to standard output; `grep '^{'` selects the JSON lines.
 
-use crate::goals::{GoalResult, evaluate};
 use crate::measures::{Measure, MeasuredValue};
 use crate::options::BenchOptions;
 use crate::stats::{BaselineStats, Window, WorkloadStats};
@@ -35,8 +34,61 @@ pub(crate) fn begin(options: &BenchOptions) -> TestResult<()> {
     Ok(())
 }
 
-pub(crate) fn end() -> TestResult<()> {
-    Ok(std::io::stdout().lock().flush()?)
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ComparisonGroup {
+    Small,
+    Queries,
+    Operations,
+    Memory,
+}
+
+/// One row of the final table.
+pub(crate) struct Comparison {
+    pub(crate) name: String,
+    pub(crate) group: ComparisonGroup,
+    /// The throughput of `quired`. For the memory group, its peak in MiB.
+    pub(crate) per_second: f64,
+    /// The ratio to each baseline. Above 1, `quired` is better.
+    pub(crate) ratios: Vec<(&'static str, f64)>,
+}
+
+pub(crate) fn scenario(row: &Comparison) -> TestResult<()> {
+    let ratios: serde_json::Map<_, _> =
+        row.ratios.iter().map(|(name, ratio)| ((*name).to_owned(), json!(ratio))).collect();
+    let line = json!({ "workload": row.name, "value": row.per_second, "ratios": ratios });
+    Ok(writeln!(std::io::stdout().lock(), "{line}")?)
+}
+
+/// Prints a Markdown table for each group, with the geometric mean of its ratios.
+pub(crate) fn summary(comparisons: &[Comparison]) -> TestResult<()> {
+    let mut out = std::io::stdout().lock();
+    for (group, title, unit) in [
+        (ComparisonGroup::Small, "Small reads and writes", "per second"),
+        (ComparisonGroup::Queries, "Queries and pipelines", "per second"),
+        (ComparisonGroup::Operations, "Operations", "per second"),
+        (ComparisonGroup::Memory, "Memory", "MiB"),
+    ] {
+        let rows: Vec<_> = comparisons.iter().filter(|row| row.group == group).collect();
+        let Some(first) = rows.first() else { continue };
+        let names = first.ratios.iter().map(|(name, _)| format!(" ratio to {name} |"));
+        let (names, rules) = (names.collect::<String>(), "--:|".repeat(first.ratios.len()));
+        writeln!(out, "\n## {title}\n\n| Workload | Quire, {unit} |{names}\n|---|--:|{rules}")?;
+        let mut logarithms = vec![0.0; first.ratios.len()];
+        for row in &rows {
+            let decimals = if row.per_second < 100.0 { 2 } else { 0 };
+            write!(out, "| {} | {:.decimals$} |", row.name, row.per_second)?;
+            for ((_, ratio), sum) in row.ratios.iter().zip(&mut logarithms) {
+                let emphasis = if *ratio < 1.0 { "**" } else { "" };
+                write!(out, " {emphasis}{ratio:.2}{emphasis} |")?;
+                *sum += ratio.ln();
+            }
+            writeln!(out)?;
+        }
+        let means =
+            logarithms.iter().map(|sum| format!(" {:.2} |", (sum / rows.len() as f64).exp()));
+        writeln!(out, "| *Geometric mean* | |{}", means.collect::<String>())?;
+    }
+    Ok(out.flush()?)
 }
 
 pub(crate) fn workload(
@@ -73,15 +125,8 @@ pub(crate) fn workload(
             )?;
         }
     }
-    let evaluated = evaluate(workload.goals, measured);
-    for evaluated in &evaluated {
-        goal(&mut out, evaluated)?;
-    }
     for (connections, stats) in measured {
         json_lines(&mut out, workload.name, *connections, stats)?;
-    }
-    for evaluated in &evaluated {
-        json_of_goal(&mut out, workload.name, evaluated)?;
     }
     Ok(())
 }
@@ -89,28 +134,19 @@ pub(crate) fn workload(
 pub(crate) fn measure(measure: &Measure, values: &[MeasuredValue]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "\n{}: {}", measure.name, measure.summary)?;
-    for MeasuredValue { label, value, unit, goal } in values {
-        let verdict = goal.map_or(String::new(), |goal| {
-            format!("goal {} {}: {}", goal.sign(), goal.bound(), verdict(goal.is_met_by(*value)))
-        });
-        writeln!(out, "       {label:<56} {value:>12.2} {unit:<16} {verdict}")?;
+    for MeasuredValue { label, value, unit } in values {
+        writeln!(out, "       {label:<56} {value:>12.2} {unit}")?;
     }
-    for MeasuredValue { label, value, unit, goal } in values {
+    for MeasuredValue { label, value, unit } in values {
         let line = json!({
             "workload": measure.name,
             "figure": label,
             "value": value,
             "unit": unit,
-            "goal": goal.map(|goal| goal.bound()),
-            "reached": goal.map(|goal| goal.is_met_by(*value)),
         });
         writeln!(out, "{line}")?;
     }
     Ok(())
-}
-
-fn verdict(is_reached: bool) -> &'static str {
-    if is_reached { "reached" } else { "MISSED" }
 }
 
 fn row(
@@ -138,40 +174,6 @@ fn row(
         process(window.process.map(|p| p.rss_mib)),
         process(window.process.and_then(|p| p.written_per_byte)),
     )?;
-    Ok(())
-}
-
-fn goal(out: &mut StdoutLock<'_>, evaluated: &GoalResult<'_>) -> TestResult<()> {
-    let goal = evaluated.goal;
-    let seen = match (evaluated.measured_value, evaluated.is_reached()) {
-        (Some(seen), Some(is_reached)) => format!("{seen:.2}, {}", verdict(is_reached)),
-        _ => "not measured".to_owned(),
-    };
-    let (connections, of, name) = (goal.connections, goal.of, goal.metric.name());
-    let (sign, threshold) = (goal.metric.sign(), goal.threshold);
-    writeln!(
-        out,
-        "       goal at {connections} connections vs. {of}: {name} {sign} {threshold}: {seen}"
-    )?;
-    Ok(())
-}
-
-fn json_of_goal(
-    out: &mut StdoutLock<'_>,
-    workload: &str,
-    evaluated: &GoalResult<'_>,
-) -> TestResult<()> {
-    let line = json!({
-        "workload": workload,
-        "connections": evaluated.goal.connections,
-        "of": evaluated.goal.of,
-        "figure": "goal",
-        "compared": evaluated.goal.metric.name(),
-        "value": evaluated.measured_value,
-        "goal": evaluated.goal.threshold,
-        "reached": evaluated.is_reached(),
-    });
-    writeln!(out, "{line}")?;
     Ok(())
 }
 

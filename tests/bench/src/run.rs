@@ -2,16 +2,16 @@
 //! count, and computes the metrics of each measurement.
 
 use crate::cpu_affinity::Pinned;
-use crate::disk::{self, WritePattern};
 use crate::environment::BenchEnvironment;
 use crate::generator::{self, LoadPlan, LoadResult};
 use crate::options::BenchOptions;
 use crate::process::{self, Disturbance, MachineTicks, ProcessUsage};
-use crate::report;
+use crate::report::{self, Comparison, ComparisonGroup};
+use crate::scenarios;
 use crate::servers::settle;
 use crate::stats::{MeasuredRound, ProcessStats, Window, WorkloadStats};
-use crate::target::{BenchTarget, TargetProtocol};
-use crate::workloads::{BenchBaseline, BenchWorkload};
+use crate::target::BenchTarget;
+use crate::workloads::{BenchWorkload, CountingUnit};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
@@ -21,20 +21,31 @@ const WARM_UP: Duration = Duration::from_millis(300);
 pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
     report::begin(options)?;
     let mut run = Run { options, environment: BenchEnvironment::new(options), windows: 0 };
+    let mut comparisons = Vec::new();
     for workload in &options.workloads {
         let measured = run
             .measure(workload)
             .map_err(|failure| TestFailure::new(format!("{}: {failure}", workload.name)))?;
         report::workload(workload, &measured)?;
+        comparisons.extend(measured.iter().map(|(connections, stats)| Comparison {
+            name: format!("{}, {connections} connections", workload.name),
+            group: match workload.counted {
+                CountingUnit::Collection => ComparisonGroup::Queries,
+                _ => ComparisonGroup::Small,
+            },
+            per_second: stats.subject.per_second,
+            ratios: stats.baselines.iter().map(|it| (it.name, it.throughput_ratio)).collect(),
+        }));
     }
     // Stop the idle servers, which would disturb the remaining measurements.
     drop(run);
+    comparisons.extend(scenarios::run(options)?);
     for measure in &options.measures {
         let values = (measure.run)(options)
             .map_err(|failure| TestFailure::new(format!("{}: {failure}", measure.name)))?;
         report::measure(measure, &values)?;
     }
-    report::end()
+    report::summary(&comparisons)
 }
 
 struct Run<'a> {
@@ -43,13 +54,6 @@ struct Run<'a> {
     /// Number of measurements so far. It seeds the request generator, so that no two measurements
     /// send the same requests.
     windows: u32,
-}
-
-/// A server or baseline system that is benchmarked at every connection count.
-struct Runner {
-    name: &'static str,
-    target: BenchTarget,
-    workload: &'static BenchWorkload,
 }
 
 /// The resource counters that are sampled at the start and end of a measurement.
@@ -70,12 +74,11 @@ impl Run<'_> {
             chosen => chosen.to_vec(),
         };
         let mut rounds: Vec<Vec<MeasuredRound>> = connections.iter().map(|_| Vec::new()).collect();
-        for round in 0..self.options.rounds {
+        for _ in 0..self.options.rounds {
             self.environment.begin_round();
-            let runners = self.runners(workload)?;
-            let once = self.single_threaded_baselines(workload, u64::from(round))?;
+            let runners = self.environment.variants(workload)?;
             for (connections, rounds) in connections.iter().zip(&mut rounds) {
-                rounds.push(self.round(workload, &runners, *connections, &once)?);
+                rounds.push(self.round(workload, &runners, *connections)?);
             }
         }
         self.environment.end_workload();
@@ -83,105 +86,43 @@ impl Run<'_> {
         Ok(connections.iter().copied().zip(stats).collect())
     }
 
-    fn baselines(&self, workload: &BenchWorkload) -> &'static [BenchBaseline] {
-        if self.options.without_baselines { &[] } else { workload.baselines }
-    }
-
-    /// Returns the systems to benchmark in turn: the server under test, then its baselines.
-    fn runners(&mut self, workload: &'static BenchWorkload) -> TestResult<Vec<Runner>> {
-        let mut runners: Vec<Runner> = Vec::new();
-        for (name, target) in self.environment.variants(workload)? {
-            runners.push(Runner { name, target, workload });
-        }
-        // Transaction workloads are not run through the official driver, because it would use its
-        // own session.
-        if self.options.through_driver
-            && !workload.is_transactional()
-            && !workload.uses_tls
-            && let Some(subject) = runners.first()
-        {
-            let target = BenchTarget { protocol: TargetProtocol::Driver, ..subject.target.clone() };
-            runners.push(Runner { name: "through-driver", target, workload });
-        }
-        for baseline in self.baselines(workload) {
-            let (target, other) = match baseline {
-                BenchBaseline::Wire => (Some(self.environment.wire(workload)?), workload),
-                BenchBaseline::Own(other) => (self.environment.subject(other)?, *other),
-                BenchBaseline::InProcess(_) | BenchBaseline::Disk => continue,
-            };
-            let name = baseline.names().first().copied().unwrap_or_default();
-            runners.extend(target.map(|target| Runner { name, target, workload: other }));
-        }
-        Ok(runners)
-    }
-
-    /// Measures the single-threaded baselines once per round. Their results apply to every
-    /// connection count.
-    fn single_threaded_baselines(
-        &mut self,
-        workload: &BenchWorkload,
-        seed: u64,
-    ) -> TestResult<Vec<(&'static str, Window)>> {
-        let mut windows = Vec::new();
-        let documents = workload.documents_per_operation(self.options.records);
-        let duration = self.options.window / 2;
-        for baseline in self.baselines(workload) {
-            let mut add = |name: Option<&&'static str>, (latencies, took): (_, _)| {
-                let window = Window::new(&latencies, took, documents);
-                windows.extend(name.map(|name| (*name, window)));
-            };
-            match baseline {
-                BenchBaseline::InProcess(work) => {
-                    let measured = self.environment.in_process(workload, *work, seed, duration)?;
-                    add(baseline.names().first(), measured);
-                }
-                BenchBaseline::Disk => {
-                    let bytes = workload.durable_bytes;
-                    for (name, pattern) in
-                        baseline.names().iter().zip([WritePattern::Append, WritePattern::Overwrite])
-                    {
-                        let directory = &self.options.directory;
-                        add(Some(name), disk::measure(directory, pattern, bytes, duration)?);
-                    }
-                }
-                BenchBaseline::Wire | BenchBaseline::Own(_) => {}
-            }
-        }
-        Ok(windows)
-    }
-
     fn round(
         &mut self,
-        workload: &BenchWorkload,
-        runners: &[Runner],
+        workload: &'static BenchWorkload,
+        runners: &[(&'static str, BenchTarget)],
         connections: u16,
-        once: &[(&'static str, Window)],
     ) -> TestResult<MeasuredRound> {
         let mut windows = Vec::new();
         let mut disturbances = Vec::new();
-        for runner in runners {
+        for (name, target) in runners {
             if workload.durable_bytes > 0 {
-                settle(&runner.target.processes)?;
+                settle(&target.processes)?;
             }
             self.windows += 1;
             let (window, disturbance) = self
-                .window(runner, connections)
-                .map_err(TestFailure::during(format!("{}, {connections}", runner.name)))?;
-            windows.push((runner.name, window));
+                .window(target, workload, connections)
+                .map_err(TestFailure::during(format!("{name}, {connections}")))?;
+            windows.push((*name, window));
             disturbances.push(disturbance);
         }
         if windows.is_empty() {
             return Err(TestFailure::new("there is no server to measure"));
         }
         let (_, subject) = windows.remove(0);
-        windows.extend_from_slice(once);
         Ok(MeasuredRound { subject, baselines: windows, disturbances })
     }
 
-    fn window(&self, runner: &Runner, connections: u16) -> TestResult<(Window, Disturbance)> {
-        let Runner { target, workload, .. } = runner;
+    fn window(
+        &self,
+        target: &BenchTarget,
+        workload: &'static BenchWorkload,
+        connections: u16,
+    ) -> TestResult<(Window, Disturbance)> {
         let processes = &target.processes;
-        let is_pinned = connections == 1 && processes.len() == 1;
+        // A scan of a whole collection may use several cores.
+        let is_pinned = connections == 1
+            && processes.len() == 1
+            && workload.counted != CountingUnit::Collection;
         let pinned = is_pinned.then(|| Pinned::new(processes.clone())).transpose()?;
         let plan = LoadPlan {
             target: target.clone(),

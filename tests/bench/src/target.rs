@@ -1,4 +1,4 @@
-//! A server or baseline system being benchmarked: its address, protocol and process ids. The
+//! A server being benchmarked: its address, protocol and process ids. The
 //! processes are owned elsewhere.
 
 use crate::stream::Store;
@@ -19,5 +19,4 @@ pub(crate) struct BenchTarget {
 pub(crate) enum TargetProtocol {
     OpMsg,
     Encrypted(Arc<ClientConfig>),
-    Driver,
 }

@@ -1,9 +1,7 @@
-//! The definition of a benchmark workload: its actions, dataset, baselines and goals.
+//! The definition of a benchmark workload: its actions and dataset.
 
 use crate::action::{Actions, BenchAction};
 use crate::dataset::Dataset;
-use crate::goals::{Goal, GoalMetric};
-use crate::in_process::MeasuredWork;
 use crate::stream::Stream;
 
 pub(crate) struct BenchWorkload {
@@ -21,8 +19,6 @@ pub(crate) struct BenchWorkload {
     pub(crate) counted: CountingUnit,
     /// Bytes that one request must make durable before its reply; 0 for reads.
     pub(crate) durable_bytes: usize,
-    pub(crate) baselines: &'static [BenchBaseline],
-    pub(crate) goals: &'static [Goal],
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,19 +29,6 @@ pub(crate) enum CountingUnit {
     Documents(u64),
     /// Each request counts as many documents as the collection has.
     Collection,
-}
-
-/// A reference system that is benchmarked alternately with the server, for comparison.
-pub(crate) enum BenchBaseline {
-    /// A server that sends fixed replies, which shows the highest throughput that the network layer
-    /// allows.
-    Wire,
-    /// A baseline without a server: one thread calls the storage engine and the log directly.
-    InProcess(MeasuredWork),
-    /// Writes and syncs (`fdatasync`) as many bytes as one benchmark request makes durable.
-    Disk,
-    /// A baseline in which the same server runs a different workload.
-    Own(&'static BenchWorkload),
 }
 
 impl BenchWorkload {
@@ -59,8 +42,6 @@ impl BenchWorkload {
         actions: |_| Box::new(|| BenchAction::Find(0)),
         counted: CountingUnit::Request,
         durable_bytes: 0,
-        baselines: &[],
-        goals: &[],
     };
 
     /// Returns the datasets to load. Transactions also write to a second collection.
@@ -80,19 +61,4 @@ impl BenchWorkload {
             CountingUnit::Collection => records,
         }
     }
-}
-
-impl BenchBaseline {
-    pub(crate) fn names(&self) -> &'static [&'static str] {
-        match self {
-            BenchBaseline::Wire => &["wire"],
-            BenchBaseline::InProcess(_) => &["in-process"],
-            BenchBaseline::Disk => &["fdatasync-append", "fdatasync-overwrite"],
-            BenchBaseline::Own(workload) => std::slice::from_ref(&workload.name),
-        }
-    }
-}
-
-pub(crate) const fn throughput(connections: u16, of: &'static str, threshold: f64) -> Goal {
-    Goal { connections, of, metric: GoalMetric::Throughput, threshold }
 }

@@ -6,10 +6,9 @@
 //! the machine with the server. Requests are encoded and replies are checked outside the timed
 //! section.
 
-mod driver;
 mod op_msg;
 
-use crate::action::{Actions, BenchAction};
+use crate::action::Actions;
 use crate::cpu_affinity;
 use crate::histogram::Histogram;
 use crate::op_msg::Concern;
@@ -139,13 +138,9 @@ fn run_thread(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let local = LocalSet::new();
     let connections = async {
-        let client = match &plan.target.protocol {
-            TargetProtocol::Driver => Some(driver::client(plan, numbers.len()).await?),
-            _ => None,
-        };
         let mut connections = Vec::new();
         for number in numbers {
-            connections.push(Connection::open(plan, *number, client.as_ref()).await?);
+            connections.push(Connection::open(plan, *number).await?);
         }
         Ok::<_, TestFailure>(connections)
     };
@@ -184,38 +179,21 @@ fn run_thread(
     Ok(recorded)
 }
 
-enum Link {
-    OpMsg(op_msg::OpMsgLink),
-    Driver(driver::DriverLink),
-}
-
 struct Connection {
-    link: Link,
+    link: op_msg::OpMsgLink,
     actions: Box<dyn Actions>,
 }
 
 impl Connection {
-    async fn open(
-        plan: &LoadPlan,
-        number: u16,
-        client: Option<&mongodb::Client>,
-    ) -> TestResult<Connection> {
+    async fn open(plan: &LoadPlan, number: u16) -> TestResult<Connection> {
         let stream = plan.stream(number);
         let actions = (plan.workload.actions)(stream.clone());
-        let address = plan.target.address;
-        let link = match (&plan.target.protocol, client) {
-            (TargetProtocol::Driver, Some(client)) => {
-                Link::Driver(driver::DriverLink::new(client, stream, plan.concern()))
-            }
-            (protocol, _) => {
-                let tls = match protocol {
-                    TargetProtocol::Encrypted(config) => Some(config),
-                    _ => None,
-                };
-                let socket = op_msg::BenchSocket::open(address, tls).await?;
-                Link::OpMsg(op_msg::OpMsgLink::new(socket, stream, plan.concern()))
-            }
+        let tls = match &plan.target.protocol {
+            TargetProtocol::Encrypted(config) => Some(config),
+            TargetProtocol::OpMsg => None,
         };
+        let socket = op_msg::BenchSocket::open(plan.target.address, tls).await?;
+        let link = op_msg::OpMsgLink::new(socket, stream, plan.concern());
         Ok(Connection { link, actions })
     }
 
@@ -234,11 +212,11 @@ impl Connection {
                 return Ok(self);
             }
             let action = self.actions.next();
-            self.prepare(action)?;
+            self.link.prepare(action);
             let sent = *begun.get_or_insert_with(Instant::now);
-            self.exchange().await?;
+            self.link.exchange().await?;
             let answered = Instant::now();
-            self.check(action)?;
+            self.link.check(action)?;
             if action.continues_transaction() {
                 continue;
             }
@@ -249,28 +227,6 @@ impl Connection {
                 recorded.latencies.record(answered - sent);
                 recorded.last_answer = recorded.last_answer.max(answered);
             }
-        }
-    }
-
-    fn prepare(&mut self, action: BenchAction) -> TestResult<()> {
-        match &mut self.link {
-            Link::OpMsg(link) => link.prepare(action),
-            Link::Driver(link) => link.prepare(action)?,
-        }
-        Ok(())
-    }
-
-    async fn exchange(&mut self) -> TestResult<()> {
-        match &mut self.link {
-            Link::OpMsg(link) => link.exchange().await,
-            Link::Driver(link) => link.exchange().await,
-        }
-    }
-
-    fn check(&mut self, action: BenchAction) -> TestResult<()> {
-        match &mut self.link {
-            Link::OpMsg(link) => link.check(action),
-            Link::Driver(link) => link.check(action),
         }
     }
 }

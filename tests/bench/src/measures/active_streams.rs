@@ -6,7 +6,7 @@
 
 use super::idle::{allow_descriptors, per_second};
 use super::idle_streams::{WATCHED, start};
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::histogram::Histogram;
 use crate::op_msg::DATABASE;
@@ -59,16 +59,13 @@ fn listening_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let elsewhere = |some: &BackgroundRun| some.per_second / without.per_second;
     let own = with.pace() / without.pace();
     Ok(vec![
-        MeasuredValue::new("median event delivery latency", median(&with.received.latencies), "ms")
-            .with_goal(GoalBound::AtMost(50.0)),
+        MeasuredValue::new("median event delivery latency", median(&with.received.latencies), "ms"),
         MeasuredValue::new(
             "unwatched insert throughput with vs. without streams",
             elsewhere(with),
             "x",
-        )
-        .with_goal(GoalBound::AtLeast(0.7)),
-        MeasuredValue::new("watched insert rate with vs. without streams", own, "x")
-            .with_goal(GoalBound::AtLeast(0.7)),
+        ),
+        MeasuredValue::new("watched insert rate with vs. without streams", own, "x"),
         MeasuredValue::new(
             "median watched insert latency with streams",
             median(&with.written),

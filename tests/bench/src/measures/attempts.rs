@@ -2,12 +2,12 @@
 //! connection churn.
 
 use super::idle::per_second;
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_tests::{Connection, TestCertificates, TestResult};
 use std::net::{SocketAddr, TcpStream};
@@ -31,7 +31,7 @@ pub(super) static CONNECTION_ATTEMPTS: Measure = Measure {
 fn connection_attempts(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let certificates = TestCertificates::default();
     let launch = ServerLaunch::new(&options.quired).with_tls(&certificates);
-    let quired = Quired::start(&launch, &options.directory, "attempts")?;
+    let quired = ServerInstance::start(&launch, &options.directory, "attempts")?;
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
     settle(&[quired.process_id()])?;
     let before = usage(quired.process_id())?.cpu;
@@ -49,10 +49,8 @@ fn connection_attempts(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>>
     }
     let each = took.as_secs_f64() * 1000.0 / f64::from(HANDSHAKES);
     Ok(vec![
-        MeasuredValue::new("server CPU time per handshake", each, "ms")
-            .with_goal(GoalBound::AtMost(1.0)),
-        MeasuredValue::new("find throughput with vs. without churn", with / without, "x")
-            .with_goal(GoalBound::AtLeast(0.5)),
+        MeasuredValue::new("server CPU time per handshake", each, "ms"),
+        MeasuredValue::new("find throughput with vs. without churn", with / without, "x"),
     ])
 }
 

@@ -1,10 +1,10 @@
 //! Measures the disk space per document after compaction has finished.
 
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_bson::doc;
 use quire_tests::TestResult;
@@ -25,18 +25,14 @@ fn disk_per_document(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let of_quired = stored(options, dataset)?;
         let of_raw = of_quired / bytes as f64;
         values.push(MeasuredValue::new(format!("{bytes} bytes: quired"), of_quired, "bytes"));
-        let value = MeasuredValue::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x");
-        values.push(match dataset {
-            Dataset::Numbered => value.with_goal(GoalBound::AtMost(1.06)),
-            _ => value,
-        });
+        values.push(MeasuredValue::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x"));
     }
     Ok(values)
 }
 
 fn stored(options: &BenchOptions, dataset: Dataset) -> TestResult<f64> {
     let launch = ServerLaunch::new(&options.quired);
-    let mut quired = Quired::start(&launch, &options.directory, "stored")?;
+    let mut quired = ServerInstance::start(&launch, &options.directory, "stored")?;
     let mut client = BenchClient::connect(quired.address)?;
     client.load(dataset, options.records)?;
     client.command("admin", doc! { "fsync": 1 })?;

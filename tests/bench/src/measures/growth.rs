@@ -1,11 +1,11 @@
 //! Measures the slowdown with ten times as many documents, all of which fit in the cache.
 
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use crate::target::BenchTarget;
 use crate::workloads;
@@ -17,14 +17,9 @@ const SIZE_RATIO: u64 = 10;
 /// Two datasets, because the scan workload uses its own collection.
 const DATASETS: [Dataset; 2] = [Dataset::SmallNumbered, Dataset::Business];
 
-/// The test cases. Each gives a workload, a connection count, and the minimum speed on the large
-/// dataset relative to the small one.
-const CASES: [(&str, u16, f64); 4] = [
-    ("find-by-id", 8, 0.75),
-    ("update-inc", 8, 0.75),
-    ("find-range", 8, 0.9),
-    ("scan-filter", 1, 0.91),
-];
+/// The workloads, each with its connection count.
+const CASES: [(&str, u16); 4] =
+    [("find-by-id", 8), ("update-inc", 8), ("find-range", 8), ("scan-filter", 1)];
 
 pub(super) static SIZE_GROWTH: Measure = Measure {
     name: "growth",
@@ -38,7 +33,7 @@ fn size_growth(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let large = LoadedServer::load(options, options.records)?;
     let both = [small.quired.process_id(), large.quired.process_id()];
     let mut values = Vec::new();
-    for (name, connections, minimum) in CASES {
+    for (name, connections) in CASES {
         let mut ratios = Vec::new();
         for round in 0..options.rounds {
             // Wait for compactions, since the server with the larger dataset has more of them to do
@@ -51,13 +46,13 @@ fn size_growth(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         }
         ratios.sort_by(f64::total_cmp);
         let median = ratios.get(ratios.len() / 2).copied().unwrap_or(f64::NAN);
-        values.push(MeasuredValue::new(name, median, "x").with_goal(GoalBound::AtLeast(minimum)));
+        values.push(MeasuredValue::new(name, median, "x"));
     }
     Ok(values)
 }
 
 struct LoadedServer {
-    quired: Quired,
+    quired: ServerInstance,
     target: BenchTarget,
     records: u64,
 }
@@ -66,7 +61,8 @@ impl LoadedServer {
     fn load(options: &BenchOptions, records: u64) -> TestResult<LoadedServer> {
         let cache = options.cache_gib.to_string();
         let launch = ServerLaunch::new(&options.quired).with(&["--wiredTigerCacheSizeGB", &cache]);
-        let quired = Quired::start(&launch, &options.directory, &format!("grown-{records}"))?;
+        let quired =
+            ServerInstance::start(&launch, &options.directory, &format!("grown-{records}"))?;
         let mut client = BenchClient::connect(quired.address)?;
         for dataset in DATASETS {
             client.load(dataset, records)?;
@@ -74,7 +70,7 @@ impl LoadedServer {
         settle(&[quired.process_id()])?;
         let target = quired.target(records);
         let server = LoadedServer { quired, target, records };
-        for (name, connections, _) in CASES {
+        for (name, connections) in CASES {
             server.documents_per_second(options, name, connections, options.rounds)?;
         }
         Ok(server)

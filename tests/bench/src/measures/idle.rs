@@ -1,12 +1,12 @@
 //! Measures the memory use of idle connections and their effect on active ones.
 
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use crate::target::BenchTarget;
 use crate::workloads;
@@ -32,7 +32,8 @@ pub(super) static IDLE_CONNECTIONS: Measure = Measure {
 
 fn idle_connections(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     allow_descriptors(u64::from(IDLE) + 1000)?;
-    let quired = Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
+    let quired =
+        ServerInstance::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
     settle(&[quired.process_id()])?;
     let target = quired.target(RECORDS);
@@ -56,13 +57,12 @@ fn idle_connections(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     }
     let each = after.saturating_sub(before) as f64 / 1024.0 / f64::from(IDLE);
     Ok(vec![
-        MeasuredValue::new("memory per connection", each, "KiB").with_goal(GoalBound::AtMost(4.0)),
-        MeasuredValue::new("find throughput with vs. without them", with / without, "x")
-            .with_goal(GoalBound::AtLeast(0.95)),
+        MeasuredValue::new("memory per connection", each, "KiB"),
+        MeasuredValue::new("find throughput with vs. without them", with / without, "x"),
     ])
 }
 
-fn open(quired: &Quired) -> TestResult<Vec<BenchClient>> {
+fn open(quired: &ServerInstance) -> TestResult<Vec<BenchClient>> {
     let one = |_| {
         let mut client = BenchClient::connect(quired.address)?;
         client.command("admin", doc! { "ping": 1 })?;

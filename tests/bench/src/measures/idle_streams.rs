@@ -2,12 +2,12 @@
 //! other collections.
 
 use super::idle::{allow_descriptors, per_second};
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::target::BenchTarget;
 use quire_bson::doc;
 use quire_tests::{TestFailure, TestResult};
@@ -64,14 +64,10 @@ fn idle_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let busy = at_rest.as_secs_f64() / rested * 100.0;
     let (speed, cost) = (with.per_second / without.per_second, with.cost() / without.cost());
     Ok(vec![
-        MeasuredValue::new("memory per stream, including its connection", each, "KiB")
-            .with_goal(GoalBound::AtMost(16.0)),
-        MeasuredValue::new("CPU use while idle, of one core", busy, "%")
-            .with_goal(GoalBound::AtMost(1.0)),
-        MeasuredValue::new("insert throughput with vs. without them", speed, "x")
-            .with_goal(GoalBound::AtLeast(0.95)),
-        MeasuredValue::new("CPU time per insert with vs. without them", cost, "x")
-            .with_goal(GoalBound::AtMost(1.1)),
+        MeasuredValue::new("memory per stream, including its connection", each, "KiB"),
+        MeasuredValue::new("CPU use while idle, of one core", busy, "%"),
+        MeasuredValue::new("insert throughput with vs. without them", speed, "x"),
+        MeasuredValue::new("CPU time per insert with vs. without them", cost, "x"),
     ])
 }
 
@@ -83,7 +79,11 @@ struct ServerWork {
 }
 
 impl ServerWork {
-    fn add(&mut self, quired: &Quired, window: impl FnOnce() -> TestResult<f64>) -> TestResult<()> {
+    fn add(
+        &mut self,
+        quired: &ServerInstance,
+        window: impl FnOnce() -> TestResult<f64>,
+    ) -> TestResult<()> {
         let before = usage(quired.process_id())?.cpu;
         self.per_second += window()?;
         self.cpu += usage(quired.process_id())?.cpu.saturating_sub(before);
@@ -95,8 +95,12 @@ impl ServerWork {
     }
 }
 
-pub(super) fn start(options: &BenchOptions, name: &str) -> TestResult<(Quired, BenchTarget)> {
-    let quired = Quired::start(&ServerLaunch::new(&options.quired), &options.directory, name)?;
+pub(super) fn start(
+    options: &BenchOptions,
+    name: &str,
+) -> TestResult<(ServerInstance, BenchTarget)> {
+    let quired =
+        ServerInstance::start(&ServerLaunch::new(&options.quired), &options.directory, name)?;
     let target = quired.target(RECORDS);
     Ok((quired, target))
 }

@@ -1,12 +1,12 @@
 //! Measures a node's memory use when idle, and under load with more data than its cache holds.
 
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::workloads;
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
@@ -26,10 +26,11 @@ pub(super) static IDLE_NODE: Measure = Measure {
 };
 
 fn idle_node(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let quired = Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
+    let quired =
+        ServerInstance::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
     std::thread::sleep(Duration::from_secs(2));
     let rss = usage(quired.process_id())?.rss_bytes as f64;
-    Ok(vec![MeasuredValue::new("resident", rss / 1e6, "MB").with_goal(GoalBound::AtMost(30.0))])
+    Ok(vec![MeasuredValue::new("resident", rss / 1e6, "MB")])
 }
 
 pub(super) static NODE_UNDER_LOAD: Measure = Measure {
@@ -42,7 +43,7 @@ pub(super) static NODE_UNDER_LOAD: Measure = Measure {
 fn node_under_load(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let launch = ServerLaunch::new(&options.quired);
     let launch = launch.with(&["--wiredTigerCacheSizeGB", &SETTING_GIB.to_string()]);
-    let quired = Quired::start(&launch, &options.directory, "loaded")?;
+    let quired = ServerInstance::start(&launch, &options.directory, "loaded")?;
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
     let workload = workloads::by_name("ycsb-a");
     let plan = LoadPlan {
@@ -59,7 +60,6 @@ fn node_under_load(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let setting = SETTING_GIB * 1024.0 * MIB;
     Ok(vec![
         MeasuredValue::new("resident", rss / MIB, "MiB"),
-        MeasuredValue::new("resident vs. cache size", rss / setting, "x")
-            .with_goal(GoalBound::AtMost(1.25)),
+        MeasuredValue::new("resident vs. cache size", rss / setting, "x"),
     ])
 }

@@ -8,6 +8,7 @@ mod disk;
 mod growth;
 mod idle;
 mod idle_streams;
+mod long_runs;
 mod memory;
 mod named_snapshots;
 mod start;
@@ -15,7 +16,7 @@ mod test_servers;
 mod time_series;
 mod transactions;
 
-pub(crate) use crate::measure::{GoalBound, Measure, MeasuredValue};
+pub(crate) use crate::measure::{Measure, MeasuredValue};
 
 pub(crate) static ALL: &[&Measure] = &[
     &idle::IDLE_CONNECTIONS,
@@ -25,6 +26,8 @@ pub(crate) static ALL: &[&Measure] = &[
     &attempts::CONNECTION_ATTEMPTS,
     &memory::IDLE_NODE,
     &memory::NODE_UNDER_LOAD,
+    &long_runs::JOB_QUEUE,
+    &long_runs::RANDOM_UPDATES,
     &start::START_TIME,
     &test_servers::TEST_SERVERS,
     &named_snapshots::NAMED_SNAPSHOT_TIMES,

@@ -1,11 +1,11 @@
 //! Measures the time to save, restore and fork named snapshots.
 
 use super::start::median_millis;
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::business;
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_bson::{DocBuf, Document, as_exact_i64, doc};
 use quire_tests::{TestFailure, TestResult};
@@ -37,14 +37,13 @@ fn named_snapshot_times(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>
     let launch = ServerLaunch::new(&options.quired);
     let mut values = Vec::new();
     for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
-        let quired = Quired::start(&launch.with(flags), &options.directory, "states")?;
+        let quired = ServerInstance::start(&launch.with(flags), &options.directory, "states")?;
         let mut client = BenchClient::connect(quired.address)?;
         load(&mut client, options.records)?;
         settle(&[quired.process_id()])?;
         let Timings { saved, restored, forked } = take(&mut client, options.records)?;
         for (what, taken) in [("saved", saved), ("restored", restored), ("forked", forked)] {
-            let value = MeasuredValue::new(format!("{place}: {what}"), median_millis(taken), "ms");
-            values.push(value.with_goal(GoalBound::AtMost(10.0)));
+            values.push(MeasuredValue::new(format!("{place}: {what}"), median_millis(taken), "ms"));
         }
     }
     Ok(values)

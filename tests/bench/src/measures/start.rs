@@ -1,10 +1,10 @@
 //! Measures the startup time until the first ping or the first committed transaction.
 
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestResult;
 use std::time::{Duration, Instant};
@@ -27,21 +27,17 @@ fn start_time(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let ratio = clean / clean_small;
     let committed = first_commit(options)?;
     Ok(vec![
-        MeasuredValue::new("after a clean shutdown", clean, "ms")
-            .with_goal(GoalBound::AtMost(150.0)),
-        MeasuredValue::new("all documents vs. a tenth", ratio, "x")
-            .with_goal(GoalBound::AtMost(1.2)),
-        MeasuredValue::new("after kill -9, log replay included", killed, "ms")
-            .with_goal(GoalBound::AtMost(1000.0)),
+        MeasuredValue::new("after a clean shutdown", clean, "ms"),
+        MeasuredValue::new("all documents vs. a tenth", ratio, "x"),
+        MeasuredValue::new("after kill -9, log replay included", killed, "ms"),
         MeasuredValue::new("after kill -9, with a tenth of the documents", killed_small, "ms"),
-        MeasuredValue::new("empty directory, until the first commit", committed, "ms")
-            .with_goal(GoalBound::AtMost(300.0)),
+        MeasuredValue::new("empty directory, until the first commit", committed, "ms"),
     ])
 }
 
 fn starts(options: &BenchOptions, records: u64) -> TestResult<(f64, f64)> {
     let launch = ServerLaunch::new(&options.quired);
-    let mut quired = Quired::start(&launch, &options.directory, "starts")?;
+    let mut quired = ServerInstance::start(&launch, &options.directory, "starts")?;
     BenchClient::connect(quired.address)?.load(Dataset::Business, records)?;
     // The first restart replays the log entries left by the load.
     quired.kill();
@@ -63,7 +59,7 @@ fn first_commit(options: &BenchOptions) -> TestResult<f64> {
     let mut taken = Vec::new();
     for _ in 0..STARTS {
         let begun = Instant::now();
-        let quired = Quired::start(&launch, &options.directory, "first-commit")?;
+        let quired = ServerInstance::start(&launch, &options.directory, "first-commit")?;
         commit(&mut BenchClient::connect(quired.address)?)?;
         taken.push(begun.elapsed());
     }

@@ -3,11 +3,11 @@
 
 use super::named_snapshots::FOR_TESTS;
 use super::start::median_millis;
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::process;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Document, doc};
 use quire_tests::{SET_NAME, TestFailure, TestResult};
 use std::time::{Duration, Instant};
@@ -34,19 +34,16 @@ fn test_servers(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let (mut alone, mut sets) = (Vec::new(), Vec::new());
     for _ in 0..STARTS {
         let begun = Instant::now();
-        let quired = Quired::start(&launch, &options.directory, "first")?;
+        let quired = ServerInstance::start(&launch, &options.directory, "first")?;
         alone.push(begun.elapsed());
         drop(quired);
         sets.push(start_set(&launch, options)?);
     }
     let bytes = memory_of_many(&launch, options)? as f64;
     Ok(vec![
-        MeasuredValue::new("first reply", median_millis(alone), "ms")
-            .with_goal(GoalBound::AtMost(100.0)),
-        MeasuredValue::new("first write in a replica set of three", median_millis(sets), "ms")
-            .with_goal(GoalBound::AtMost(250.0)),
-        MeasuredValue::new("memory of 50 servers", bytes / 1e6, "MB")
-            .with_goal(GoalBound::AtMost(1000.0)),
+        MeasuredValue::new("first reply", median_millis(alone), "ms"),
+        MeasuredValue::new("first write in a replica set of three", median_millis(sets), "ms"),
+        MeasuredValue::new("memory of 50 servers", bytes / 1e6, "MB"),
     ])
 }
 
@@ -55,11 +52,12 @@ fn start_many(
     options: &BenchOptions,
     name: &str,
     count: usize,
-) -> TestResult<Vec<Quired>> {
+) -> TestResult<Vec<ServerInstance>> {
     std::thread::scope(|scope| {
         let start = |place: usize| {
-            scope
-                .spawn(move || Quired::start(launch, &options.directory, &format!("{name}{place}")))
+            scope.spawn(move || {
+                ServerInstance::start(launch, &options.directory, &format!("{name}{place}"))
+            })
         };
         let starting: Vec<_> = (0..count).map(start).collect();
         let started = starting.into_iter().map(|thread| {

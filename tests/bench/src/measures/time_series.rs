@@ -2,11 +2,11 @@
 //! collection.
 
 use super::disk::directory_size;
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_bson::{DateTime, Document, ObjectId, doc};
 use quire_tests::TestResult;
@@ -38,14 +38,13 @@ fn disk_per_measurement(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>
     Ok(vec![
         MeasuredValue::new("time series", series, "bytes"),
         MeasuredValue::new("ordinary collection", ordinary, "bytes"),
-        MeasuredValue::new("time series vs. ordinary collection", series / ordinary, "x")
-            .with_goal(GoalBound::AtMost(1.0 / 3.0)),
+        MeasuredValue::new("time series vs. ordinary collection", series / ordinary, "x"),
     ])
 }
 
 fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {
     let launch = ServerLaunch::new(&options.quired);
-    let mut quired = Quired::start(&launch, &options.directory, "measured")?;
+    let mut quired = ServerInstance::start(&launch, &options.directory, "measured")?;
     let mut client = BenchClient::connect(quired.address)?;
     if kind == StorageKind::TimeSeries {
         let series = doc! { "timeField": "at", "metaField": "of" };

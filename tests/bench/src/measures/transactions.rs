@@ -1,12 +1,12 @@
 //! Measures the cost of idle open transactions.
 
 use super::idle::per_second;
-use super::{GoalBound, Measure, MeasuredValue};
+use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestResult;
 
@@ -27,7 +27,7 @@ pub(super) static IDLE_TRANSACTIONS: Measure = Measure {
 fn idle_transactions(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let launch = ServerLaunch::new(&options.quired)
         .with(&["--setParameter", "transactionLifetimeLimitSeconds=3600"]);
-    let quired = Quired::start(&launch, &options.directory, "idle-transactions")?;
+    let quired = ServerInstance::start(&launch, &options.directory, "idle-transactions")?;
     let target = quired.target(RECORDS);
     let mut client = BenchClient::connect(quired.address)?;
     client.command(DATABASE, doc! { "create": COLLECTION })?;
@@ -52,10 +52,8 @@ fn idle_transactions(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     }
     let each = bytes as f64 / 1024.0 / f64::from(OPEN);
     Ok(vec![
-        MeasuredValue::new("memory per transaction", each, "KiB")
-            .with_goal(GoalBound::AtMost(16.0)),
-        MeasuredValue::new("insert throughput with vs. without them", with / without, "x")
-            .with_goal(GoalBound::AtLeast(0.9)),
+        MeasuredValue::new("memory per transaction", each, "KiB"),
+        MeasuredValue::new("insert throughput with vs. without them", with / without, "x"),
     ])
 }
 

@@ -3,6 +3,7 @@
 use super::*;
 use crate::workloads;
 use crate::zipf::Zipf;
+use quire_bson::doc;
 use quire_protocol::{DecodeLimits, decode};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -31,11 +32,10 @@ fn every_workload_encodes_valid_requests() {
 }
 
 #[test]
-fn canned_replies_pass_and_failures_fail() {
+fn failed_command_is_fault() {
     let failure = DocBuf::from(&doc! { "ok": 0.0, "code": 59 });
     for workload in workloads::ALL {
         let action = (workload.actions)(stream(1, 2)).next();
-        assert_eq!(fault(action, canned_reply(action).as_raw()), None, "{}", workload.name);
         assert!(fault(action, failure.as_raw()).is_some(), "{}", workload.name);
     }
 }
@@ -50,8 +50,9 @@ fn write_error_or_wrong_count_is_fault() {
 
 #[test]
 fn short_batch_is_fault() {
-    assert!(batch_fault(canned_batch(99).as_raw(), 100).is_some());
-    assert!(batch_fault(canned_batch(100).as_raw(), 100).is_none());
+    let reply = DocBuf::from(&doc! { "cursor": { "firstBatch": [{}, {}] }, "ok": 1.0 });
+    assert!(batch_fault(reply.as_raw(), 3).is_some());
+    assert!(batch_fault(reply.as_raw(), 2).is_none());
 }
 
 #[test]

@@ -1,7 +1,6 @@
-//! Starts, loads and stops the processes under test: `quired` and the canned-reply server.
+//! Starts, loads and stops the processes under test: `quired` and `mongod`.
 
-pub(crate) mod canned;
-pub(crate) mod quired;
+pub(crate) mod instance;
 pub(crate) mod replica_set;
 
 use crate::process::total_usage;

@@ -1,6 +1,6 @@
-//! The replica set under test: several `quired` processes on one machine.
+//! The replica set under test: several server processes on one machine.
 
-use super::quired::{Quired, ServerLaunch};
+use super::instance::{ServerInstance, ServerLaunch};
 use crate::client::BenchClient;
 use quire_bson::{Document, doc};
 use quire_tests::{SET_NAME, TestFailure, TestResult};
@@ -14,7 +14,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const ELECTION_TIMEOUT_MILLIS: i32 = 10_000;
 
 pub(crate) struct Members {
-    members: Vec<Quired>,
+    members: Vec<ServerInstance>,
 }
 
 impl Members {
@@ -25,14 +25,14 @@ impl Members {
         count: usize,
     ) -> TestResult<Members> {
         let launch = launch.with(&["--replSet", SET_NAME]);
-        let start = |place| Quired::start(&launch, parent, &format!("{name}{place}"));
+        let start = |place| ServerInstance::start(&launch, parent, &format!("{name}{place}"));
         let members = Members { members: (0..count).map(start).collect::<TestResult<_>>()? };
         members.initiate()?;
         Ok(members)
     }
 
     pub(crate) fn process_ids(&self) -> Vec<u32> {
-        self.members.iter().map(Quired::process_id).collect()
+        self.members.iter().map(ServerInstance::process_id).collect()
     }
 
     pub(crate) fn primary(&self) -> TestResult<SocketAddr> {
@@ -76,8 +76,9 @@ impl Members {
             }
             primaries += usize::from(is("isWritablePrimary"));
             let status = admin_command(member, doc! { "replSetGetStatus": 1 })?;
+            // Quire adds the members to the Raft configuration one by one.
             let voters = status.get_document("quire").and_then(|own| own.get_array("voters"));
-            if voters.map(Vec::len).ok() != Some(self.members.len()) {
+            if voters.is_ok_and(|voters| voters.len() != self.members.len()) {
                 return Ok(false);
             }
         }
@@ -85,6 +86,6 @@ impl Members {
     }
 }
 
-fn admin_command(member: &Quired, command: Document) -> TestResult<Document> {
+fn admin_command(member: &ServerInstance, command: Document) -> TestResult<Document> {
     BenchClient::connect(member.address)?.command("admin", command)
 }

@@ -3,10 +3,9 @@
 //!
 //! Large results are aggregated again, so that network transfer is not measured.
 
-use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
+use super::{BenchWorkload, CountingUnit};
 use crate::action::{Analysis, BenchAction};
 use crate::dataset::Dataset;
-use crate::in_process::MeasuredWork;
 use quire_bson::{DocBuf, Document, doc};
 use std::sync::LazyLock;
 
@@ -39,8 +38,6 @@ pub(super) static FEW_GROUPS: BenchWorkload = BenchWorkload {
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&FEW)),
     counted: CountingUnit::Collection,
-    baselines: &[BenchBaseline::InProcess(MeasuredWork::ScanAndGroup("status"))],
-    goals: &[throughput(1, "in-process", 0.7)],
     ..BenchWorkload::DEFAULT
 };
 
@@ -50,8 +47,6 @@ pub(super) static MANY_GROUPS: BenchWorkload = BenchWorkload {
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&MANY)),
     counted: CountingUnit::Collection,
-    baselines: &[BenchBaseline::InProcess(MeasuredWork::ScanAndGroup("user"))],
-    goals: &[throughput(1, "in-process", 0.7)],
     ..BenchWorkload::DEFAULT
 };
 

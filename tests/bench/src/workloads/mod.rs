@@ -13,9 +13,7 @@ mod sort;
 mod update;
 mod ycsb;
 
-pub(crate) use crate::workload::{BenchBaseline, BenchWorkload, CountingUnit};
-
-use crate::workload::throughput;
+pub(crate) use crate::workload::{BenchWorkload, CountingUnit};
 
 /// All workloads, in the order in which they run.
 pub(crate) static ALL: &[&BenchWorkload] = &[
@@ -59,21 +57,10 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn names_are_unique_and_goals_are_measurable() {
+    fn names_are_unique() {
         let mut names = HashSet::new();
         for workload in ALL {
             assert!(names.insert(workload.name), "{}", workload.name);
-            for goal in workload.goals {
-                let baselines = workload.baselines.iter();
-                let names: Vec<_> = baselines.flat_map(BenchBaseline::names).copied().collect();
-                assert!(
-                    names.contains(&goal.of),
-                    "{}: {} not in {names:?}",
-                    workload.name,
-                    goal.of
-                );
-                assert!(workload.connections.contains(&goal.connections), "{}", workload.name);
-            }
         }
     }
 }

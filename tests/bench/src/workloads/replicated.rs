@@ -1,6 +1,6 @@
 //! Insert workloads with majority write concern, on a three-node replica set on one machine.
 
-use super::{BenchBaseline, BenchWorkload, CountingUnit, bulk, throughput};
+use super::{BenchWorkload, CountingUnit};
 use crate::action::{BATCH_DOCUMENTS, BenchAction, Ids};
 use crate::documents::DOCUMENT_BYTES;
 
@@ -21,7 +21,5 @@ pub(super) static MANY: BenchWorkload = BenchWorkload {
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: BATCH_DOCUMENTS }),
     counted: CountingUnit::Documents(BATCH_DOCUMENTS as u64),
     durable_bytes: BATCH_DOCUMENTS as usize * DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Own(&bulk::ONE_NODE)],
-    goals: &[throughput(1, "insert-many", 0.33)],
     ..BenchWorkload::DEFAULT
 };

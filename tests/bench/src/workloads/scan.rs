@@ -1,9 +1,8 @@
 //! The collection scan workload: a filter that no index supports.
 
-use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
+use super::{BenchWorkload, CountingUnit};
 use crate::action::{Analysis, BenchAction};
 use crate::dataset::Dataset;
-use crate::in_process::MeasuredWork;
 use quire_bson::{DocBuf, doc};
 use std::sync::LazyLock;
 
@@ -23,7 +22,5 @@ pub(super) static FILTER: BenchWorkload = BenchWorkload {
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&ANALYSIS)),
     counted: CountingUnit::Collection,
-    baselines: &[BenchBaseline::InProcess(MeasuredWork::Scan)],
-    goals: &[throughput(1, "in-process", 0.75)],
     ..BenchWorkload::DEFAULT
 };

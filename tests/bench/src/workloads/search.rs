@@ -1,6 +1,6 @@
 //! Full-text search and geospatial query workloads.
 
-use super::{BenchBaseline, BenchWorkload};
+use super::BenchWorkload;
 use crate::action::{Actions, BenchAction, GeoSurface};
 use crate::dataset::Dataset;
 use crate::geo_points;
@@ -16,7 +16,6 @@ pub(super) static TEXT: BenchWorkload = BenchWorkload {
         let mut random = stream.random();
         Box::new(move || BenchAction::TextSearch(random.number()))
     },
-    baselines: &[BenchBaseline::Wire],
     ..BenchWorkload::DEFAULT
 };
 
@@ -26,7 +25,6 @@ pub(super) static CIRCLE: BenchWorkload = BenchWorkload {
     connections: &[1, 8],
     dataset: Some(Dataset::Points2d),
     actions: |stream| circles(stream, GeoSurface::Plane),
-    baselines: &[BenchBaseline::Wire],
     ..BenchWorkload::DEFAULT
 };
 

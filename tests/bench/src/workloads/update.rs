@@ -1,7 +1,7 @@
 //! Durable `$inc` update workloads: uniform keys, a single hot document, and two updates in a
 //! transaction.
 
-use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
+use super::{BenchWorkload, CountingUnit};
 use crate::action::{BenchAction, TransactionStep};
 use crate::dataset::Dataset;
 use crate::documents::DOCUMENT_BYTES;
@@ -22,7 +22,6 @@ pub(super) static INCREMENT: BenchWorkload = BenchWorkload {
         Box::new(move || BenchAction::Increment(stream.store.uniform(&mut random)))
     },
     durable_bytes: DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Wire, BenchBaseline::Disk],
     ..BenchWorkload::DEFAULT
 };
 
@@ -33,8 +32,6 @@ pub(super) static HOT: BenchWorkload = BenchWorkload {
     dataset: Some(Dataset::Numbered),
     actions: |_| Box::new(|| BenchAction::Increment(1)),
     durable_bytes: DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Own(&INCREMENT)],
-    goals: &[throughput(64, "update-inc", 0.5)],
     ..BenchWorkload::DEFAULT
 };
 
@@ -57,10 +54,6 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
     },
     counted: CountingUnit::Transaction,
     durable_bytes: 2 * DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Own(&INCREMENT)],
-    // A transaction of two updates would ideally reach half the throughput of single updates. The
-    // goal allows 50 % overhead, giving one third.
-    goals: &[throughput(1, "update-inc", 0.33)],
     ..BenchWorkload::DEFAULT
 };
 

@@ -1,9 +1,10 @@
-//! The server under test: a `quired` process on an empty directory and a free port.
+//! A `quired` or `mongod` process on an empty directory and a free port.
 //!
 //! Its log goes to a file, which is printed if startup fails.
 
 use super::kill_child;
 use crate::client::BenchClient;
+use crate::options::BenchOptions;
 use crate::scratch::ScratchDirectory;
 use crate::stream::Store;
 use crate::target::{BenchTarget, TargetProtocol};
@@ -34,6 +35,18 @@ impl ServerLaunch {
         ServerLaunch { binary: binary.to_owned(), arguments: Vec::new() }
     }
 
+    /// Returns the servers to measure, by name. The first is `quired`; the others are its baselines.
+    pub(crate) fn all(options: &BenchOptions) -> Vec<(&'static str, ServerLaunch)> {
+        let cache = options.cache_gib.to_string();
+        let binaries = [
+            ("quired", Some(&options.quired)),
+            ("mongod", options.mongod.as_ref()),
+            ("other", options.other.as_ref()),
+        ];
+        let launch = |binary| ServerLaunch::new(binary).with(&["--wiredTigerCacheSizeGB", &cache]);
+        binaries.into_iter().filter_map(|(name, binary)| Some((name, launch(binary?)))).collect()
+    }
+
     pub(crate) fn with(&self, arguments: &[&str]) -> ServerLaunch {
         let mut launch = self.clone();
         launch.arguments.extend(arguments.iter().map(|argument| (*argument).to_owned()));
@@ -48,23 +61,27 @@ impl ServerLaunch {
     }
 }
 
-pub(crate) struct Quired {
+pub(crate) struct ServerInstance {
     launch: ServerLaunch,
     child: Child,
     pub(crate) address: SocketAddr,
     directory: ScratchDirectory,
 }
 
-impl Quired {
+impl ServerInstance {
     /// Starts a server. `name` must be unique among the running servers.
-    pub(crate) fn start(launch: &ServerLaunch, parent: &Path, name: &str) -> TestResult<Quired> {
+    pub(crate) fn start(
+        launch: &ServerLaunch,
+        parent: &Path,
+        name: &str,
+    ) -> TestResult<ServerInstance> {
         let directory = ScratchDirectory::new(parent, name)?;
         fs::create_dir(data_of(&directory))?;
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let child = spawn(launch, &directory, address)?;
-        let mut quired = Quired { launch: launch.clone(), child, address, directory };
-        quired.wait_for_ping()?;
-        Ok(quired)
+        let mut server = ServerInstance { launch: launch.clone(), child, address, directory };
+        server.wait_for_ping()?;
+        Ok(server)
     }
 
     pub(crate) fn process_id(&self) -> u32 {
@@ -112,8 +129,8 @@ impl Quired {
                 return Ok(());
             }
             let what = match self.child.try_wait()? {
-                Some(status) => format!("quired exited with {status}"),
-                None if Instant::now() > deadline => "quired did not start in time".to_owned(),
+                Some(status) => format!("the server exited with {status}"),
+                None if Instant::now() > deadline => "the server did not start in time".to_owned(),
                 None => {
                     std::thread::sleep(POLL_INTERVAL);
                     continue;
@@ -125,7 +142,7 @@ impl Quired {
     }
 }
 
-impl Drop for Quired {
+impl Drop for ServerInstance {
     fn drop(&mut self) {
         kill_child(&mut self.child);
     }
@@ -136,7 +153,7 @@ fn data_of(directory: &ScratchDirectory) -> PathBuf {
 }
 
 fn log_of(directory: &ScratchDirectory) -> PathBuf {
-    directory.path().join("quired.log")
+    directory.path().join("server.log")
 }
 
 fn spawn(

@@ -1,0 +1,226 @@
+//! Application scenarios: one client repeats a query or an operation on each server in turn.
+//!
+//! Every server receives the same data and the same requests. A scenario fails if the servers
+//! return different numbers of results.
+
+mod data;
+mod metrics;
+mod operations;
+mod pipelines;
+mod queries;
+
+use crate::client::BenchClient;
+use crate::options::BenchOptions;
+use crate::process::peak_memory_mib;
+use crate::report::{self, Comparison, ComparisonGroup};
+use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::settle;
+use crate::stats::median;
+use data::{Draw, ScenarioData};
+use quire_bson::{Document, doc};
+use quire_tests::{TestFailure, TestResult};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// The background writer updates ten orders at this interval, 1,000 per second in total.
+const WRITER_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Runs one operation, and returns the number of its results.
+type ScenarioStep = dyn Fn(&mut ScenarioServer, &mut Draw) -> TestResult<usize> + Send + Sync;
+
+#[derive(Clone)]
+pub(crate) struct Scenario {
+    pub(crate) name: String,
+    group: ComparisonGroup,
+    data: ScenarioData,
+    has_writer: bool,
+    step: Arc<ScenarioStep>,
+}
+
+impl Scenario {
+    fn operation(
+        name: &str,
+        data: ScenarioData,
+        step: impl Fn(&mut ScenarioServer, &mut Draw) -> TestResult<usize> + Send + Sync + 'static,
+    ) -> Scenario {
+        let (name, group) = (name.to_owned(), ComparisonGroup::Operations);
+        Scenario { name, group, data, has_writer: false, step: Arc::new(step) }
+    }
+
+    /// A query command. `make` receives the name of the collection.
+    fn query(
+        name: &str,
+        data: ScenarioData,
+        make: impl Fn(&str, &mut Draw) -> Document + Send + Sync + 'static,
+    ) -> Scenario {
+        let scenario = Scenario::operation(name, data, move |server, draw| {
+            server.client.count_results(make(data.collection(), draw))
+        });
+        Scenario { group: ComparisonGroup::Queries, ..scenario }
+    }
+
+    /// A `find` command with the fields that `make` returns.
+    fn find(name: &str, data: ScenarioData, make: fn(&mut Draw) -> Document) -> Scenario {
+        Scenario::query(name, data, move |collection, draw| {
+            let mut command = doc! { "find": collection };
+            command.extend(make(draw));
+            command
+        })
+    }
+
+    fn pipeline(name: &str, data: ScenarioData, make: fn(&mut Draw) -> Vec<Document>) -> Scenario {
+        Scenario::query(name, data, move |collection, draw| {
+            doc! { "aggregate": collection, "pipeline": make(draw), "cursor": {} }
+        })
+    }
+
+    fn beside_writer(self) -> Scenario {
+        Scenario { name: format!("{}-with-writer", self.name), has_writer: true, ..self }
+    }
+}
+
+/// Returns all scenarios. Those that modify data come last.
+pub(crate) fn all() -> Vec<Scenario> {
+    let families =
+        [queries::all, pipelines::all, metrics::all, queries::with_writer, operations::all];
+    families.iter().flat_map(|family| family()).collect()
+}
+
+/// Returns the scenario with this name, or with this prefix if the name ends with `*`.
+pub(crate) fn by_name(name: &str) -> Option<Vec<Scenario>> {
+    let mut found = all();
+    match name.strip_suffix('*') {
+        Some(prefix) => found.retain(|scenario| scenario.name.starts_with(prefix)),
+        None => found.retain(|scenario| scenario.name == name),
+    }
+    (!found.is_empty()).then_some(found)
+}
+
+struct ScenarioServer {
+    name: &'static str,
+    instance: ServerInstance,
+    client: BenchClient,
+}
+
+pub(crate) fn run(options: &BenchOptions) -> TestResult<Vec<Comparison>> {
+    let mut rows = Vec::new();
+    if options.scenarios.is_empty() {
+        return Ok(rows);
+    }
+    let mut servers = Vec::new();
+    for (name, launch) in ServerLaunch::all(options) {
+        let instance = ServerInstance::start(&launch, &options.directory, name)?;
+        let client = BenchClient::connect(instance.address)?;
+        servers.push(ScenarioServer { name, instance, client });
+    }
+    let mut loaded = Vec::new();
+    let mut peaks = vec![0.0_f64; servers.len()];
+    for scenario in &options.scenarios {
+        if !loaded.contains(&scenario.data) {
+            loaded.push(scenario.data);
+            for server in &mut servers {
+                scenario.data.load(&mut server.client, options.records)?;
+                server.client.command("admin", doc! { "fsync": 1 })?;
+                settle(&[server.instance.process_id()])?;
+            }
+        }
+        let row = compare(scenario, &mut servers, options);
+        let row = row.map_err(TestFailure::during(&scenario.name))?;
+        report::scenario(&row)?;
+        rows.push(row);
+        for (server, peak) in servers.iter().zip(&mut peaks) {
+            *peak = peak.max(peak_memory_mib(server.instance.process_id())?);
+        }
+    }
+    let ratios = servers.iter().zip(&peaks).skip(1).map(|(it, peak)| (it.name, peak / peaks[0]));
+    rows.push(Comparison {
+        name: "peak during the scenarios".to_owned(),
+        group: ComparisonGroup::Memory,
+        per_second: peaks[0],
+        ratios: ratios.collect(),
+    });
+    Ok(rows)
+}
+
+fn compare(
+    scenario: &Scenario,
+    servers: &mut [ScenarioServer],
+    options: &BenchOptions,
+) -> TestResult<Comparison> {
+    let mut counts = Vec::new();
+    for server in servers.iter_mut() {
+        counts.push((server.name, (scenario.step)(server, &mut Draw::new(0, options.records))?));
+    }
+    if counts.iter().any(|(_, count)| *count == 0 || *count != counts[0].1) {
+        return Err(TestFailure::new(format!("result counts are zero or differ: {counts:?}")));
+    }
+    let mut rates = vec![Vec::new(); servers.len()];
+    for round in 1..=options.rounds {
+        for (server, rates) in servers.iter_mut().zip(&mut rates) {
+            let mut draw = Draw::new(round.into(), options.records);
+            rates.push(measure(scenario, server, &mut draw, options.window / 2)?);
+            // One server's background work must not slow the next server.
+            if scenario.group == ComparisonGroup::Operations {
+                settle(&[server.instance.process_id()])?;
+            }
+        }
+    }
+    let ratio = |other: &[f64]| median(rates[0].iter().zip(other).map(|(a, b)| a / b).collect());
+    let ratios = servers.iter().zip(&rates).skip(1).map(|(it, rates)| (it.name, ratio(rates)));
+    Ok(Comparison {
+        name: scenario.name.clone(),
+        group: scenario.group,
+        per_second: median(rates[0].clone()),
+        ratios: ratios.collect(),
+    })
+}
+
+/// Repeats a scenario for at least `duration`, and returns its operations per second.
+fn measure(
+    scenario: &Scenario,
+    server: &mut ScenarioServer,
+    draw: &mut Draw,
+    duration: Duration,
+) -> TestResult<f64> {
+    let stops = AtomicBool::new(false);
+    let (address, mut writer_draw) = (server.instance.address, draw.branch());
+    std::thread::scope(|scope| {
+        let write = || {
+            let mut client = BenchClient::connect(address)?;
+            let mut next = Instant::now();
+            while !stops.load(Ordering::Relaxed) {
+                client.count_results(operations::update_views(&mut writer_draw, 10))?;
+                next += WRITER_INTERVAL;
+                std::thread::sleep(next.saturating_duration_since(Instant::now()));
+            }
+            Ok::<_, TestFailure>(())
+        };
+        let writer = scenario.has_writer.then(|| scope.spawn(write));
+        let (started, mut steps) = (Instant::now(), 0.0);
+        let mut outcome = Ok(0);
+        while outcome.is_ok() && started.elapsed() < duration {
+            outcome = (scenario.step)(server, draw);
+            steps += 1.0;
+        }
+        let rate = steps / started.elapsed().as_secs_f64();
+        stops.store(true, Ordering::Relaxed);
+        if let Some(writer) = writer {
+            writer.join().map_err(|_| TestFailure::new("the background writer panicked"))??;
+        }
+        outcome.map(|_| rate)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    #[test]
+    fn names_are_unique() {
+        let mut names: HashSet<_> = crate::workloads::ALL.iter().map(|it| it.name.into()).collect();
+        for scenario in super::all() {
+            assert!(names.insert(scenario.name.clone()), "{}", scenario.name);
+        }
+    }
+}
