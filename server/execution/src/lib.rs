@@ -64,7 +64,8 @@ pub use replacement::{
 };
 pub use rules::DocumentRules;
 pub use scan::{
-    EntryUse, Hit, NaturalOrderLimit, OwnedHit, Scan, ScanAccess, SortedPart, VisitHit,
+    EntryUse, Hit, NaturalOrderLimit, OwnedHit, Scan, ScanAccess, SkippedPrefix, SortedPart,
+    VisitHit,
 };
 pub use sequencer::{
     BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, RetryableWriteRecord,

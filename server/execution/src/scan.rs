@@ -12,6 +12,8 @@ mod intersection;
 mod multi_range;
 mod natural;
 mod ranges;
+mod seek_policy;
+mod skip;
 mod sort_merge;
 mod step;
 mod target;
@@ -19,6 +21,7 @@ mod target;
 pub use access::{NaturalOrderLimit, ScanAccess};
 pub use count_distinct::EntryUse;
 pub(crate) use interruptible::scan_index_ranges;
+pub use skip::SkippedPrefix;
 pub use sort_merge::SortedPart;
 pub(crate) use target::find_again;
 
@@ -86,6 +89,8 @@ pub struct Scan {
     merge: Option<MergeScan>,
     /// Row keys already returned. Set only if the scan can visit a document twice.
     seen: Option<Seen>,
+    /// The leading results that the consumer has yet to discard.
+    skipped: Option<SkippedPrefix>,
     memory: Arc<MemoryBudget>,
     reported: bool,
     /// Statistics on the work done by queries of the same query shape.
@@ -159,6 +164,7 @@ impl Scan {
             natural_scan: NaturalScanState::default(),
             merge: None,
             seen: repeats.then(|| Seen::new(memory)),
+            skipped: None,
             memory: memory.clone(),
             reported: false,
             account: None,
@@ -177,6 +183,12 @@ impl Scan {
     #[must_use]
     pub fn with_variables(self, variables: Variables) -> Scan {
         Scan { variables, ..self }
+    }
+
+    /// Lets the scan return placeholders for the results that the consumer skips.
+    #[must_use]
+    pub fn skipping(self, skipped: Option<SkippedPrefix>) -> Scan {
+        Scan { skipped, ..self }
     }
 
     /// Fails if the scan's collection, index or position in a capped collection was removed since
@@ -315,7 +327,8 @@ impl Scan {
                 ScanLeaf::Rest { .. } => None,
                 ScanLeaf::Index { index, ranges, direction, entry_use, .. } => {
                     let ranges = (&**index, &**ranges, *direction);
-                    walk.index_ranges(ranges, *entry_use, &mut self.range, visit)?
+                    let skipped = &mut self.skipped;
+                    walk.skip_then_scan(ranges, skipped, *entry_use, &mut self.range, visit)?
                 }
                 ScanLeaf::FastCount => walk.fast_count(visit)?,
                 ScanLeaf::Merged { parts, direction } => {

@@ -18,6 +18,6 @@ pub use index_spec::{
 pub use keyspace::{Key, KeySpace, SESSION_BYTES};
 pub use ordered::{
     Bracket, MISSING_TYPE, Order, decode_integer, decode_value, encode_value,
-    encode_value_descending, encode_with, is_null, leading_number, skip_value, value_type,
+    encode_value_descending, encode_with, is_nullish, leading_number, skip_value, value_type,
 };
 pub use range::{Range, successor};

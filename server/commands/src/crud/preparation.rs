@@ -2,7 +2,7 @@
 //! for execution and for `explain`.
 
 use super::aggregate::prepare_source;
-use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, DocBuf, RawDoc, RawValue};
 use quire_context::Context;
 use quire_context::views::ResolvedNamespace;
 use quire_context::virtual_collections::{VirtualCollection, VirtualScan};
@@ -17,6 +17,7 @@ use quire_oplog::change_streams::{ChangeStream, LargeEvents};
 use quire_query::filter::Filter;
 use quire_query::path::FieldPath;
 use quire_query::pipeline::{Pipeline, PushedDown, StageSpec};
+use quire_query::plan::DistinctScanRequest;
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, MetadataKind, NeededFields};
 use std::sync::Arc;
@@ -181,9 +182,12 @@ impl PreparedQuery {
             ),
             false => (searched, pipeline.start()),
         };
+        let skip = if needs_scan_metadata(constants) { 0 } else { pipeline.leading_skip() };
+        let skipped = choice.skipped_prefix(filter, skip);
         let memory = &constants.workspace.memory;
         let scan = Scan::new(collection, choice.access, scan_filter, memory)
             .with_variables(pipeline.variables().clone())
+            .skipping(skipped)
             .accounted(choice.account);
         let mut query = Query::new(DocumentSource::Scan(Box::new(scan)), chain, None);
         query.set_metadata(details);
@@ -342,6 +346,18 @@ fn prepare_parsed(
     };
     let plan_request = PlanRequest { wanted, needed: needed.as_ref(), ..plan_request };
     let mut choice = choose_with(collection, &filter, sort, plan_request)?;
+    let distinct = match result_kind {
+        _ if needs_scan_metadata(constants) => None,
+        ResultKind::Values(path) => {
+            Some((DistinctScanRequest::of_values(path, &constants.order), rest.clone()))
+        }
+        ResultKind::Documents | ResultKind::Number => front.for_distinct_scan(&rest),
+    };
+    if let Some((request, pipeline)) = distinct
+        && choice.use_distinct_scan(&filter, &request, needed.as_ref())
+    {
+        return Ok(PreparedQuery::over(collection, choice, &filter, pipeline, constants));
+    }
     if front.only_filters()
         && let Some((order, sorted)) = rest.for_sorted_input()
     {
@@ -365,12 +381,6 @@ fn prepare_parsed(
     let is_sorted = choice.sorted || is_nearest;
     let provided = if is_sorted { PushedDown::Sort } else { PushedDown::Filter };
     let pipeline = front.remaining(provided).then(rest);
-    if let ResultKind::Values(path) = result_kind
-        && !choice.has_index_filter
-        && let Some(distinct) = distinct_plan(collection, &filter, path, plan_request, constants)
-    {
-        choice = distinct;
-    }
     let is_counted = result_kind == ResultKind::Number || pipeline.only_counts();
     if is_counted && !needs_scan_metadata(constants) {
         choice = choice.for_count(&filter);
@@ -390,22 +400,6 @@ pub fn needs_row_location(constants: &Constants) -> bool {
 /// Returns whether the query uses any metadata that is available only from the scan.
 pub fn needs_scan_metadata(constants: &Constants) -> bool {
     needs_row_location(constants) || constants.metadata.has(MetadataKind::FilterMetadata)
-}
-
-/// Returns a `DISTINCT_SCAN` plan, which reads one entry per distinct value, if an index allows it.
-fn distinct_plan(
-    collection: &Collection,
-    filter: &Filter,
-    path: &str,
-    plan_request: PlanRequest<'_>,
-    constants: &Constants,
-) -> Option<ChosenPlan> {
-    let mut pattern = DocBuilder::new();
-    pattern.append_i32(path, 1);
-    // A path that is invalid in a sort may still be a valid `distinct` key.
-    let sort = SortPattern::parse_with(pattern.finish().as_raw(), constants).ok()?;
-    let choice = choose_with(collection, filter, &sort, plan_request).ok()?;
-    choice.distinct(filter, path)
 }
 
 pub fn hint(value: Option<RawValue<'_>>) -> Result<Option<Hint>> {

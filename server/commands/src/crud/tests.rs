@@ -1,6 +1,7 @@
 //! Tests of behaviour common to all write commands, including concurrent writes.
 
 mod arguments;
+mod examined;
 mod geospatial;
 mod joins;
 mod natural_order;

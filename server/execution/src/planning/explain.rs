@@ -169,7 +169,7 @@ pub struct ExplainablePlan {
     pub(super) indexes: Arc<UsableIndexes>,
     pub(super) entry_use: EntryUse,
     /// The filter evaluated on index entries before fetching documents.
-    key_filter: Option<KeyFilter>,
+    pub(super) key_filter: Option<KeyFilter>,
     /// True if the query is answered from the collection's stored document count.
     pub(super) is_fast_count: bool,
     pub(super) planner_input: RetainedPlannerInput,

@@ -1,8 +1,9 @@
-//! Index-only plans for `count` and `distinct`, which avoid fetching documents.
+//! Index-only plans for counts, distinct scans and skips, which avoid fetching documents.
 
-use super::{ChosenPlan, ExplainablePlan, Planned};
-use crate::{EntryUse, ScanAccess};
+use super::{ChosenPlan, ExplainablePlan, Planned, access, summary};
+use crate::{EntryUse, ScanAccess, SkippedPrefix};
 use quire_query::filter::Filter;
+use quire_query::plan::{DistinctScanRequest, NeededFields};
 
 /// Stage name for a count answered from the collection's stored document count.
 pub(super) const FAST_COUNT: &str = "RECORD_STORE_FAST_COUNT";
@@ -17,7 +18,10 @@ impl ChosenPlan {
             FAST_COUNT.clone_into(&mut self.summary);
             return self;
         }
-        self.with_entry_use(filter, EntryUse::Count)
+        if self.is_exact_index_scan(filter) {
+            self.set_entry_use(EntryUse::Count);
+        }
+        self
     }
 
     /// Returns true if every document that the plan scans matches the filter, so the filter need
@@ -26,42 +30,61 @@ impl ChosenPlan {
         self.explainable.plan.has_only_matching_rows(filter)
     }
 
-    /// Converts the plan into a distinct scan on `path`, if the index allows skipping to the next
-    /// value.
-    pub fn distinct(self, filter: &Filter, path: &str) -> Option<ChosenPlan> {
-        let fields = &self.only_index().filter(|_| self.sorted)?.spec.fields;
-        let position = fields.iter().position(|field| *field.path == *path)?;
-        // A distinct scan may skip index keys only if the index bounds alone decide whether a key
-        // matches.
-        let is_in_ranges = |access: &ScanAccess| match access {
-            ScanAccess::Index { checks, .. } => checks.is_empty(),
-            _ => false,
-        };
-        if !is_in_ranges(&self.access) {
-            return None;
+    /// Replaces the plan with a distinct scan if an index allows one, and returns whether it did.
+    /// `needed` lists the fields that the query reads.
+    pub fn use_distinct_scan(
+        &mut self,
+        filter: &Filter,
+        request: &DistinctScanRequest,
+        needed: Option<&NeededFields>,
+    ) -> bool {
+        let ExplainablePlan { plan, indexes, planner_input: input, .. } = &self.explainable;
+        let descriptions = &indexes.descriptions;
+        let found =
+            plan.distinct(filter, request, descriptions, input.is_hinted, needed, input.clustered);
+        let Some((plan, keys)) = found else { return false };
+        let Planned::Index(scan) = &plan.access else { return false };
+        let distinct = EntryUse::Distinct { keys, covered: scan.covered_fields };
+        self.access = access(&plan.access, indexes);
+        if let ScanAccess::Index { pins_snapshot, .. } = &mut self.access {
+            // The consumer reads all input before it replies, so no idle cursor holds the snapshot.
+            *pins_snapshot = true;
         }
-        let covered = match self.explainable.entry_use {
-            EntryUse::Fields(covered) => Some(covered),
-            _ => None,
-        };
-        let wanted = EntryUse::Distinct { fields: position + 1, covered };
-        let plan = self.with_entry_use(filter, wanted);
-        (plan.explainable.entry_use == wanted).then_some(plan)
+        self.summary = summary(&plan.access, indexes);
+        self.sorted = true;
+        // The work of a distinct scan says nothing about other queries of the same shape.
+        self.account = None;
+        (self.explainable.plan, self.explainable.key_filter) = (plan, None);
+        self.set_entry_use(distinct);
+        true
     }
 
-    /// Switches an index scan to counting or to a distinct scan, provided that each index entry
-    /// corresponds to exactly one matching document.
-    fn with_entry_use(mut self, filter: &Filter, wanted: EntryUse) -> ChosenPlan {
+    /// Returns how the scan can pass over its first `results` without fetching them, if index
+    /// entries alone decide the filter.
+    pub fn skipped_prefix(&self, filter: &Filter, results: u64) -> Option<SkippedPrefix> {
+        let ExplainablePlan { plan, indexes, planner_input, .. } = &self.explainable;
+        let entry_use = match results {
+            0 => return None,
+            _ if self.is_exact_index_scan(filter) => EntryUse::Count,
+            _ => {
+                let is_by_id = planner_input.clustered;
+                EntryUse::Fields(plan.covered_filter(filter, &indexes.descriptions, is_by_id)?)
+            }
+        };
+        Some(SkippedPrefix { results, entry_use })
+    }
+
+    fn is_exact_index_scan(&self, filter: &Filter) -> bool {
         let ExplainablePlan { plan, indexes, .. } = &self.explainable;
-        let is_proven = plan.is_exact_index_scan(filter, &indexes.descriptions);
-        if let ScanAccess::Index { entry_use, .. } = &mut self.access
-            && is_proven
-        {
+        plan.is_exact_index_scan(filter, &indexes.descriptions)
+    }
+
+    fn set_entry_use(&mut self, wanted: EntryUse) {
+        if let ScanAccess::Index { entry_use, .. } = &mut self.access {
             *entry_use = wanted;
             self.explainable.entry_use = wanted;
             self.summary = self.summary.replacen("IXSCAN", wanted.stage(), 1);
         }
-        self
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) struct RetainedPlannerInput {
     pub(super) sort: Vec<(String, i32)>,
     pub(super) wanted: Option<u64>,
     pub(super) is_hinted: bool,
-    clustered: bool,
+    pub(super) clustered: bool,
     natural_by_id: bool,
     version: u64,
 }

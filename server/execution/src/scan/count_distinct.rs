@@ -1,18 +1,19 @@
 //! Count scans and distinct scans, which avoid fetching most documents.
 
 use super::covered_scan::CoveredDocuments;
-use super::interruptible::scan_index;
+use super::seek_policy::SeekPolicy;
 use super::step::{EntryBuffer, ScanContext};
 use super::{Hit, VisitHit};
 use crate::local_failure;
 use quire_bson::RawDoc;
 use quire_documents::{Direction, Index, Range, Row};
 use quire_errors::Result;
-use quire_keys::{is_null, skip_value};
+use quire_keys::successor;
 use quire_log::Timestamp;
 use quire_query::pipeline::Stopped;
-use quire_query::plan::CoveredFields;
+use quire_query::plan::{CoveredFields, DistinctEntry, DistinctKeys};
 use std::ops::ControlFlow;
+use std::slice::from_ref;
 
 /// How a scan uses index entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,19 +22,38 @@ pub enum EntryUse {
     /// A covered query: the listed fields are built from the index entry, without fetching the
     /// document.
     Fields(CoveredFields),
-    /// A count scan: each index entry counts as one matching document.
+    /// A count scan: each index entry belongs to a matching document, which is only counted.
     Count,
     /// A distinct scan: one document per distinct value of the leading index fields. If `covered`
     /// is set, no documents are fetched.
     Distinct {
-        fields: usize,
+        keys: DistinctKeys,
         covered: Option<CoveredFields>,
     },
 }
 
-/// Number of duplicate index entries that a distinct scan steps over before it seeks to the next
-/// value. A seek costs about as much as this many steps.
-const SKIPPED_MAX: usize = 16;
+/// A group of index entries for which a distinct scan has found its document.
+struct FinishedGroup {
+    prefix: Vec<u8>,
+    /// The index entry of that document.
+    key: Vec<u8>,
+}
+
+impl FinishedGroup {
+    /// Returns the position after the group, if a scan at `position` has visited the document and
+    /// is still within the group.
+    fn end_from(&self, position: &[u8], direction: Direction) -> Option<Vec<u8>> {
+        match direction {
+            _ if !position.starts_with(&self.prefix) => None,
+            // No entry equals the successor, and none starts with `FF`.
+            Direction::Forward if *position >= *self.key => {
+                Some(successor(&self.prefix).unwrap_or_else(|| vec![0xFF]))
+            }
+            Direction::Backward if *position <= *self.key => Some(self.prefix.clone()),
+            Direction::Forward | Direction::Backward => None,
+        }
+    }
+}
 
 /// Placeholder row for scans whose documents are only counted.
 const PLACEHOLDER: Row<'static> =
@@ -68,7 +88,8 @@ impl ScanContext<'_> {
         let walked = self.each_entry(index, ranges, direction, &mut |walk, entry, passes| {
             examined += 1;
             let hit = Hit { row_key: entry.row_key, row: PLACEHOLDER };
-            outcome = walk.emit_if(passes, hit, visit);
+            let is_result = if passes { walk.is_new(entry.row_key) } else { Ok(false) };
+            outcome = is_result.and_then(|is_result| walk.emit_if(is_result, hit, visit));
             if matches!(outcome, Ok(None)) {
                 return ControlFlow::Continue(());
             }
@@ -80,80 +101,83 @@ impl ScanContext<'_> {
         outcome
     }
 
-    /// Visits one document for each distinct value of the leading index fields.
+    /// Visits the first matching document of each group of index entries, and seeks past the rest
+    /// of the group.
     pub(super) fn distinct(
         &mut self,
         index: &Index,
         range: &Range,
         direction: Direction,
-        (fields, covered): (usize, Option<CoveredFields>),
+        (keys, covered): (DistinctKeys, Option<CoveredFields>),
         visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
         let mut rest = range.clone();
         let mut ahead = EntryBuffer::of_keys();
         let mut documents = covered.map(|covered| CoveredDocuments::new(index, covered));
-        let view = self.view;
-        loop {
-            // The key prefix of the last index entry returned. Entries with the same prefix are
-            // skipped.
-            let mut last: Vec<u8> = Vec::new();
-            let mut skipped = 0;
-            let mut examined = 0;
-            let mut outcome = Ok(None);
-            let walked = scan_index(view, (index, &rest, direction), &mut |entry| {
-                if !last.is_empty() && entry.key.starts_with(&last) {
-                    skipped += 1;
-                    examined += 1;
-                    let is_far = skipped == SKIPPED_MAX;
-                    return if is_far { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+        let mut policy = SeekPolicy::default();
+        // The latest groups whose document was visited or is in `ahead`.
+        let mut finished: Vec<FinishedGroup> = Vec::new();
+        let mut outcome = Ok(None);
+        while !rest.is_empty() && matches!(outcome, Ok(None)) {
+            let mut seeks = false;
+            self.each_entry(index, from_ref(&rest), direction, &mut |walk, entry, passes| {
+                if ahead.len() == 0 {
+                    finished.drain(..finished.len().saturating_sub(1));
                 }
-                skipped = 0;
-                last.clear();
-                last.extend_from_slice(key_prefix(entry.key, fields).unwrap_or_default());
-                if let Some(documents) = &mut documents {
-                    examined += 1;
-                    outcome = self.visit_covered(&entry, documents, true, visit);
-                    if !matches!(outcome, Ok(None)) {
-                        self.set_position(entry.key);
+                let is_finished =
+                    finished.last().is_some_and(|it| entry.key.starts_with(&it.prefix));
+                seeks = is_finished && policy.should_seek();
+                let kind =
+                    (passes && !is_finished).then(|| keys.classify(entry.fields, entry.types));
+                let is_wanted = kind.is_some_and(|kind| kind != DistinctEntry::Missing);
+                let mut is_found = is_wanted && keys.is_exact;
+                let mut visit = |hit: Hit<'_>| {
+                    is_found = true;
+                    visit(hit)
+                };
+                outcome = match &mut documents {
+                    Some(documents) if is_wanted => {
+                        walk.watch.examined(1, 0);
+                        walk.set_position(entry.key);
+                        walk.visit_covered(&entry, documents, keys.is_exact, &mut visit)
                     }
-                } else {
-                    ahead.push(entry, true);
-                    if ahead.len() >= self.left_at_once() {
-                        outcome = self.visit(&mut ahead, true, visit);
+                    _ => {
+                        ahead.push(entry, is_wanted);
+                        // With inexact bounds, the document decides whether its group is finished.
+                        let is_due = is_wanted && !keys.is_exact
+                            || ahead.len() >= walk.left_at_once()
+                            || walk.slice.is_over();
+                        if is_due { walk.visit(&mut ahead, true, &mut visit) } else { Ok(None) }
                     }
+                };
+                if let Some(DistinctEntry::Representative(prefix)) = kind
+                    && is_found
+                {
+                    finished
+                        .push(FinishedGroup { prefix: prefix.to_vec(), key: entry.key.to_vec() });
+                    policy.end_run();
                 }
-                match outcome {
-                    Ok(None) => ControlFlow::Continue(()),
-                    _ => ControlFlow::Break(()),
-                }
-            });
-            self.watch.examined(examined, 0);
-            walked?;
-            if !matches!(outcome, Ok(None)) {
-                return outcome;
-            }
-            if skipped < SKIPPED_MAX {
-                return self.visit(&mut ahead, false, visit);
-            }
-            rest = match direction {
-                Direction::Forward => rest.after_prefix(&last),
-                Direction::Backward => rest.before_prefix(&last),
+                let continues = !seeks && matches!(outcome, Ok(None));
+                if continues { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+            let Some(FinishedGroup { prefix, .. }) = finished.last().filter(|_| seeks) else {
+                break;
             };
-            if rest.is_empty() {
-                return self.visit(&mut ahead, false, visit);
-            }
+            rest = match direction {
+                Direction::Forward => rest.after_prefix(prefix),
+                Direction::Backward => rest.before_prefix(prefix),
+            };
         }
+        match outcome {
+            Ok(None) => outcome = self.visit(&mut ahead, false, visit),
+            _ => self.watch.examined(ahead.keys(), 0),
+        }
+        // Resume after the whole group, or a scan that yields often would never skip anything.
+        if let Some(after) = self.after.as_mut()
+            && let Some(end) = finished.iter().find_map(|group| group.end_from(after, direction))
+        {
+            *after = end;
+        }
+        outcome
     }
-}
-
-/// Returns the first `fields` fields of `key`. Returns `None` if the last of them is null, which
-/// may mean a missing field.
-fn key_prefix(key: &[u8], fields: usize) -> Option<&[u8]> {
-    let (mut start, mut end) = (0, 0);
-    for _ in 0..fields {
-        start = end;
-        end += skip_value(key.get(end..)?)?;
-    }
-    let last = key.get(start..end)?;
-    key.get(..end).filter(|_| !is_null(last))
 }

@@ -25,8 +25,17 @@ impl ScanContext<'_> {
         at: &mut usize,
         visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // A multikey index cannot cover a query, so fetch the documents.
-        let entry_use = if self.seen.is_none() { entry_use } else { EntryUse::Documents };
+        // An array that was written after planning invalidates covered and distinct scans.
+        let is_as_planned = || {
+            let now = self.view.catalog().collection(self.collection);
+            now.and_then(|now| now.index(index.id))
+                .is_some_and(|now| now.multikey == index.multikey)
+        };
+        let entry_use = match entry_use {
+            EntryUse::Fields(_) if self.seen.is_some() => EntryUse::Documents,
+            EntryUse::Distinct { .. } if !is_as_planned() => EntryUse::Documents,
+            planned => planned,
+        };
         let limit = if matches!(entry_use, EntryUse::Distinct { .. }) { 1 } else { RANGES_AT_ONCE };
         let left = ranges.get(*at..).unwrap_or_default();
         let batch = left.get(..limit).unwrap_or(left);
@@ -35,8 +44,8 @@ impl ScanContext<'_> {
             EntryUse::Documents => self.entries(index, &rest, direction, visit)?,
             EntryUse::Count => self.count_keys(index, &rest, direction, visit)?,
             EntryUse::Fields(covered) => self.covered(index, &rest, direction, covered, visit)?,
-            EntryUse::Distinct { fields, covered } => match rest.first() {
-                Some(range) => self.distinct(index, range, direction, (fields, covered), visit)?,
+            EntryUse::Distinct { keys, covered } => match rest.first() {
+                Some(range) => self.distinct(index, range, direction, (keys, covered), visit)?,
                 None => None,
             },
         };

@@ -9,6 +9,7 @@ use super::covered_scan::EntryFilter;
 use super::interruptible::{scan_index_ranges, scan_rows};
 use super::natural::rank;
 use super::ranges::from_position;
+use super::seek_policy::SeekPolicy;
 use super::{Hit, RepeatableKey, Seen, VisitHit};
 use crate::{TimeSlice, Watch, local_failure};
 use hashbrown::HashSet;
@@ -30,10 +31,6 @@ const LOOKUPS_MAX: u64 = 128;
 
 /// Maximum number of non-matching index entries that a scan reads in one batch.
 const SKIPPED_MAX: u32 = 1024;
-
-/// An index scan seeks to the next possible match after this many consecutive keys fail its key
-/// conditions. One seek costs about as much as stepping over this many keys.
-const MISSES_MAX: u32 = 16;
 
 /// State shared by all key ranges that a scan reads before it next yields.
 pub(super) struct ScanContext<'w> {
@@ -160,7 +157,7 @@ impl ScanContext<'_> {
     }
 
     /// Passes each index entry in the ranges to `visit`, with a flag for whether it meets the key
-    /// conditions. Seeks ahead after many consecutive keys fail them.
+    /// conditions. Seeks past long runs of keys that fail them.
     pub(super) fn each_entry(
         &mut self,
         index: &Index,
@@ -170,13 +167,15 @@ impl ScanContext<'_> {
     ) -> Result<()> {
         let (view, checks) = (self.view, self.checks);
         let mut rest = Cow::Borrowed(ranges);
+        let mut policy = SeekPolicy::default();
         while !rest.is_empty() {
-            let (mut misses, mut next) = (0, None);
+            let mut next = None;
             scan_index_ranges(view, (index, &rest, direction), &mut |entry| {
                 let passes = checks.is_none_or(|checks| checks.accepts(entry.fields));
-                misses = if passes { 0 } else { misses + 1 };
                 visit(self, entry, passes)?;
-                if misses == MISSES_MAX {
+                if passes {
+                    policy.end_run();
+                } else if policy.should_seek() {
                     let backwards = direction == Direction::Backward;
                     let position = checks.and_then(|it| it.next_seek_key(entry.fields, backwards));
                     // Never seek backwards, even if a key is corrupt.
@@ -352,7 +351,7 @@ impl ScanContext<'_> {
         self.seen.as_ref().is_some_and(|seen| seen.has(row_key))
     }
 
-    fn is_new(&mut self, row_key: &[u8]) -> Result<bool> {
+    pub(super) fn is_new(&mut self, row_key: &[u8]) -> Result<bool> {
         match self.seen {
             Some(seen) => seen.add(row_key),
             None => Ok(true),
@@ -417,6 +416,11 @@ impl EntryBuffer {
         self.rows.len()
     }
 
+    /// Returns the number of buffered keys that count towards `keysExamined`.
+    pub(super) fn keys(&self) -> u64 {
+        self.newest.map_or(0, |newest| newest.position)
+    }
+
     pub(super) fn push(&mut self, entry: IndexEntry<'_>, is_wanted: bool) {
         // Discard the previous entry unless its document must be fetched. It was kept only as the
         // scan's resume position.
@@ -424,7 +428,7 @@ impl EntryBuffer {
         self.bytes.truncate(kept);
         let start = self.bytes.len();
         self.bytes.extend_from_slice(entry.key);
-        let position = self.newest.map_or(0, |newest| newest.position) + self.counted;
+        let position = self.keys() + self.counted;
         let end = self.bytes.len();
         let row_key = end - entry.row_key.len();
         let entry = Entry { start, row_key, end, position };

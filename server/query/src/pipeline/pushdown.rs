@@ -5,7 +5,7 @@ use super::parsed::Pipeline;
 use super::stage::{StageKind, StageSpec};
 use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
-use crate::plan::NeededFields;
+use crate::plan::{DistinctScanRequest, NeededFields};
 use crate::sort::SortPattern;
 use quire_errors::Result;
 use std::sync::Arc;
@@ -81,6 +81,18 @@ impl PushdownPrefix {
         NeededFields::of(&fields, below, filter)
     }
 
+    /// If `rest` starts with a `$group` that needs only one document per group, returns the request
+    /// for a distinct scan, and the pipeline that follows such a scan.
+    pub fn for_distinct_scan(&self, rest: &Pipeline) -> Option<(DistinctScanRequest, Pipeline)> {
+        let first = rest.stages.first().filter(|_| self.window.is_empty())?;
+        let StageKind::Other(group) = &first.kind else { return None };
+        let sort = self.sort().map(SortPattern::fields).unwrap_or_default();
+        let (request, group) = group.for_distinct_input(first.operand(), sort)?;
+        let mut pipeline = rest.clone();
+        pipeline.stages.first_mut()?.kind = StageKind::Other(group);
+        Some((request, pipeline))
+    }
+
     /// Returns the leading stages that were not pushed down into the scan.
     pub fn remaining(&self, provided: PushedDown) -> Pipeline {
         let mut stages = Vec::new();
@@ -117,6 +129,14 @@ impl Pipeline {
 }
 
 impl Pipeline {
+    /// Returns the number of input documents that the first stage discards without reading them.
+    pub fn leading_skip(&self) -> u64 {
+        match self.stages.first().map(|stage| &stage.kind) {
+            Some(StageKind::Skip(skip)) => *skip,
+            _ => 0,
+        }
+    }
+
     /// If the first stage sorts its input, returns the sort order and a pipeline for presorted
     /// input.
     pub fn for_sorted_input(&self) -> Option<(SortPattern, Pipeline)> {

@@ -8,6 +8,7 @@ use super::sort::{Sort, SortSpec};
 use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
 use crate::filter::Filter;
+use crate::plan::DistinctScanRequest;
 use crate::sort::SortPattern;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::{CommandError, Result};
@@ -87,12 +88,24 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         None
     }
 
+    /// If the stage needs only one document per group, describes that document and returns a
+    /// version of the stage for a distinct scan. `input_sort` is the order of the original input.
+    fn for_distinct_input(
+        &self,
+        _written: RawValue<'_>,
+        _input_sort: &[(String, i32)],
+    ) -> Option<DistinctInput> {
+        None
+    }
+
     /// Returns the stage's specification as `explain` should show it, if the optimiser rewrote the
     /// stage.
     fn explain(&self, _written: RawValue<'_>) -> Option<DocBuf> {
         None
     }
 }
+
+pub(super) type DistinctInput = (DistinctScanRequest, Arc<dyn StageDefinition>);
 
 pub(super) type AbsorbedPredicates = (Option<Arc<dyn StageDefinition>>, Vec<Filter>);
 

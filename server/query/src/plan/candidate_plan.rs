@@ -256,7 +256,7 @@ fn repeats(index: &IndexDescription, scan: &ScanBounds) -> bool {
     scan.has_several_keys || index.multikey != 0 && scan.fixed_fields < index.spec.fields.len()
 }
 
-fn index_scan(
+pub(super) fn index_scan(
     at: usize,
     index: &IndexDescription,
     scan: ScanBounds,

@@ -43,7 +43,7 @@ fn is_implied_directly(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) 
     }
 }
 
-fn field_implied(conditions: &PlannerPredicates<'_>, wanted: &FieldPredicate) -> bool {
+pub(super) fn field_implied(conditions: &PlannerPredicates<'_>, wanted: &FieldPredicate) -> bool {
     let mut same_path = conditions.on_path(wanted.path.as_str());
     // Predicates inside `$elemMatch` treat arrays differently, so they cannot imply the partial
     // filter.

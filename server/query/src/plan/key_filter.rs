@@ -20,6 +20,22 @@ pub struct KeyFilter {
 }
 
 impl QueryPlan {
+    /// For a single index scan, returns the fields with which the whole of `filter` can be
+    /// evaluated on index entries.
+    pub fn covered_filter(
+        &self,
+        filter: &Filter,
+        indexes: &[IndexDescription],
+        is_by_id: bool,
+    ) -> Option<CoveredFields> {
+        let AccessPath::Index(scan) = &self.access else { return None };
+        covered::covered_fields(
+            indexes.get(scan.index)?,
+            &NeededFields::of_filter(filter)?,
+            is_by_id,
+        )
+    }
+
     /// For a single index scan, returns the predicates of `filter` that can be evaluated on index
     /// entries and that the index bounds do not already enforce.
     pub fn key_filter(

@@ -124,7 +124,8 @@ fn rejects_absence(candidate: &IndexablePredicate<'_>, dotted: bool) -> bool {
     }
 }
 
-fn bounded(
+/// Returns the scan bounds of an index, without checking that it contains every match.
+pub(super) fn bounded(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
     synthetic: Option<&SyntheticField>,
@@ -304,6 +305,15 @@ impl ScanBounds {
         sort: &[(String, i32)],
         ordering: ScanOrdering,
     ) -> Option<bool> {
+        order::direction(&self.key_fields(index, ordering), sort)
+    }
+
+    /// Returns the fields by which the scanned entries are ordered.
+    pub(super) fn key_fields<'i>(
+        &self,
+        index: &'i IndexDescription,
+        ordering: ScanOrdering,
+    ) -> Vec<KeyField<'i>> {
         let fields = &index.spec.fields;
         let mut keys: Vec<KeyField<'_>> = Vec::with_capacity(fields.len() + 1);
         for (n, (field, bounds)) in fields.iter().zip(&self.bounds).enumerate() {
@@ -335,7 +345,7 @@ impl ScanBounds {
                 unique: true,
             });
         }
-        order::direction(&keys, sort)
+        keys
     }
 
     /// Returns the number of value combinations of the equality fields.

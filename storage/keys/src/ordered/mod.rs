@@ -39,7 +39,7 @@ mod skip;
 pub use decode::{MISSING_TYPE, decode_integer, decode_value, value_type};
 pub use encode::{encode_value, encode_value_descending, encode_with};
 pub use number::leading_number;
-pub use skip::{is_null, skip_value};
+pub use skip::{is_nullish, skip_value};
 
 use quire_bson::{RawValue, canonical_type};
 

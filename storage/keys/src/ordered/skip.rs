@@ -16,9 +16,11 @@ pub fn skip_value(bytes: &[u8]) -> Option<usize> {
     bytes.len().checked_sub(cursor.rest.len())
 }
 
-/// Returns whether an ascending or descending encoded value is null or a missing field.
-pub fn is_null(value: &[u8]) -> bool {
-    matches!(value, [first] if *first == class::NULL || *first == !class::NULL)
+/// Returns whether an ascending or descending encoded value is null or undefined. These are also the
+/// index keys of a missing field and of an empty array.
+pub fn is_nullish(value: &[u8]) -> bool {
+    let is_nullish = |kind| matches!(kind, class::NULL | class::UNDEFINED);
+    matches!(value, [first] if is_nullish(*first) || is_nullish(!*first))
 }
 
 struct Cursor<'a> {

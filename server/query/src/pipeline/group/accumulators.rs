@@ -96,13 +96,13 @@ pub fn accumulator_names() -> impl Iterator<Item = &'static str> {
 
 /// One accumulated field: the per-document argument expression and the accumulator that consumes
 /// it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Accumulation {
     pub(super) argument: Expression,
     init: AccumulatorInit,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum AccumulatorInit {
     Plain(Start),
     Counted(Expression, StartWithN),
@@ -146,6 +146,12 @@ impl Accumulation {
                 AccumulatorSlot::other(PercentileAccumulator(Percentiles::of(shares.clone())))
             }
         })
+    }
+
+    /// Returns `$first` of the same argument.
+    pub(super) fn as_first(&self) -> Accumulation {
+        let init = AccumulatorInit::Plain(|_| AccumulatorSlot::other(First::default()));
+        Accumulation { init, ..self.clone() }
     }
 
     /// Returns the `sortBy` pattern of `$top`, `$bottom` and their N variants.

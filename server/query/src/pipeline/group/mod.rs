@@ -19,6 +19,7 @@
 mod accumulators;
 mod bucket;
 mod bucket_auto;
+mod distinct;
 mod elements;
 mod integer_sum;
 mod js_accumulator;
@@ -43,7 +44,7 @@ pub(super) use top_bottom::TopOrBottom;
 use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
-use super::stage::{RenamedField, RowMapping, StageDefinition};
+use super::stage::{DistinctInput, RenamedField, RowMapping, StageDefinition};
 use crate::context::workspace::Workspace;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
@@ -51,7 +52,7 @@ use crate::expression::{Env, Evaluated, Expression, Variables};
 use crate::spill::SpilledPartitions;
 use accumulators::Accumulation;
 pub use accumulators::accumulator_names;
-use quire_bson::{Bson, DocBuilder, Document, RawElement, ScratchBuffer};
+use quire_bson::{Bson, DocBuilder, Document, RawElement, RawValue, ScratchBuffer};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 use ranges::ValueRanges;
@@ -191,6 +192,14 @@ impl StageDefinition for Group {
 
     fn renames(&self) -> Vec<RenamedField> {
         self.spec.id.renames()
+    }
+
+    fn for_distinct_input(
+        &self,
+        written: RawValue<'_>,
+        input_sort: &[(String, i32)],
+    ) -> Option<DistinctInput> {
+        self.spec.for_distinct_input(written.as_document()?, input_sort)
     }
 
     fn ignores_field_order(&self) -> bool {
