@@ -206,14 +206,15 @@ impl ConcurrencyControl {
             holds?;
             draft.abort(changes);
         }
-        let Draft { verdicts, mut effects, evicted, leaves_surplus, key_cost, .. } = draft;
+        let Draft { verdicts, observed, mut effects, evicted, leaves_surplus, key_cost, .. } =
+            draft;
         if effects.is_empty() {
-            return Ok(Admitted { verdicts, depends_on, entry: None, leaves_surplus });
+            return Ok(Admitted { verdicts, depends_on, observed, entry: None, leaves_surplus });
         }
         effects.extend(batch.record.map(|record| record.into_effect(&verdicts, self.last)));
         let entry = self.entry(read.catalog(), effects, now_millis);
         let entry = Some(PlannedEntry { evicted, key_cost, ..entry });
-        Ok(Admitted { verdicts, depends_on, entry, leaves_surplus })
+        Ok(Admitted { verdicts, depends_on, observed, entry, leaves_surplus })
     }
 
     /// Validates a batch's changes in order. Returns false if an atomic batch fails. After a
@@ -265,6 +266,7 @@ impl ConcurrencyControl {
             return Ok(ChangeVerdict::Unindexable(error));
         }
         self.check_unlocked(collection.id, &change)?;
+        draft.observed.extend(self.pending.writes_before(collection.id, &change));
         let row_key = change.row_key.as_deref();
         if let Some((row_key, seen)) = row_key.zip(change.seen.as_ref())
             && !self.pending.is_untouched_since(seen.read_at, collection.id, row_key)

@@ -20,6 +20,7 @@ pub use rejection::lost;
 pub use retryable_writes::{CommitGate, RetryableWriteRecord, SessionStatus};
 pub use write_blocking::{CollectionHold, DiskSpaceLevel};
 
+pub(crate) use commit_wait::ProposedEntry;
 pub(crate) use rejection::superseded;
 pub(crate) use transactions::LockRejection;
 
@@ -205,6 +206,9 @@ impl Sequencer {
         let mut admitted = state.control.admit(&read, batch, self.clock.now_millis())?;
         let pace = if more_follows { ProposalPace::MoreFollows } else { ProposalPace::Immediate };
         let is_expensive = admitted.entry.as_ref().is_some_and(is_expensive);
+        let previous = admitted.depends_on.revision;
+        let entry =
+            admitted.entry.as_ref().map(|it| ProposedEntry::new(previous, it, more_follows));
         let status = match &mut admitted.entry {
             None => ProposalStatus::NotProposed,
             Some(entry) => {
@@ -220,6 +224,8 @@ impl Sequencer {
             status,
             depends_on: admitted.depends_on,
             is_expensive,
+            observed: admitted.observed,
+            entry,
         })
     }
 

@@ -118,7 +118,7 @@ struct Execution<'a, 'c> {
 struct Step<'a, 'c> {
     position: usize,
     operation: &'a BulkOperation<'c>,
-    next: Option<&'a BulkOperation<'c>>,
+    more_follows: bool,
 }
 
 impl<'a, 'c> Execution<'a, 'c> {
@@ -137,7 +137,7 @@ impl<'a, 'c> Execution<'a, 'c> {
                 Some(_) => Vec::new(),
             };
             let end = position.saturating_add(inserts.len().max(1));
-            let step = Step { position, operation, next: operations.get(end) };
+            let step = Step { position, operation, more_follows: end < operations.len() };
             match (rejection, &operation.action) {
                 (Some(error), _) => self.record_failure(step, error)?,
                 (None, Action::Insert(_)) => self.insert(step, &inserts).await?,
@@ -180,8 +180,7 @@ impl<'a, 'c> Execution<'a, 'c> {
         };
         let bypass_validation = self.request.bypass_validation;
         let writer = self.context.writer(namespace, actions, constants, bypass_validation)?;
-        let more_follows = step.next.is_some_and(|next| next.can_run_before_apply());
-        Ok(self.batch.writer(writer, step.position, more_follows))
+        Ok(self.batch.writer(writer, step.position, step.more_follows))
     }
 
     async fn insert(&mut self, step: Step<'_, 'c>, documents: &[RawDoc<'c>]) -> Result<()> {

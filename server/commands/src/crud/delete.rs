@@ -92,8 +92,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         if batch.earlier_result(index, |_| Ok(()))?.is_some() {
             continue;
         }
-        let next = statements.get(index.saturating_add(1));
-        let more_follows = next.is_some_and(|next| statements::selects_by_id(next.filter));
+        let more_follows = index.saturating_add(1) < statements.len();
         match execute(context, &batch.writer(writer, index, more_follows), statement, "limit=0")
             .await
         {

@@ -89,9 +89,3 @@ pub fn append_options(b: &mut DocBuilder, statement: RawDoc<'_>) {
         b.append_element(option);
     }
 }
-
-/// Returns whether a filter selects by `_id`. Lookups by `_id` see earlier uncommitted writes, so
-/// the statement need not wait for the previous one to commit.
-pub fn selects_by_id(filter: RawDoc<'_>) -> bool {
-    filter.get("_id").is_some()
-}

@@ -177,8 +177,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         let outcome = match batch.earlier_result(index, retryable_writes::updated)? {
             Some(updated) => Ok(updated),
             None => {
-                let next = statements.get(index.saturating_add(1));
-                let more_follows = next.is_some_and(|next| statements::selects_by_id(next.filter));
+                let more_follows = index.saturating_add(1) < statements.len();
                 let writer = batch.writer(writer, index, more_follows);
                 execute(context, &writer, statement).await
             }

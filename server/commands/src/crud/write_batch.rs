@@ -58,8 +58,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(Some(earlier))
     }
 
-    /// Returns the write context for the statement at `position`. `more_follows` means that the
-    /// next statement can start without waiting for this one to commit.
+    /// Returns the write context for the statement at `position`. `more_follows` means that it is
+    /// not the last statement, so it does not wait for its commit.
     pub fn writer<'w>(
         &'w self,
         writer: WriteContext<'w>,

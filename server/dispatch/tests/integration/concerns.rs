@@ -1,5 +1,6 @@
 //! Read and write concerns.
 
+mod bulk_writes;
 mod timeouts;
 
 use quire_bson::{Document, Timestamp, doc};

@@ -127,6 +127,8 @@ pub struct Admitted {
     pub verdicts: Vec<ChangeVerdict>,
     /// Log position of the proposed but unapplied writes that the validation results depend on.
     pub depends_on: ProposedPosition,
+    /// The timestamps of the pending writes to the batch's rows and unique index values.
+    pub observed: Vec<Timestamp>,
     pub entry: Option<PlannedEntry>,
     /// A capped collection is still over its limits and needs further trimming.
     pub leaves_surplus: bool,
@@ -151,6 +153,7 @@ pub struct PlannedEntry {
 pub(super) struct Draft {
     pub(super) now_millis: i64,
     pub(super) verdicts: Vec<ChangeVerdict>,
+    pub(super) observed: Vec<Timestamp>,
     pub(super) effects: Vec<Effect>,
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) leaves_surplus: bool,
@@ -223,6 +226,7 @@ impl Draft {
         Draft {
             now_millis,
             verdicts,
+            observed: Vec::new(),
             effects,
             evicted: Vec::new(),
             leaves_surplus: false,

@@ -168,6 +168,7 @@ impl ConcurrencyControl {
             draft.evicted.extend(through.map(|through| (collection.id, through)));
         }
         for change in changes {
+            draft.observed.extend(self.pending.writes_before(collection.id, &change));
             draft.key_cost += change.key_cost;
             draft.effects.extend(change.pre_image(collection));
             let revision = self.next_timestamp(draft.now_millis);

@@ -7,6 +7,7 @@
 use super::CurrentRow;
 use super::key_names::{KeyName, KeyNameRef, RowName, ValueName};
 use super::recent_writes::RecentWrites;
+use super::unique::PreparedChange;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use quire_bson::DocBuf;
@@ -176,6 +177,21 @@ impl Pending {
         }
         let (_, holder) = &self.values.get(&KeyNameRef(index, value))?.newest;
         holder.as_deref()
+    }
+
+    /// Returns the timestamps of the newest pending writes to a change's row and to the unique
+    /// index values that it acquires.
+    pub(super) fn writes_before(
+        &self,
+        collection: CollectionId,
+        change: &PreparedChange,
+    ) -> impl Iterator<Item = Timestamp> {
+        let row = change.row_key.as_deref();
+        let row = row.and_then(|row_key| self.rows.get(&KeyNameRef(collection, row_key)));
+        let values = change.new_values().filter_map(|(index, value)| {
+            Some(self.values.get(&KeyNameRef(*index, value.as_slice()))?.newest.0)
+        });
+        row.map(|versions| versions.newest.0).into_iter().chain(values)
     }
 
     /// Returns the change in a collection's (document count, bytes) from pending writes.

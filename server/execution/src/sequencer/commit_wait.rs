@@ -4,8 +4,9 @@
 //! and may still be lost. The outcome is therefore reported only once those writes have committed.
 
 use super::{Sequencer, lost};
-use crate::concurrency::{ChangeVerdict, ProposedPosition};
+use crate::concurrency::{ChangeVerdict, PlannedEntry, ProposedPosition};
 use quire_consensus::{Submitted, Ticket};
+use quire_documents::Effect;
 use quire_errors::Result;
 use quire_log::{StateMachine, Timestamp};
 
@@ -17,6 +18,32 @@ pub struct Sequenced {
     pub(super) depends_on: ProposedPosition,
     /// True if the batch's log entry is slow to apply.
     pub(crate) is_expensive: bool,
+    /// The timestamps of the pending writes to the batch's rows and unique index values.
+    pub(crate) observed: Vec<Timestamp>,
+    pub(crate) entry: Option<ProposedEntry>,
+}
+
+/// The log entry of a batch, for a command that reads its own writes before they are applied.
+pub(crate) struct ProposedEntry {
+    /// The timestamp of the preceding log entry. All writes in this entry have later timestamps.
+    pub(crate) previous: Timestamp,
+    pub(crate) position: ProposedPosition,
+    /// The changes to rows and to the catalog. Empty unless the writer announced more batches.
+    pub(crate) effects: Vec<Effect>,
+    /// The approximate size of the documents and index keys of `effects`.
+    pub(crate) bytes: usize,
+}
+
+impl ProposedEntry {
+    pub(super) fn new(previous: Timestamp, entry: &PlannedEntry, more_follows: bool) -> Self {
+        let is_read =
+            |effect: &&Effect| more_follows && !matches!(effect, Effect::RecordStatements { .. });
+        let effects: Vec<Effect> = entry.effects.effects.iter().filter(is_read).cloned().collect();
+        let sizes = effects.iter().flat_map(|it| [it.encoded_bytes(), it.omitted_bytes()]);
+        let bytes = sizes.fold(entry.key_cost, usize::saturating_add);
+        let position = ProposedPosition { revision: entry.timestamp, epoch: entry.epoch };
+        ProposedEntry { previous, position, effects, bytes }
+    }
 }
 
 pub(super) enum ProposalStatus {

@@ -103,7 +103,14 @@ impl Sequencer {
                 let submitted = self.propose(&mut state.control, &mut entry, None, pace)?;
                 let status = ProposalStatus::Submitted(submitted);
                 let depends_on = state.control.last_proposed();
-                Ok(Sequenced { verdicts: Vec::new(), status, depends_on, is_expensive: false })
+                Ok(Sequenced {
+                    verdicts: Vec::new(),
+                    status,
+                    depends_on,
+                    is_expensive: false,
+                    observed: Vec::new(),
+                    entry: None,
+                })
             });
             (proposed, state.take_waiters(transaction.id()))
         };

@@ -1,25 +1,32 @@
 //! Deferred commit waits for commands that write several log entries.
 //!
 //! The entries are queued back to back and share syncs; the command waits for all of them, up to
-//! its deadline, before replying. Later statements see earlier writes because row lookups include
-//! pending writes. A scan of the applied state must first drain the backlog, with no deadline.
+//! its deadline, before replying. Later statements see earlier writes: row lookups include all
+//! pending writes, and scans include the command's own (see `own_writes`).
 
+use super::own_writes::OwnWrites;
 use crate::sequencer::superseded;
 use crate::{ChangeVerdict, CommitDeadline, Sequenced, Sequencer};
 use parking_lot::Mutex;
+use quire_documents::ReadView;
 use quire_errors::Result;
-use quire_log::Timestamp;
+use quire_log::{StateMachine, Timestamp};
+use quire_memory::MemoryBudget;
 use std::collections::VecDeque;
 use std::pin::pin;
+use std::sync::Arc;
 
-/// Maximum number of uncommitted log entries per command.
-const ENTRIES_MAX: usize = 64;
+/// Maximum number and size of uncommitted log entries per command.
+const ENTRIES_MAX: usize = 256;
+const BYTES_MAX: usize = 16 << 20;
 
 /// The commits that a command must still wait for.
 #[derive(Default)]
 pub struct CommitBacklog {
     waiting: Mutex<VecDeque<Sequenced>>,
-    /// Timestamp of the newest uncommitted write that the command's reply depends on.
+    own: Mutex<OwnWrites>,
+    /// Timestamp of the newest uncommitted write, other than those in `own`, that the command has
+    /// observed. Its reply and its later scans depend on that write.
     seen: Mutex<Timestamp>,
 }
 
@@ -30,37 +37,67 @@ impl CommitBacklog {
         &self,
         sequencer: &Sequencer,
         deadline: &CommitDeadline,
-        sequenced: Sequenced,
+        mut sequenced: Sequenced,
     ) -> Result<Vec<ChangeVerdict>> {
         // Allow only one expensive log entry at a time, because other clients' writes queue behind
         // it.
         let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
+        if let Some(entry) = sequenced.entry.take() {
+            self.own.lock().push(entry);
+        }
         let verdicts = self.keep(sequenced);
         // If the command's deadline passes, this loop stops waiting for commits. The Raft log's own
         // backpressure then limits the backlog.
-        while self.waiting.lock().len() > entries_max
+        while self.is_over_limit(sequencer, entries_max)
             && self.wait_for_oldest(sequencer, deadline).await?
         {}
         Ok(verdicts)
     }
 
-    /// Adds a batch to the backlog without enforcing the backlog's size limit.
+    fn is_over_limit(&self, sequencer: &Sequencer, entries_max: usize) -> bool {
+        let mut own = self.own.lock();
+        own.discard_through(sequencer.documents().applied().timestamp);
+        own.bytes() > BYTES_MAX || self.waiting.lock().len() > entries_max
+    }
+
+    /// Adds a batch to the backlog without enforcing the backlog's size limit. Unless the batch
+    /// came from [`CommitBacklog::add`], later scans wait until it is applied.
     pub(super) fn keep(&self, mut sequenced: Sequenced) -> Vec<ChangeVerdict> {
+        sequenced.observed.drain(..).for_each(|revision| self.depend_on(revision));
+        if let Some(entry) = sequenced.entry.take() {
+            self.depend_on(entry.position.revision);
+        }
         let verdicts = std::mem::take(&mut sequenced.verdicts);
         self.waiting.lock().push_back(sequenced);
         verdicts
     }
 
-    /// Records that the command's reply depends on the write at this timestamp, which may not be
+    /// Records that the command has observed the write at this timestamp, which may not be
     /// committed yet.
     pub(super) fn depend_on(&self, revision: Timestamp) {
-        let mut seen = self.seen.lock();
-        *seen = revision.max(*seen);
+        if !self.own.lock().contains(revision) {
+            let mut seen = self.seen.lock();
+            *seen = revision.max(*seen);
+        }
     }
 
-    /// Waits, with no deadline, until all deferred batches are committed and readable.
-    pub(super) async fn drain(&self, sequencer: &Sequencer) -> Result<()> {
-        self.drain_within(sequencer, &CommitDeadline::unlimited()).await
+    /// Returns a snapshot that includes the command's own writes and every write that it has
+    /// observed. Any wait for those writes has no deadline.
+    pub(super) async fn view(
+        &self,
+        sequencer: &Sequencer,
+        budget: &Arc<MemoryBudget>,
+    ) -> Result<ReadView> {
+        let seen = *self.seen.lock();
+        if seen > sequencer.documents().applied().timestamp && !sequencer.reached(seen).await {
+            return Err(superseded());
+        }
+        let view = self.own.lock().view(sequencer, budget)?;
+        if let Some(view) = view {
+            return Ok(view);
+        }
+        self.drain_within(sequencer, &CommitDeadline::unlimited()).await?;
+        Ok(sequencer.documents().view())
     }
 
     /// Waits, up to the deadline, for all of the command's submitted batches to commit. Batches
@@ -71,6 +108,7 @@ impl CommitBacklog {
         deadline: &CommitDeadline,
     ) -> Result<()> {
         while self.wait_for_oldest(sequencer, deadline).await? {}
+        self.own.lock().discard_through(sequencer.documents().applied().timestamp);
         if deadline.has_expired() {
             return Ok(());
         }

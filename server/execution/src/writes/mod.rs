@@ -11,6 +11,7 @@ mod delete;
 mod find_and_modify;
 mod insert;
 mod modify_result;
+mod own_writes;
 mod retryable;
 mod row_edit;
 mod selection;
@@ -59,21 +60,13 @@ pub struct WriteContext<'a> {
     /// Collects the commits that a multi-statement command has not waited for yet. The command must
     /// wait for them before it replies.
     pub backlog: Option<&'a CommitBacklog>,
-    /// True if the command will submit another write before it needs the result of this write.
+    /// True if another statement follows, so this one need not wait for its commit.
     pub more_follows: bool,
     /// Set for retryable writes, whose results are recorded in the session.
     pub retryable: Option<RetryableStatement<'a>>,
 }
 
 impl WriteContext<'_> {
-    /// Waits until all of this command's earlier writes are applied.
-    async fn wait_for_own_writes(&self) -> Result<()> {
-        match self.backlog {
-            Some(backlog) => backlog.drain(self.sequencer).await,
-            None => Ok(()),
-        }
-    }
-
     /// Waits for the write at timestamp `revision` to commit, or defers the wait until the command
     /// ends. Returns false if the write was lost. A timeout returns true and is reported in the
     /// reply.
@@ -88,11 +81,14 @@ impl WriteContext<'_> {
     }
 
     /// Returns the read view in which the statement searches for documents: the transaction's if
-    /// there is one, otherwise the applied state.
-    fn view(&self) -> Result<ReadView> {
-        match self.transaction {
-            Some(transaction) => transaction.view(),
-            None => Ok(self.sequencer.documents().view()),
+    /// there is one, otherwise the applied state with the command's earlier writes.
+    async fn view(&self) -> Result<ReadView> {
+        match (self.transaction, self.backlog) {
+            (Some(transaction), _) => transaction.view(),
+            (None, Some(backlog)) => {
+                backlog.view(self.sequencer, &self.constants.workspace.memory).await
+            }
+            (None, None) => Ok(self.sequencer.documents().view()),
         }
     }
 

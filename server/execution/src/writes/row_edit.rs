@@ -274,10 +274,13 @@ pub(super) async fn edit_all(
     let Some((search, collection)) = Search::begin(writer, selection, false).await? else {
         return Ok(Tally::default());
     };
+    let is_last = writer.backlog.is_none() || !writer.more_follows;
     let writer = WriteContext { backlog: Some(backlog), more_follows: true, ..*writer };
     let all = EditAll { writer: &writer, collection, editor, tally: Tally::default() };
     let tally = all.run(search).await;
-    backlog.drain_within(writer.sequencer, writer.deadline).await?;
+    if is_last {
+        backlog.drain_within(writer.sequencer, writer.deadline).await?;
+    }
     tally
 }
 

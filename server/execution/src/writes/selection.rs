@@ -12,6 +12,7 @@ use quire_bson::{RawDoc, RawValue, ScratchBuffer};
 use quire_documents::{Collection, Layout, ReadView, id_row_key};
 use quire_errors::Result;
 use quire_query::filter::{Filter, is_operator_document};
+use quire_query::interruption::checkpoint;
 use quire_query::pipeline::{Flow, Stopped};
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, PipelineRow, ValueOrder};
@@ -108,15 +109,17 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Starts a search once the command's earlier writes are applied. Returns `None` if the
+    /// Starts a search that sees the command's earlier writes. Returns `None` if the
     /// collection does not exist. `limited` means that one row is enough.
     pub(super) async fn begin(
         writer: &WriteContext<'_>,
         selection: &Selection,
         limited: bool,
     ) -> Result<Option<(Search, Arc<Collection>)>> {
-        writer.wait_for_own_writes().await?;
-        let view = writer.view()?;
+        // Check for interruption, since a command may contain thousands of statements.
+        checkpoint()?;
+        writer.sequencer.wait_for_long_hold().await;
+        let view = writer.view().await?;
         let Some(collection) = view.catalog().find(writer.namespace).cloned() else {
             return Ok(None);
         };

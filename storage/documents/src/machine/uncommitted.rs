@@ -2,7 +2,8 @@
 //! on a snapshot.
 //!
 //! The changes are applied by the same code that applies log entries, so the transaction reads
-//! exactly what others will read after the commit. Nothing is persisted.
+//! exactly what others will read after the commit. Nothing is persisted. A write command
+//! reads its own unapplied log entries in the same way.
 
 use super::step::{Step, StepOutcome};
 use crate::catalog::Catalog;

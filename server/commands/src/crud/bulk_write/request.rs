@@ -129,16 +129,6 @@ impl<'a> BulkOperation<'a> {
         arguments.finish()?;
         Ok(BulkOperation { target, action })
     }
-
-    /// Returns whether the operation can start while the command's earlier writes are still being
-    /// replicated and applied. Inserts and writes by `_id` can.
-    pub fn can_run_before_apply(&self) -> bool {
-        match &self.action {
-            Action::Insert(_) => true,
-            Action::Update(statement) => statements::selects_by_id(statement.filter),
-            Action::Delete(statement) => statements::selects_by_id(statement.filter),
-        }
-    }
 }
 
 fn insert<'a>(arguments: &mut FieldReader<'a>, _: RawDoc<'a>) -> Result<Action<'a>> {

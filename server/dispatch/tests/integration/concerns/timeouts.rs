@@ -15,7 +15,7 @@ fn primary() -> Rig {
 
 /// Stalls all commits until the returned value is dropped, by starting a write and not sending it
 /// to the log.
-fn stall(rig: &Rig) -> Sequenced {
+pub(super) fn stall(rig: &Rig) -> Sequenced {
     let sequencer = &rig.server.groups().replicated().sequencer;
     let collection = rig.collection("db", "c").unwrap();
     for n in 0..100 {
@@ -65,7 +65,7 @@ fn split(mut reply: Document) -> (Document, Document) {
     (reply, info)
 }
 
-fn settle(rig: &Rig, stalled: Sequenced) {
+pub(super) fn settle(rig: &Rig, stalled: Sequenced) {
     drop(stalled);
     block_on(rig.server.groups().replicated().sequencer.caught_up());
 }
@@ -267,18 +267,10 @@ fn write_without_wtimeout_waits_for_commit() {
 fn statement_sees_previous_write_despite_wtimeout() {
     let rig = primary();
     let stalled = stall(&rig);
-    std::thread::scope(|scope| {
-        let both = [increment(doc! {"_id": 1}), increment(doc! {"n": 1})];
-        let update = with(doc! {"update": "c", "updates": both.to_vec()}, 1);
-        let connection = rig.connect();
-        let waiting = scope.spawn(move || connection.ok("db", update));
-        std::thread::sleep(Duration::from_millis(60));
-        assert!(!waiting.is_finished());
-        drop(stalled);
-        let (reply, _) = split(waiting.join().unwrap());
-        assert_eq!(reply.get_i32("nModified").unwrap(), 2);
-    });
-    block_on(rig.server.groups().replicated().sequencer.caught_up());
+    let both = [increment(doc! {"_id": 1}), increment(doc! {"n": 1})];
+    let (reply, _) = split(rig.ok("db", with(doc! {"update": "c", "updates": both.to_vec()}, 1)));
+    assert_eq!(reply.get_i32("nModified").unwrap(), 2);
+    settle(&rig, stalled);
     assert!(rig.stored("db", "c").contains(&doc! {"_id": 1, "n": 2}));
 }
 

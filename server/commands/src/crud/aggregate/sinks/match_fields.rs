@@ -64,7 +64,7 @@ impl MatchFields {
     }
 
     /// Returns whether documents are matched by `_id` alone.
-    pub(super) fn is_id_alone(&self) -> bool {
+    fn is_id_alone(&self) -> bool {
         self.fields.len() == 1 && self.has_id()
     }
 

@@ -97,10 +97,7 @@ impl Merge {
         catalog.find(target).map_or(Ok(()), |existing| check_target(existing))?;
         let on = &self.spec.on.resolve(&catalog, target, sink_context.constants)?;
         let backlog = CommitBacklog::default();
-        // Writes are pipelined only when `$merge` matches on `_id` alone. Matching on other fields
-        // reads committed data, so each write must then wait until the previous one is applied.
-        let writer =
-            WriteContext { backlog: Some(&backlog), more_follows: on.is_id_alone(), ..writer };
+        let writer = WriteContext { backlog: Some(&backlog), more_follows: true, ..writer };
         let written = async {
             loop {
                 let batch = documents.next_batch().await?;
