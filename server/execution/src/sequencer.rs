@@ -10,6 +10,7 @@ mod long_hold;
 mod order_backfill;
 mod rejection;
 mod retryable_writes;
+mod state_guard;
 mod surplus;
 mod transactions;
 mod write_blocking;
@@ -31,14 +32,16 @@ use crate::concurrency::{
 use crate::wait::Signal;
 use commit_wait::ProposalStatus;
 use long_hold::LongHolds;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quire_consensus::{Payload, Replica, Submitted};
 use quire_documents::{Collection, CollectionId, DiffOnlyThreshold, Documents, Effect, Effects};
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
 use rejection::disk_full;
+use state_guard::StateGuard;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The leader's wall clock. Lower layers receive the time as a parameter.
 pub trait Clock: Send + Sync {
@@ -85,6 +88,7 @@ struct State {
     closed: Vec<CollectionId>,
     /// For each transaction that blocks others, the signal that fires when it ends.
     awaited: HashMap<TransactionId, Arc<Signal>>,
+    lock_time: Duration,
 }
 
 impl Sequencer {
@@ -110,6 +114,7 @@ impl Sequencer {
                 held: Vec::new(),
                 closed: Vec::new(),
                 awaited: HashMap::new(),
+                lock_time: Duration::ZERO,
             }),
         }
     }
@@ -120,6 +125,11 @@ impl Sequencer {
 
     pub fn replica(&self) -> &Arc<Replica> {
         &self.replica
+    }
+
+    /// Returns the total time for which writers have held the sequencer's lock.
+    pub fn lock_time(&self) -> Duration {
+        self.state.lock().lock_time
     }
 
     /// Returns the signal that fires each time a batch of log entries has been applied.
@@ -279,7 +289,7 @@ impl Sequencer {
         Ok(submitted)
     }
 
-    fn lock_for_writes(&self) -> Result<MutexGuard<'_, State>, BatchRejection> {
+    fn lock_for_writes(&self) -> Result<StateGuard<'_>, BatchRejection> {
         if self.disk_space() == DiskSpaceLevel::None {
             return Err(BatchRejection::Error(disk_full()));
         }
@@ -306,8 +316,8 @@ impl Sequencer {
     }
 
     /// Locks the sequencer state and brings it up to date with the applied log position.
-    fn lock(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock();
+    fn lock(&self) -> StateGuard<'_> {
+        let mut state = StateGuard::lock(&self.state);
         state.control.catch_up(progress(&self.documents, &self.replica, &self.applied));
         state
     }

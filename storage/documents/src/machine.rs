@@ -43,6 +43,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 use step::{EntryOrigin, Step, StepOutcome};
 
 /// Soft limit on the size of one storage write batch. The size of the log entries cannot predict
@@ -62,6 +63,7 @@ pub struct Documents {
     /// Incremented when the catalog or an `admin.system.*` collection changes.
     server_data_version: AtomicU64,
     written_bytes: AtomicU64,
+    apply_time: Mutex<Duration>,
     /// Set after a storage write returned an error, since the write may nevertheless have taken
     /// effect.
     is_write_uncertain: AtomicBool,
@@ -110,6 +112,7 @@ impl Documents {
             installation: Mutex::new(None),
             server_data_version: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
+            apply_time: Mutex::default(),
             is_write_uncertain: AtomicBool::new(false),
             retry_from: Mutex::new(None),
             proposed: ProposedEffects::default(),
@@ -219,6 +222,11 @@ impl Documents {
     /// Returns the bytes that applied entries have written to the engine since startup.
     pub fn written_bytes(&self) -> u64 {
         self.written_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the total time spent applying log entries since startup.
+    pub fn apply_time(&self) -> Duration {
+        *self.apply_time.lock()
     }
 
     pub fn engine_stats(&self) -> EngineStats {
@@ -551,7 +559,11 @@ impl StateMachine for Documents {
     }
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
-        self.advance(entries, ApplyMode::Apply)
+        let started = Instant::now();
+        let applied = self.advance(entries, ApplyMode::Apply);
+        let mut total = self.apply_time.lock();
+        *total = total.saturating_add(started.elapsed());
+        applied
     }
 
     fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {

@@ -52,6 +52,7 @@ const SECTIONS: &[Section] = &[
     Section { name: transactions::NAME, append: transactions::transactions },
     Section { name: "mem", append: process::memory },
     Section { name: "requestMemory", append: process::request_memory },
+    Section { name: "writePath", append: metrics::write_path },
     Section { name: "metrics", append: metrics::metrics },
 ];
 

@@ -7,6 +7,7 @@ use quire_memory::{SpillCounts, SpillingStage};
 use quire_request::command::CommandProperties;
 use quire_telemetry::counters::Latency;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 pub(super) fn append_counter(b: &mut DocBuilder, name: &str, counter: &AtomicU64) {
     b.append_i64(name, saturating_i64(counter.load(Ordering::Relaxed)));
@@ -47,6 +48,17 @@ pub(super) fn latencies(b: &mut DocBuilder, context: &Context<'_>) {
     append(b, "writes", &counters.writes);
     append(b, "commands", &counters.commands);
     append(b, "transactions", &context.server.transactions().checkouts().transactions.latency);
+}
+
+/// Appends the time spent in the two serial steps of a write, which bound its throughput.
+pub(super) fn write_path(b: &mut DocBuilder, context: &Context<'_>) {
+    let group = context.server.groups().replicated();
+    let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
+    b.append_i64("sequencerLockMicros", micros(group.sequencer.lock_time()));
+    b.append_i64("applyMicros", micros(group.documents.apply_time()));
+    let stats = group.sequencer.replica().stats();
+    b.append_i64("committedEntries", saturating_i64(stats.committed_entries));
+    b.append_i64("logSyncs", saturating_i64(stats.log.syncs));
 }
 
 pub(super) fn metrics(b: &mut DocBuilder, context: &Context<'_>) {
