@@ -144,6 +144,10 @@ pub trait Read: Send + Sync {
     }
 }
 
+/// The size from which an engine may store a value apart from its key. Such values are read one at
+/// a time, without readahead, so smaller ones would be slow to scan from disk.
+pub const LARGE_VALUE_BYTES: u64 = 64 << 10;
+
 pub trait Engine: Read {
     /// Returns a snapshot of the current state, unaffected by later writes.
     fn snapshot(&self) -> Arc<dyn Read>;
@@ -157,7 +161,8 @@ pub trait Engine: Read {
     /// distinguish durable from unsynced data flushes first.
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>>;
 
-    /// Estimates the size of `range` on disk and in memtables.
+    /// Estimates the size of `range` on disk and in memtables. May omit values of at least
+    /// [`LARGE_VALUE_BYTES`].
     fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64;
 
     /// Reclaims the disk space of deleted and overwritten values in `range`. Slow, but does not
@@ -177,6 +182,8 @@ pub struct EngineStats {
     pub name: &'static str,
     /// Total size of all live data files.
     pub disk_bytes: u64,
+    /// The part of `disk_bytes` that holds large values, including obsolete ones.
+    pub blob_bytes: u64,
     pub memtable_bytes: u64,
     pub cache_bytes: u64,
     pub cache_capacity_bytes: u64,

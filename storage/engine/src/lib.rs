@@ -19,8 +19,8 @@ mod rocks;
 
 pub use batch::{Batch, BatchOperation};
 pub use engine::{
-    Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange, Read, ScanProgressVisitor,
-    Space,
+    Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange, LARGE_VALUE_BYTES, Read,
+    ScanProgressVisitor, Space,
 };
 pub use error::{EngineError, EngineResult};
 pub use faulty::{

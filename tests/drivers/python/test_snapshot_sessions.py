@@ -61,7 +61,7 @@ def test_history_retains_only_read_versions() -> None:
 
         def table_bytes() -> int:
             files = members.members[0].data_files()
-            return sum(path.stat().st_size for path in files if path.suffix == ".sst")
+            return sum(path.stat().st_size for path in files if path.suffix in (".sst", ".blob"))
 
         # All versions together take 400 MB.
         until(lambda: 0 < table_bytes() < 100 << 20, "the data files to shrink", timeout=30.0)

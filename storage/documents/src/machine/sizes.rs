@@ -8,7 +8,7 @@ use crate::engine_keys::key_range;
 use crate::layers::KeyLayer;
 use crate::read::prefixed_range;
 use crate::{Collection, CollectionCounts, Index, IndexStorage};
-use quire_engine::Direction;
+use quire_engine::{Direction, LARGE_VALUE_BYTES};
 use quire_keys::Range;
 use std::ops::ControlFlow;
 
@@ -46,7 +46,7 @@ impl Documents {
         let row_bytes =
             counts.documents.saturating_mul(REVISION_BYTES).saturating_add(counts.bytes);
         let plain = row_bytes.saturating_add(keys);
-        let occupied = self.estimate(own);
+        let occupied = self.estimate(own).max(self.blob_share(counts));
         let stored = occupied.min(plain);
         let keys = share(stored, keys, plain);
         let mut rows = stored;
@@ -72,6 +72,17 @@ impl Documents {
             });
         }
         StoredBytes { rows, indexes, free_rows: occupied.saturating_sub(stored), free_entries }
+    }
+
+    /// Estimates a collection's part of the blob files, which the engine cannot attribute to key
+    /// ranges. Returns zero unless large documents may make up much of the collection.
+    fn blob_share(&self, counts: CollectionCounts) -> u64 {
+        match counts.bytes.checked_div(counts.documents) {
+            Some(average) if average >= LARGE_VALUE_BYTES / 2 => {
+                counts.bytes.min(self.engine.stats().blob_bytes)
+            }
+            _ => 0,
+        }
     }
 
     /// Estimates a collection's total disk use, including deleted data that awaits compaction.

@@ -11,6 +11,11 @@ pub(super) fn to_engine_error(error: Error) -> EngineError {
     classify(kind, error.into_string())
 }
 
+/// Returns true if an iterator stopped at its limit of skipped tombstones and invisible versions.
+pub(super) fn skipped_too_many(error: &Error) -> bool {
+    error.kind() == ErrorKind::Incomplete && error.as_ref().contains("keys skipped")
+}
+
 fn classify(kind: ErrorKind, text: String) -> EngineError {
     if text.contains("No space left on device") || text.contains("Disk quota exceeded") {
         return EngineError::NoSpace(text);
@@ -19,8 +24,9 @@ fn classify(kind: ErrorKind, text: String) -> EngineError {
     if locking {
         return EngineError::InUse(text);
     }
-    // The manifest lists every SST file, so a missing one was deleted externally.
-    let table_is_gone = text.contains("No such file or directory") && text.contains(".sst");
+    // The manifest lists every SST and blob file, so a missing one was deleted externally.
+    let is_data_file = text.contains(".sst") || text.contains(".blob");
+    let table_is_gone = text.contains("No such file or directory") && is_data_file;
     if kind == ErrorKind::Corruption || table_is_gone {
         return EngineError::Corruption(text);
     }

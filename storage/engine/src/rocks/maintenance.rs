@@ -1,11 +1,12 @@
 //! Operations on the whole RocksDB store: sizes, checksum verification and statistics.
 
+use super::blob_files::{self, Relocation};
 use super::errors::to_engine_error;
 use super::{Store, families, tuning};
 use crate::{EngineResult, EngineStats, KeyRange, Space};
 use rocksdb::{
-    BottommostLevelCompaction, Cache, ColumnFamily, CompactOptions, DB, Range, ReadOptions,
-    properties::{self, PropName},
+    BottommostLevelCompaction, CStrLike, Cache, ColumnFamily, CompactOptions, DB, Range,
+    ReadOptions, properties,
 };
 use std::ops::{Bound, ControlFlow};
 
@@ -44,7 +45,7 @@ impl Store {
     fn bytes_not_in_files(&self, space: Space, family: &ColumnFamily, range: KeyRange<'_>) -> u64 {
         let (mut entries, mut bytes) = (0_usize, 0_u64);
         let counted = self.scan(
-            ReadOptions::default(),
+            &self.db.snapshot(),
             space,
             range,
             crate::Direction::Forward,
@@ -66,7 +67,7 @@ impl Store {
 
     /// Compacts the range, including the bottommost level, where tombstones are dropped.
     pub(super) fn compact(&self, space: Space, range: KeyRange<'_>) -> EngineResult<()> {
-        let _guard = self.maintenance.lock();
+        let mut blobs = self.maintenance.lock();
         if range.is_empty() {
             return Ok(());
         }
@@ -81,8 +82,12 @@ impl Store {
         options.set_exclusive_manual_compaction(false);
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         let (lower, upper) = (end(range.lower), end(range.upper));
-        self.db.compact_range_cf_opt(self.family(space)?, lower, upper, &options);
-        Ok(())
+        let family = self.family(space)?;
+        if self.int_property(family, blob_files::FILE_BYTES) > 0 {
+            self.relocate_blobs(&mut blobs, Relocation::All)?;
+        }
+        self.db.compact_range_cf_opt(family, lower, upper, &options);
+        self.adjust_blob_collection(&mut blobs)
     }
 
     /// Scans every key space through a second, read-only instance with an empty cache, so that
@@ -115,12 +120,16 @@ impl Store {
 
     pub(super) fn stats(&self) -> EngineStats {
         let families = self.all_families();
-        let sum =
-            |property| families.iter().map(|family| self.int_property(family, property)).sum();
+        let sum = |property: &properties::PropName| {
+            families.iter().map(|family| self.int_property(family, property)).sum()
+        };
         let whole = |property| self.db.property_int_value(property).ok().flatten().unwrap_or(0);
+        let blob_bytes = self.blob_property(blob_files::FILE_BYTES);
+        let table_bytes: u64 = sum(properties::LIVE_SST_FILES_SIZE);
         EngineStats {
             name: if self.options.memory_files.is_some() { "rocksdb in memory" } else { "rocksdb" },
-            disk_bytes: sum(properties::LIVE_SST_FILES_SIZE),
+            disk_bytes: table_bytes + blob_bytes,
+            blob_bytes,
             memtable_bytes: sum(properties::CUR_SIZE_ALL_MEM_TABLES),
             cache_bytes: (self.cache.get_usage() + self.pages.bytes()) as u64,
             cache_capacity_bytes: self.options.cache_capacity() as u64,
@@ -131,7 +140,7 @@ impl Store {
         }
     }
 
-    fn int_property(&self, family: &ColumnFamily, property: &PropName) -> u64 {
+    pub(super) fn int_property(&self, family: &ColumnFamily, property: impl CStrLike) -> u64 {
         self.db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0)
     }
 }

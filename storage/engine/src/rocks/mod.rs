@@ -8,6 +8,8 @@
 //! Key spaces are consistent with each other after a crash only because a flush covers all of them
 //! (`atomic_flush`). Never flush a single key space.
 
+mod blob_files;
+mod empty_ranges;
 mod errors;
 mod instance;
 mod maintenance;
@@ -17,6 +19,7 @@ mod read;
 mod scan_cache;
 #[cfg(test)]
 mod tests;
+mod tombstone_scan;
 mod tuning;
 
 pub use options::{MemoryFileSystem, RocksOptions};
@@ -25,6 +28,8 @@ use crate::{
     Batch, BatchOperation, Durability, Engine, EngineError, EngineResult, EngineStats, KeyRange,
     Read, Space,
 };
+use blob_files::BlobCollection;
+use empty_ranges::EmptyRanges;
 use errors::to_engine_error;
 use instance::RocksInstance;
 use parking_lot::Mutex;
@@ -50,11 +55,12 @@ struct Store {
     options: RocksOptions,
     cache: Cache,
     pages: scan_cache::ScanCache,
+    empty: EmptyRanges,
     live_reads: ReadOptions,
     durable_reads: ReadOptions,
     unsynced_writes: WriteOptions,
-    /// Serialises compactions and verifications.
-    maintenance: Mutex<()>,
+    /// Serialises manual compactions, verifications and changes to blob garbage collection.
+    maintenance: Mutex<BlobCollection>,
 }
 
 impl RocksEngine {
@@ -81,10 +87,11 @@ impl RocksEngine {
             options,
             cache,
             pages,
+            empty: EmptyRanges::default(),
             live_reads: ReadOptions::default(),
             durable_reads,
             unsynced_writes,
-            maintenance: Mutex::new(()),
+            maintenance: Mutex::new(BlobCollection::new()),
         };
         Ok(RocksEngine { store: Arc::new(store) })
     }
@@ -133,11 +140,14 @@ impl Store {
     fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()> {
         let translated = self.translate(batch)?;
         let touched = self.pages.begin_write(batch);
+        self.empty.begin_write(batch);
         let written = self.db.write_opt(translated, &self.unsynced_writes);
+        self.empty.end_write();
         // Tell the scan cache that the write has ended, even if it failed: RocksDB accepts no
         // writes after a partial batch, so the visible state is final.
         self.pages.end_write(&touched, self.db.latest_sequence_number());
         written.map_err(to_engine_error)?;
+        self.check_blob_garbage();
         if durability == Durability::Synced {
             self.flush()?;
         }

@@ -9,13 +9,11 @@
 //! rest of that range with a dedicated iterator.
 
 use super::Store;
-use super::errors::to_engine_error;
+use super::errors::{skipped_too_many, to_engine_error};
+use super::tombstone_scan::SKIPPED_MAX;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
-use rocksdb::{DB, DBRawIteratorWithThreadMode, ErrorKind, ReadOptions};
+use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::{Bound, RangeBounds};
-
-/// Maximum number of tombstones and old versions skipped while searching for the next key.
-const SKIPPED_MAX: u64 = 1000;
 
 /// After the shared iterator has read this many entries of one range, a dedicated iterator reads
 /// the rest of that range.
@@ -108,7 +106,7 @@ fn walk(
             // An iterator also becomes invalid on error, so check its status.
             return match entries.status() {
                 Ok(()) => Ok(RangeEnd::Last),
-                Err(error) if error.kind() == ErrorKind::Incomplete => Ok(RangeEnd::Within(count)),
+                Err(error) if skipped_too_many(&error) => Ok(RangeEnd::Within(count)),
                 Err(error) => Err(to_engine_error(error)),
             };
         };

@@ -26,6 +26,8 @@ pub struct RocksOptions {
     pub point_lookup_spaces: &'static [&'static str],
     /// Key spaces in which a few keys are overwritten repeatedly. Their memtables use insert hints.
     pub hot_key_spaces: &'static [&'static str],
+    /// Key spaces whose values of at least [`crate::LARGE_VALUE_BYTES`] are stored in blob files.
+    pub large_value_spaces: &'static [&'static str],
     /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
@@ -47,6 +49,7 @@ impl RocksOptions {
             spaces,
             point_lookup_spaces: &[],
             hot_key_spaces: &[],
+            large_value_spaces: &[],
             cache_bytes: 256 << 20,
             memtable_bytes: MIN_MEMTABLE_BYTES,
             page_bytes: PAGE_BYTES,

@@ -9,14 +9,13 @@ use super::scan_cache::{PageLookup, PageLookupResult};
 use super::{RocksEngine, Store};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
-use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 /// Keys per `MultiGet` call: enough for RocksDB to read blocks in parallel, few enough that the
 /// pinned blocks are a small part of the cache.
 const MULTI_GET_BATCH_SIZE: usize = 128;
 
-type RocksSnapshot<'a> = SnapshotWithThreadMode<'a, DB>;
+pub(super) type RocksSnapshot<'a> = SnapshotWithThreadMode<'a, DB>;
 
 struct SnapshotHandle<'a> {
     snapshot: RocksSnapshot<'a>,
@@ -57,7 +56,8 @@ impl Snapshot {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        let (store, reads) = (self.borrow_owner(), &self.borrow_dependent().reads);
+        let (store, SnapshotHandle { snapshot, reads }) =
+            (self.borrow_owner(), self.borrow_dependent());
         let family = store.family(space)?;
         for (keys, first) in
             keys.chunks(MULTI_GET_BATCH_SIZE).zip((0..).step_by(MULTI_GET_BATCH_SIZE))
@@ -76,7 +76,7 @@ impl Snapshot {
                 }
             }
             lookup.record_misses(&missed, &|range, direction, visit| {
-                store.scan(self.scan_options(), space, range, direction, visit)
+                store.scan(snapshot, space, range, direction, visit)
             });
         }
         Ok(())
@@ -142,48 +142,6 @@ impl Store {
         }
         values
     }
-
-    pub(super) fn scan(
-        &self,
-        mut reads: ReadOptions,
-        space: Space,
-        range: KeyRange<'_>,
-        direction: Direction,
-        visit: &mut EntryVisitor<'_>,
-    ) -> EngineResult<()> {
-        let family = self.family(space)?;
-        if range.is_empty() {
-            return Ok(());
-        }
-        // With bounds set, RocksDB stops at the end of the range and applies adaptive readahead to
-        // long forward scans.
-        match range.lower {
-            Bound::Included(key) => reads.set_iterate_lower_bound(key),
-            Bound::Excluded(key) => reads.set_iterate_lower_bound(successor(key)),
-            Bound::Unbounded => {}
-        }
-        match range.upper {
-            Bound::Included(key) => reads.set_iterate_upper_bound(successor(key)),
-            Bound::Excluded(key) => reads.set_iterate_upper_bound(key),
-            Bound::Unbounded => {}
-        }
-        let mut entries = self.db.raw_iterator_cf_opt(family, reads);
-        match direction {
-            Direction::Forward => entries.seek_to_first(),
-            Direction::Backward => entries.seek_to_last(),
-        }
-        while let Some((key, value)) = entries.item() {
-            if let ControlFlow::Break(()) = visit(key, value) {
-                return Ok(());
-            }
-            match direction {
-                Direction::Forward => entries.next(),
-                Direction::Backward => entries.prev(),
-            }
-        }
-        // An iterator also becomes invalid on error, so check its status.
-        entries.status().map_err(to_engine_error)
-    }
 }
 
 pub(super) fn successor(key: &[u8]) -> Vec<u8> {
@@ -237,7 +195,7 @@ impl Read for RocksEngine {
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
-        self.store.scan(ReadOptions::default(), space, range, direction, visit)
+        self.store.scan(&self.store.db.snapshot(), space, range, direction, visit)
     }
 }
 
@@ -297,9 +255,9 @@ impl Read for Snapshot {
         let (store, snapshot) = (self.borrow_owner(), &self.borrow_dependent().snapshot);
         match store.pages.walk(space, range, snapshot.sequence_number()) {
             Some(walk) => walk.run(direction, visit, &|range, visit| {
-                store.scan(self.scan_options(), space, range, direction, visit)
+                store.scan(snapshot, space, range, direction, visit)
             }),
-            None => store.scan(self.scan_options(), space, range, direction, visit),
+            None => store.scan(snapshot, space, range, direction, visit),
         }
     }
 }

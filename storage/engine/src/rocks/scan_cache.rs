@@ -15,7 +15,7 @@
 //! A write invalidates the pages covering its keys before it takes effect; see `area` for why stale
 //! pages are never read. Scans of the live store and whole-store copies bypass the cache.
 //!
-//! Batched lookups in a snapshot also use pages, and create them for ranges that are not being
+//! Batched lookups in a snapshot also use pages, and create them for ranges that are rarely
 //! written.
 //!
 //! Pages borrow memory from the block cache. When the budget is exhausted, only a fraction of new

@@ -115,6 +115,24 @@ fn range_tombstones_trigger_flush() {
 }
 
 #[test]
+fn run_of_tombstones_triggers_compaction() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = large_engine(&directory);
+    let (mut puts, mut deletes) = (Batch::new(), Batch::new());
+    for number in 0..10_000_u32 {
+        puts.put(ROWS, &number.to_be_bytes(), &[]);
+        deletes.delete(ROWS, &number.to_be_bytes());
+    }
+    engine.write(&puts, Durability::Synced).unwrap();
+    engine.write(&deletes, Durability::Synced).unwrap();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while engine.stats().disk_bytes > 0 {
+        assert!(Instant::now() < deadline, "the tombstones were not compacted");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+#[test]
 fn small_memtable_budget_avoids_early_flush() {
     const MANY: &[&str] = &["a", "b", "c", "d", "e", "f", "g"];
     let directory = tempfile::tempdir().unwrap();

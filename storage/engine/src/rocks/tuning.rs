@@ -3,7 +3,7 @@
 //! Every column family needs explicit options, because RocksDB's defaults have no Bloom filter and
 //! only a 32 MiB cache.
 
-use super::RocksOptions;
+use super::{RocksOptions, blob_files};
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, InfoLogger, LogLevel, Options, WriteBufferManager,
 };
@@ -33,6 +33,10 @@ const BOTTOMMOST_COMPACTION_DELAY: &str = "bottommost_file_compaction_delay=600"
 /// after each range deletion, and tombstones are too small to trigger a size-based flush, so
 /// repeated collection drops would slow reads.
 const MEMTABLE_RANGE_DELETION_LIMIT: &str = "memtable_max_range_deletions=1000";
+/// Compacts a file in which a run of this many keys is almost all tombstones. They are too small to
+/// trigger a size-based compaction soon. Scattered tombstones, as from index updates, do not count.
+const DELETION_WINDOW: usize = 8192;
+const DELETIONS_PER_WINDOW: usize = 7800;
 /// Memtable insert hints: a new version of a key is inserted next to the previous one without a
 /// skip list search. Costs 250 bytes per key.
 const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
@@ -66,6 +70,9 @@ pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
     // Delete obsolete files in the background instead of on reader threads.
     database.set_avoid_unnecessary_blocking_io(true);
     database.set_atomic_flush(true);
+    // Tests count the entries that iterators skip.
+    #[cfg(test)]
+    database.enable_statistics();
     database
 }
 
@@ -132,6 +139,10 @@ pub(super) fn space(
     if options.hot_key_spaces.contains(&name) {
         space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;
     }
+    if options.large_value_spaces.contains(&name) {
+        space = blob_files::enable(space, cache)?;
+    }
+    space.add_compact_on_deletion_collector_factory(DELETION_WINDOW, DELETIONS_PER_WINDOW, 0.0);
     // Any one key space may use the whole memtable budget; the write buffer manager bounds the
     // total.
     space.set_write_buffer_size(options.memtable_bytes);

@@ -16,6 +16,7 @@
 //!   invalidates it before becoming visible.
 
 use super::first_key::FirstKey;
+use super::lookup::LOOKUPS_PER_WRITE;
 use super::page::ScanPage;
 use super::recent_writes::{KeySpan, TrackedWrites};
 use crate::BatchOperation;
@@ -38,7 +39,8 @@ pub(super) struct PageArea {
     /// The highest sequence number that a completed write with untracked keys may have.
     untracked_until: AtomicU64,
     has_pages: AtomicBool,
-    /// Number of point lookups that missed the cache since the last write to this shard.
+    /// Number of point lookups that missed the cache, less a charge for each write and for each page
+    /// that lookups have built.
     misses: AtomicUsize,
     state: Mutex<AreaState>,
 }
@@ -95,7 +97,7 @@ impl PageArea {
     /// caller must report each written key.
     pub(super) fn begin_write(&self, write: u64) -> bool {
         self.writing.fetch_add(1, Ordering::SeqCst);
-        self.misses.store(0, Ordering::Relaxed);
+        self.discount_misses(LOOKUPS_PER_WRITE);
         let is_tracked = self.has_pages();
         if is_tracked {
             // No page can be cached concurrently: the `writing` counter stays non-zero until every
@@ -115,6 +117,7 @@ impl PageArea {
 
     /// Records the keys that `change` writes and invalidates the cached pages that cover them.
     pub(super) fn track_change(&self, write: u64, change: BatchOperation<'_>) {
+        self.discount_misses(LOOKUPS_PER_WRITE);
         let state = &mut *self.state.lock();
         let is_first = state.writes.add(write, KeySpan::of(change));
         match change {
@@ -211,9 +214,15 @@ impl PageArea {
         found.into_iter().map(Option::<&Arc<ScanPage>>::cloned).collect()
     }
 
-    /// Increases the miss counter and returns its previous value.
+    /// Increases the miss counter and returns its new value.
     pub(super) fn count_misses(&self, keys: usize) -> usize {
-        self.misses.fetch_add(keys, Ordering::Relaxed)
+        self.misses.fetch_add(keys, Ordering::Relaxed).saturating_add(keys)
+    }
+
+    /// Decreases the miss counter. A concurrent change may be lost, which is harmless.
+    pub(super) fn discount_misses(&self, keys: usize) {
+        let misses = self.misses.load(Ordering::Relaxed);
+        self.misses.store(misses.saturating_sub(keys), Ordering::Relaxed);
     }
 
     /// Returns the cached page that covers key `at`. If there is none, returns the uncached range

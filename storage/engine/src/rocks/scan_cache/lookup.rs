@@ -3,7 +3,8 @@
 //! A RocksDB lookup incurs about eight consecutive CPU cache misses. A lookup in a cached page
 //! incurs about two, which overlap with those of other keys. However, building a page costs as much
 //! as tens of lookups, and the next write invalidates it. Lookups therefore create pages only for
-//! collections and indexes without recent writes, and only if the cache has spare capacity.
+//! collections and indexes in which misses far outnumber writes, and only if the cache has spare
+//! capacity.
 
 use super::ScanCache;
 use super::area::{PageArea, PageSearchResult};
@@ -14,12 +15,15 @@ use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Point lookups start to create cache pages only after this many cache misses with no write to the
-/// shard.
+/// Point lookups start to create cache pages only after this many cache misses that writes to the
+/// shard have not cancelled.
 pub(super) const QUIET_LOOKUPS: usize = 16_384;
 /// Point lookups build at most one cache page per this many misses. A page costs about 40 uncached
 /// lookups to build.
 pub(super) const LOOKUPS_PER_PAGE: usize = 128;
+
+/// Each write batch, and each key that it writes among cached pages, cancels this many misses.
+pub(super) const LOOKUPS_PER_WRITE: usize = 32;
 
 pub(in super::super) type UncachedRangeReader<'r> =
     dyn Fn(KeyRange<'_>, Direction, &mut EntryVisitor<'_>) -> EngineResult<()> + 'r;
@@ -74,10 +78,11 @@ impl PageLookup<'_> {
 
     /// Records cache misses. After enough misses, caches a page around the first key.
     pub(in super::super) fn record_misses(&self, keys: &[&[u8]], read: &UncachedRangeReader<'_>) {
-        let before = self.area.count_misses(keys.len());
-        let pages = |misses: usize| misses.saturating_sub(QUIET_LOOKUPS) / LOOKUPS_PER_PAGE;
+        if self.area.count_misses(keys.len()) < QUIET_LOOKUPS + LOOKUPS_PER_PAGE {
+            return;
+        }
+        self.area.discount_misses(LOOKUPS_PER_PAGE);
         if let Some(key) = keys.first().filter(|key| key.starts_with(&self.id.to_be_bytes()))
-            && pages(before.saturating_add(keys.len())) > pages(before)
             && self.area.accepts_snapshot(self.snapshot)
             && self.cache.has_spare_capacity()
         {

@@ -1,7 +1,7 @@
 //! Scan cache tests, including comparison with an uncached engine.
 
 use super::cached_scan::GapReader;
-use super::lookup::{LOOKUPS_PER_PAGE, QUIET_LOOKUPS};
+use super::lookup::{LOOKUPS_PER_PAGE, LOOKUPS_PER_WRITE, QUIET_LOOKUPS};
 use super::*;
 use crate::conformance::model::{Change, batch_of};
 use crate::rocks::{RocksEngine, RocksOptions, Store};
@@ -104,7 +104,7 @@ fn repeated_scan_is_served_from_cache() {
 }
 
 #[test]
-fn lookups_create_pages_only_without_writes() {
+fn lookups_create_pages_only_if_they_outnumber_writes() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4096);
     put_rows(&engine, 0..1000);
@@ -112,11 +112,16 @@ fn lookups_create_pages_only_without_writes() {
     let keys: Vec<_> = rows.iter().map(|row| key(IDS[0], &row.to_be_bytes())).collect();
     let expected: Vec<_> =
         rows.iter().map(|row| (*row < 1000).then(|| vec![*row as u8; 100])).collect();
-    for _ in 0..50 {
-        put_rows(&engine, 0..1);
-        assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
-    }
+    let look_up_between = |writes: usize| {
+        for _ in 0..50 {
+            (0..writes).for_each(|_| put_rows(&engine, 0..1));
+            assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
+        }
+    };
+    look_up_between(keys.len() / LOOKUPS_PER_WRITE + 1);
     assert_eq!(engine.store.pages.bytes(), 0);
+    look_up_between(1);
+    assert!(engine.store.pages.bytes() > 50_000);
     for _ in 0..2000 {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }

@@ -1,0 +1,163 @@
+//! Range scans that seek past long runs of tombstones.
+//!
+//! A queue deletes at the head of an index and scans from that head again. RocksDB steps over every
+//! tombstone until a compaction removes it, so each scan would be slower than the last. An iterator
+//! therefore gives up after a few tombstones. The scan then reads only the parts of its range that
+//! `empty_ranges` does not know to be empty, and records the runs that it finds there.
+
+#[cfg(test)]
+mod tests;
+
+use super::Store;
+use super::empty_ranges::KeyInterval;
+use super::errors::{skipped_too_many, to_engine_error};
+use super::read::{RocksSnapshot, successor};
+use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
+use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
+use std::ops::Bound;
+
+/// An iterator gives up after skipping this many consecutive tombstones and invisible versions,
+/// which costs about as much as creating a few iterators.
+pub(super) const SKIPPED_MAX: u64 = 64;
+/// The limit grows by this factor whenever a scan reaches it again, so that a scan over many runs
+/// needs few iterators.
+const LIMIT_GROWTH: u64 = 8;
+/// RocksDB's value for an iterator that never gives up.
+const NO_LIMIT: u64 = 0;
+
+/// How an iterator's pass over a range ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PassEnd {
+    /// The visitor stopped the scan.
+    Stopped,
+    Exhausted,
+    /// The iterator reached its limit of skipped entries.
+    Interrupted,
+}
+
+impl Store {
+    pub(super) fn scan(
+        &self,
+        snapshot: &RocksSnapshot<'_>,
+        space: Space,
+        range: KeyRange<'_>,
+        direction: Direction,
+        visit: &mut EntryVisitor<'_>,
+    ) -> EngineResult<()> {
+        if range.is_empty() {
+            return self.family(space).map(|_| ());
+        }
+        let scan = (space, direction);
+        let mut pass = |range: KeyRange<'_>, limit| {
+            let mut reads = ReadOptions::default();
+            reads.set_snapshot(snapshot);
+            reads.set_max_skippable_internal_keys(limit);
+            visit_all(self.iterator(reads, scan, range)?, direction, visit)
+        };
+        // Only copies of a whole key space have no upper bound.
+        let Some(to) = upper_key(range) else { return pass(range, NO_LIMIT).map(|_| ()) };
+        let (PassEnd::Interrupted, last) = pass(range, SKIPPED_MAX)? else { return Ok(()) };
+        let mut rest = KeyInterval { from: lower_key(range).unwrap_or_default(), to };
+        last.iter().for_each(|last| rest.start_after(last, direction));
+        let mut limit = SKIPPED_MAX;
+        loop {
+            let mut part = self.empty.next_part(scan, &mut rest, snapshot.sequence_number());
+            if part.is_empty() {
+                return Ok(());
+            }
+            let (end, last) = pass(part.as_range(), limit)?;
+            match end {
+                PassEnd::Stopped => return Ok(()),
+                // Close the hole that a key left between two empty ranges.
+                PassEnd::Exhausted if last.is_none() && !rest.is_empty() => self.probe(scan, &part),
+                PassEnd::Exhausted => {}
+                PassEnd::Interrupted => {
+                    last.iter().for_each(|last| part.start_after(last, direction));
+                    self.probe(scan, &part);
+                    limit = limit.saturating_mul(LIMIT_GROWTH);
+                    match direction {
+                        Direction::Forward => rest.from = part.from,
+                        Direction::Backward => rest.to = part.to,
+                    }
+                }
+            }
+        }
+    }
+
+    /// Finds the first live key of `keys` in the current state, and records the range before it as
+    /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
+    fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
+        let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
+        let entries = self.iterator(ReadOptions::default(), scan, keys.as_range());
+        let entries = entries.ok().filter(|entries| entries.status().is_ok());
+        // The iterator's state is no newer than this.
+        let since = self.db.latest_sequence_number();
+        self.empty.end_probe(scan.0, entries.as_ref().map(|entries| (since, entries.key())));
+    }
+
+    /// Returns an iterator that is positioned at the first entry of `range`, in scan order.
+    fn iterator(
+        &self,
+        mut reads: ReadOptions,
+        (space, direction): (Space, Direction),
+        range: KeyRange<'_>,
+    ) -> EngineResult<DBRawIteratorWithThreadMode<'_, DB>> {
+        // With bounds set, RocksDB stops at the end of the range and applies adaptive readahead to
+        // long forward scans.
+        if let Some(from) = lower_key(range) {
+            reads.set_iterate_lower_bound(from);
+        }
+        if let Some(to) = upper_key(range) {
+            reads.set_iterate_upper_bound(to);
+        }
+        let mut entries = self.db.raw_iterator_cf_opt(self.family(space)?, reads);
+        match direction {
+            Direction::Forward => entries.seek_to_first(),
+            Direction::Backward => entries.seek_to_last(),
+        }
+        Ok(entries)
+    }
+}
+
+/// Visits an iterator's entries. Also returns the last key after which the visitor continued.
+fn visit_all(
+    mut entries: DBRawIteratorWithThreadMode<'_, DB>,
+    direction: Direction,
+    visit: &mut EntryVisitor<'_>,
+) -> EngineResult<(PassEnd, Option<Vec<u8>>)> {
+    let mut last = None;
+    while let Some((key, value)) = entries.item() {
+        if visit(key, value).is_break() {
+            return Ok((PassEnd::Stopped, last));
+        }
+        key.clone_into(last.get_or_insert_default());
+        match direction {
+            Direction::Forward => entries.next(),
+            Direction::Backward => entries.prev(),
+        }
+    }
+    // An iterator also becomes invalid on error, so check its status.
+    match entries.status() {
+        Ok(()) => Ok((PassEnd::Exhausted, last)),
+        Err(error) if skipped_too_many(&error) => Ok((PassEnd::Interrupted, last)),
+        Err(error) => Err(to_engine_error(error)),
+    }
+}
+
+/// Returns the range's inclusive lower bound.
+fn lower_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
+    match range.lower {
+        Bound::Included(key) => Some(key.to_vec()),
+        Bound::Excluded(key) => Some(successor(key)),
+        Bound::Unbounded => None,
+    }
+}
+
+/// Returns the range's exclusive upper bound.
+fn upper_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
+    match range.upper {
+        Bound::Included(key) => Some(successor(key)),
+        Bound::Excluded(key) => Some(key.to_vec()),
+        Bound::Unbounded => None,
+    }
+}
