@@ -55,6 +55,7 @@ pub use planning::{
     BY_ID, COLLECTION_SCAN, COVERED, ChosenPlan, EXPRESS, EmptyResultReason, ExplainablePlan, Hint,
     IndexFilter, IndexFilters, NOTHING, PlanCache, PlanCacheEntry, PlanNode, PlanRequest,
     PlanShape, PlanShapeHash, RejectedPlan, StageRole, choose, choose_with, filter_for,
+    series_fields,
 };
 pub use query::{
     DocumentSource, FindOutput, ForeignPlanner, HitMetadata, IndexKeyOutputField, Query, QueryStep,
@@ -64,8 +65,8 @@ pub use replacement::{
 };
 pub use rules::DocumentRules;
 pub use scan::{
-    EntryUse, Hit, NaturalOrderLimit, OwnedHit, Scan, ScanAccess, SkippedPrefix, SortedPart,
-    VisitHit,
+    EntryUse, Hit, NaturalOrderLimit, OwnedHit, Scan, ScanAccess, SeriesScan, SkippedPrefix,
+    SortedPart, VisitHit,
 };
 pub use sequencer::{
     BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, RetryableWriteRecord,

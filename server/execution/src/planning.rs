@@ -10,6 +10,7 @@ mod plan_cache;
 mod plan_shape;
 mod rejected;
 mod statistics;
+mod time_series;
 
 pub use explain::{
     BY_ID, COVERED, EmptyResultReason, ExplainablePlan, NOTHING, PlanNode, StageRole,
@@ -19,6 +20,7 @@ pub use plan_cache::{PlanCache, PlanCacheEntry};
 pub use plan_shape::{PlanShape, PlanShapeHash};
 pub use quire_query::plan::Hint;
 pub use rejected::RejectedPlan;
+pub use time_series::series_fields;
 
 use crate::collection_cache::indexes_of;
 use crate::{EntryUse, NaturalOrderLimit, QueryWorkStats, ScanAccess, SortedPart};
@@ -30,12 +32,14 @@ use quire_query::NeededFields;
 use quire_query::filter::Filter;
 use quire_query::plan::{
     AccessPath as Planned, IndexDescription, IndexScan, IndexStatistics, MergedScan, PlanOptions,
+    SeriesReduction,
 };
 use quire_query::sort::SortPattern;
 use rejected::RetainedPlannerInput;
 use statistics::StoredStatistics;
 use std::cell::OnceCell;
 use std::sync::Arc;
+use time_series::SeriesQuery;
 
 /// Planner options other than the filter and sort.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,6 +60,8 @@ pub struct PlanRequest<'a> {
     /// An array of index names and key patterns that restricts the usable indexes. Overrides hints
     /// and index filters.
     pub allowed: Option<RawDoc<'a>>,
+    /// The measurements of a time series that the query needs, if it does not need all matches.
+    pub reduction: Option<&'a SeriesReduction>,
 }
 
 #[derive(Debug)]
@@ -218,7 +224,18 @@ pub fn choose_with(
         numbers: numbers.as_ref().map(|numbers| numbers as &dyn IndexStatistics),
         sort_order: sort.order(),
     };
-    let plan = quire_query::plan::choose(filter, Some(order), &indexes.descriptions, &options)?;
+    let mut plan = quire_query::plan::choose(filter, Some(order), &indexes.descriptions, &options)?;
+    let series = series_fields(collection).map(|fields| SeriesQuery {
+        fields,
+        filter,
+        sort: order,
+        request: plan_request,
+    });
+    if let (Some(series), Some(numbers), None) = (&series, &numbers, hint)
+        && is_free
+    {
+        plan = series.cheaper_plan(plan, &indexes, numbers)?;
+    }
     let key_filter = plan.key_filter(filter, &indexes.descriptions, options.clustered)?;
     let mut access = match plan.access {
         Planned::Rows { backwards, by_id: false }
@@ -231,6 +248,9 @@ pub fn choose_with(
         }
         _ => access(&plan.access, &indexes),
     };
+    if let (Some(series), Planned::Rows { backwards, .. }) = (&series, &plan.access) {
+        access = ScanAccess::Series(Arc::new(series.scan(collection, *backwards)));
+    }
     if let ScanAccess::Index { key_filter: planner_input, entry_use, pins_snapshot, .. } =
         &mut access
     {

@@ -13,6 +13,7 @@ mod multi_range;
 mod natural;
 mod ranges;
 mod seek_policy;
+mod series;
 mod skip;
 mod sort_merge;
 mod step;
@@ -21,6 +22,7 @@ mod target;
 pub use access::{NaturalOrderLimit, ScanAccess};
 pub use count_distinct::EntryUse;
 pub(crate) use interruptible::scan_index_ranges;
+pub use series::SeriesScan;
 pub use skip::SkippedPrefix;
 pub use sort_merge::SortedPart;
 pub(crate) use target::find_again;
@@ -330,6 +332,7 @@ impl Scan {
                     let skipped = &mut self.skipped;
                     walk.skip_then_scan(ranges, skipped, *entry_use, &mut self.range, visit)?
                 }
+                ScanLeaf::Series(series) => series.run(&mut walk, visit)?,
                 ScanLeaf::FastCount => walk.fast_count(visit)?,
                 ScanLeaf::Merged { parts, direction } => {
                     let merge = match self.merge.take() {

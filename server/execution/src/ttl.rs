@@ -1,9 +1,11 @@
 //! TTL indexes: deletes expired documents.
 //!
 //! Scans each TTL index for expired dates, then rechecks each row, because a pending write may have
-//! changed its date. An array expires at its earliest date. Clustered collections expire by `_id`.
+//! changed its date. An array expires at its earliest date. Clustered collections expire by `_id`,
+//! and time series by the time in their row keys.
 
 mod clustered;
+mod time_series;
 
 use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::wait::yield_now;
@@ -48,6 +50,9 @@ async fn delete_expired_in(
 ) -> Result<u64> {
     let mut deleted =
         clustered::delete_expired(sequencer, collection.id, now_millis, watch).await?;
+    let measurements =
+        time_series::delete_expired(sequencer, collection, now_millis, watch).await?;
+    deleted = deleted.saturating_add(measurements);
     for index in collection.indexes.iter().filter(|index| is_expiring(index)) {
         let pass = Pass { sequencer, collection: collection.id, index: index.id, now_millis };
         deleted = deleted.saturating_add(pass.run(watch).await?);

@@ -9,29 +9,36 @@
 //!  stored               ▓ a900     ░   ░     a block, then newer single entries
 //! ```
 //!
+//! Rows are keyed by series and time ([`MeasurementKey`]), and a block never spans two series. The
+//! newest rows of each series therefore stay single entries until they fill a block, however the
+//! series interleave. A block of rows also has a summary ([`quire_keys::BlockSummary`]).
+//!
 //! No other key is stored within a block's key range. A write into that range rewrites the block,
 //! and a read finds an entry by seeking to the next stored key.
 //!
 //! Write batches are compressed just before they reach the storage engine, and reads are expanded
-//! as they leave it, so other code never sees blocks. That includes the copy-on-write code
+//! as they leave it, so only time series scans see blocks. That includes the copy-on-write code
 //! ([`crate::layers`]), so named snapshots stay compressed. Block boundaries depend on batching and
 //! may differ between members; the logical contents do not.
 
 mod columns;
 mod encoding;
+mod projection;
 mod reader;
 mod scaled_doubles;
 #[cfg(test)]
 mod tests;
 mod writer;
 
-pub(crate) use encoding::DecodedBlockCache;
+pub(crate) use encoding::{BlockHeader, ColumnBlock, DecodedBlockCache};
+pub use projection::FieldTest;
 pub(crate) use reader::{ColumnBlockReader, StoredKeys};
 pub(crate) use writer::compress_batch;
 
 use crate::codec::MalformedRecord;
 use crate::layers::KeyLayer;
 use quire_engine::{EngineError, Space};
+use quire_keys::{MeasurementKey, skip_value};
 use std::collections::BTreeSet;
 
 pub(crate) type BlockLayers = BTreeSet<KeyLayer>;
@@ -42,7 +49,7 @@ const BLOCK_MARKER: u8 = 0x40;
 
 type KeyValue<'a> = (&'a [u8], &'a [u8]);
 
-fn is_block(value: &[u8]) -> bool {
+pub(crate) fn is_block(value: &[u8]) -> bool {
     value.first() == Some(&BLOCK_MARKER)
 }
 
@@ -52,7 +59,22 @@ fn block_layer(block_layers: &BlockLayers, space: Space, key: &[u8]) -> Option<K
     block_layers.contains(&layer).then_some(layer)
 }
 
-fn corrupt_block(key: &[u8], why: MalformedRecord) -> EngineError {
+/// Returns the prefix of `key` that all entries of its block must share: the series of a row, or
+/// the first field of an entry in a compound index, which is usually the meta field.
+fn partition(layer: KeyLayer, key: &[u8]) -> &[u8] {
+    const ID_BYTES: usize = size_of::<u32>();
+    let end = match layer {
+        KeyLayer::Rows(_) => key.len().checked_sub(MeasurementKey::SUFFIX_BYTES),
+        KeyLayer::Entries(_) => {
+            let first_field = key.get(ID_BYTES..).and_then(skip_value);
+            let end = first_field.map(|bytes| ID_BYTES + bytes);
+            end.filter(|end| end + MeasurementKey::BYTES < key.len())
+        }
+    };
+    key.get(..end.unwrap_or(0).max(ID_BYTES)).unwrap_or(key)
+}
+
+pub(crate) fn corrupt_block(key: &[u8], why: MalformedRecord) -> EngineError {
     EngineError::Corruption(format!(
         "corrupt block of columnar data ending at key {key:02x?}: {why}"
     ))

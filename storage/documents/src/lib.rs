@@ -34,6 +34,7 @@ pub use catalog::{
     IndexUses, InsertionOrderState, Layout, NamedSnapshot, NextIds, SnapshotCollection, TimeSeries,
     id_row_key,
 };
+pub use column_blocks::FieldTest;
 pub use counts::CollectionCounts;
 pub use effect::{
     CollectionName, DiffOnlyThreshold, Effect, Effects, EntryNames, ForkedCollection,
@@ -46,7 +47,9 @@ pub use namespace::{
     DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
 };
 pub use open::OpenError;
-pub use read::{IndexEntry, ReadView, SessionRecord, VisitEntry, VisitRow, VisitSkipped};
+pub use read::{
+    IndexEntry, Measurements, ReadView, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
+};
 pub use row::Row;
 pub use row_reference::{insertion_timestamp_at, resume_position_after};
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
@@ -54,5 +57,8 @@ pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};
 
 pub use quire_engine::{Direction, EngineError, EngineStats};
-pub use quire_keys::{FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, Range, encode_field};
+pub use quire_keys::{
+    BlockSummary, FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, MeasurementKey, PathSummary, Range,
+    encode_field,
+};
 pub use quire_text::{TextError, TextRules};

@@ -133,8 +133,10 @@ impl Documents {
         // Holding the lock keeps catalog changes from being written, so the storage snapshot
         // matches the catalog.
         let reader = visible.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
+        let has_blocks = !visible.catalog.column_block_layers().is_empty();
+        let stored = has_blocks.then(|| Arc::clone(&reader));
         let reader = self.logical_reader(StoredKeys::Snapshot(reader), &visible.catalog);
-        ReadView::new(reader, Arc::clone(&visible.catalog))
+        ReadView::new(reader, Arc::clone(&visible.catalog)).with_stored(stored)
     }
 
     /// Returns a view that reads the latest data on each call, with the current catalog. It is

@@ -3,8 +3,10 @@
 //! Scans use callbacks, so a view borrows nothing from the engine and can be stored, cloned and
 //! sent between threads.
 
+mod measurements;
 mod sessions;
 
+pub use measurements::Measurements;
 pub use sessions::SessionRecord;
 
 use crate::CollectionId;
@@ -26,6 +28,9 @@ use std::sync::Arc;
 pub struct ReadView {
     reader: Arc<dyn Read>,
     catalog: Arc<Catalog>,
+    /// The engine snapshot below `reader`, which does not expand column blocks. Set only if the
+    /// store has time series and the view adds no uncommitted changes.
+    stored: Option<Arc<dyn Read>>,
 }
 
 pub type VisitRow<'v> = dyn FnMut(&[u8], Row<'_>) -> ControlFlow<()> + 'v;
@@ -50,7 +55,11 @@ pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
 impl ReadView {
     pub(crate) fn new(reader: Arc<dyn Read>, catalog: Arc<Catalog>) -> ReadView {
-        ReadView { reader, catalog }
+        ReadView { reader, catalog, stored: None }
+    }
+
+    pub(crate) fn with_stored(self, stored: Option<Arc<dyn Read>>) -> ReadView {
+        ReadView { stored, ..self }
     }
 
     pub fn catalog(&self) -> &Arc<Catalog> {

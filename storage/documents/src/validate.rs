@@ -276,6 +276,13 @@ fn check_row(
     if !is_document(row.doc.as_bytes()) {
         report.add(None, format!("row {} is not valid BSON", abbreviated(row_key)));
     }
+    if let Some(series) = collection.time_series()
+        && quire_keys::MeasurementKey::decode(row_key).map(|key| key.time)
+            != Some(series.row_key(row.doc, row.inserted_at).time)
+    {
+        let key = abbreviated(row_key);
+        report.add(None, format!("the time of measurement {key} does not match its storage key"));
+    }
     let by_id = collection.layout == crate::Layout::ById;
     if by_id && collection.row_key(row.doc, row.revision) != row_key {
         report.add(

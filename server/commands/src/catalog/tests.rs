@@ -7,3 +7,4 @@ mod maintenance;
 mod rename_and_coll_mod;
 mod stats;
 mod time_series;
+mod time_series_scans;

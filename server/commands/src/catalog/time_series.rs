@@ -1,6 +1,6 @@
 //! Validation and normalisation of the `timeseries` collection option.
 //!
-//! Quire stores each measurement as a row, so the bucket span does not affect storage. It is stored
+//! Quire fills column blocks by size, so the bucket span does not affect storage. It is stored
 //! anyway, because clients read it back and `collMod` restricts changes to it.
 
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};

@@ -24,10 +24,11 @@ use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{
-    BY_ID, COVERED, FindOutput, Hint, PlanNode, PlanRequest, choose_with, filter_for,
+    BY_ID, COVERED, FindOutput, Hint, PlanNode, PlanRequest, choose_with, filter_for, series_fields,
 };
 use quire_query::filter::Filter;
 use quire_query::pipeline::Pipeline;
+use quire_query::plan::SeriesReduction;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, MetadataKind, NeededFields};
@@ -158,7 +159,12 @@ pub fn prepare(
     let shows_rows = request.return_key || request.show_record_id || needs_scan_metadata(constants);
     let add_output_node = projection.as_ref().filter(|_| !shows_rows && !request.tailable);
     let needed = add_output_node.and_then(|shown| NeededFields::of_find(shown, &filter, &sort));
+    let series = series_fields(collection).filter(|_| !needs_scan_metadata(constants));
+    let reduction = series.zip(request.limit).and_then(|(fields, limit)| {
+        SeriesReduction::of_top(fields, sort.fields(), limit.saturating_add(request.skip))
+    });
     let plan_request = PlanRequest {
+        reduction: reduction.as_ref(),
         hint: hint.as_ref(),
         min: request.min,
         max: request.max,

@@ -11,7 +11,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
     COLLECTION_SCAN, ChosenPlan, DocumentSource, EmptyResultReason, ExplainablePlan,
     GeneratedDocuments, Hint, HitMetadata, IndexKeyOutputField, NOTHING, PlanNode, PlanRequest,
-    PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for,
+    PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for, series_fields,
 };
 use quire_oplog::change_streams::{ChangeStream, LargeEvents};
 use quire_query::filter::Filter;
@@ -344,7 +344,10 @@ fn prepare_parsed(
         ResultKind::Number => NeededFields::of_filter(&filter),
         ResultKind::Values(path) => NeededFields::of_path(path, &filter),
     };
-    let plan_request = PlanRequest { wanted, needed: needed.as_ref(), ..plan_request };
+    let series = series_fields(collection).filter(|_| !needs_scan_metadata(constants));
+    let reduction = series.and_then(|fields| front.series_reduction(&rest, fields));
+    let (needed, reduction) = (needed.as_ref(), reduction.as_ref());
+    let plan_request = PlanRequest { wanted, needed, reduction, ..plan_request };
     let mut choice = choose_with(collection, &filter, sort, plan_request)?;
     let distinct = match result_kind {
         _ if needs_scan_metadata(constants) => None,
@@ -354,7 +357,7 @@ fn prepare_parsed(
         ResultKind::Documents | ResultKind::Number => front.for_distinct_scan(&rest),
     };
     if let Some((request, pipeline)) = distinct
-        && choice.use_distinct_scan(&filter, &request, needed.as_ref())
+        && choice.use_distinct_scan(&filter, &request, needed)
     {
         return Ok(PreparedQuery::over(collection, choice, &filter, pipeline, constants));
     }

@@ -38,21 +38,23 @@ pub struct SingleBucket<'a> {
     /// The measurement's time, rounded down to a second. This is a valid bucket start time for
     /// every granularity, which matters because `collMod` can change the granularity.
     start_seconds: i64,
-    row_key: [u8; 8],
+    /// The insertion timestamp, with which every row key of a time series ends.
+    inserted_at: [u8; 8],
 }
 
 impl<'a> SingleBucket<'a> {
+    /// `row_key` may be reduced to its last eight bytes.
     pub fn new(
         series: TimeSeries<'a>,
         row_key: &[u8],
         measurement: RawDoc<'a>,
     ) -> Result<SingleBucket<'a>> {
-        match (measurement.get(series.time_field), <[u8; 8]>::try_from(row_key)) {
-            (Some(RawValue::DateTime(millis)), Ok(row_key)) => Ok(SingleBucket {
+        match (measurement.get(series.time_field), row_key.last_chunk()) {
+            (Some(RawValue::DateTime(millis)), Some(&inserted_at)) => Ok(SingleBucket {
                 series,
                 measurement,
                 start_seconds: millis.div_euclid(1000),
-                row_key,
+                inserted_at,
             }),
             _ => Err(CommandError::new(
                 Code::DataCorruptionDetected,
@@ -70,7 +72,7 @@ impl<'a> SingleBucket<'a> {
         let mut bytes = [0; 12];
         let (time, number) = bytes.split_at_mut(4);
         time.copy_from_slice(&[a, b, c, d]);
-        number.copy_from_slice(&self.row_key);
+        number.copy_from_slice(&self.inserted_at);
         ObjectId::from_bytes(bytes)
     }
 

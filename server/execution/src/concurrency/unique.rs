@@ -224,7 +224,10 @@ impl PreparedChange {
     ) -> (AcceptedChange, Effect) {
         let row_key: Arc<[u8]> = match self.row_key {
             Some(row_key) => row_key.into(),
-            None => revision.0.to_be_bytes().into(),
+            None => {
+                let doc = self.doc.as_ref().map_or(RawDoc::EMPTY, |doc| doc.as_raw());
+                collection.row_key(doc, revision).into()
+            }
         };
         let seen_bytes = self.seen_bytes;
         let doc_bytes = self.doc.as_ref().map_or(0, |doc| doc.as_bytes().len());

@@ -2,6 +2,7 @@
 
 use super::count_distinct::EntryUse;
 use super::natural::InsertionOrderScan;
+use super::series::SeriesScan;
 use super::sort_merge::SortedPart;
 use quire_documents::{Collection, Direction, Index, InsertionOrderState, Range};
 use quire_query::plan::{KeyChecks, KeyFilter};
@@ -50,6 +51,8 @@ pub enum ScanAccess {
     /// Index intersection: the rows present in all of these ranges, each of which covers a single
     /// index key.
     Intersection(Vec<SortedPart>),
+    /// The collection scan of a time series.
+    Series(Arc<SeriesScan>),
     /// Answers a count from the collection's stored document count, without scanning.
     FastCount,
     /// Runs each branch in turn and removes duplicate documents.
@@ -100,6 +103,7 @@ pub(super) enum ScanLeaf {
         direction: Direction,
         entry_use: EntryUse,
     },
+    Series(Arc<SeriesScan>),
     FastCount,
     Merged {
         parts: Arc<[SortedPart]>,
@@ -157,6 +161,7 @@ impl ScanLeaf {
             | ScanLeaf::Rest { .. }
             | ScanLeaf::Merged { .. }
             | ScanLeaf::Intersection(_)
+            | ScanLeaf::Series(_)
             | ScanLeaf::FastCount => 1,
             ScanLeaf::Lookups { row_keys } => row_keys.len(),
         }
@@ -233,6 +238,7 @@ impl ScanAccess {
                     ScanLeaf::Index { index, ranges, checks, key_filter, direction, entry_use };
                 (vec![leaf], repeats)
             }
+            ScanAccess::Series(series) => (vec![ScanLeaf::Series(series)], false),
             ScanAccess::FastCount => (vec![ScanLeaf::FastCount], false),
             ScanAccess::Merged { parts, direction, repeats } => {
                 (vec![ScanLeaf::Merged { parts: parts.into(), direction }], repeats)

@@ -43,7 +43,7 @@ pub(crate) fn scan_index_ranges(
     status
 }
 
-fn check_interrupt(status: &mut Result<()>) -> ControlFlow<()> {
+pub(super) fn check_interrupt(status: &mut Result<()>) -> ControlFlow<()> {
     *status = checkpoint();
     if status.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
 }

@@ -87,6 +87,7 @@ impl<'w> RowSubset<'w> {
             | ScanLeaf::Index { .. }
             | ScanLeaf::Merged { .. }
             | ScanLeaf::Intersection(_)
+            | ScanLeaf::Series(_)
             | ScanLeaf::FastCount => RowSubset::All,
         }
     }

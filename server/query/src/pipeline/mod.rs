@@ -50,6 +50,7 @@ mod row_queue;
 mod run;
 mod sample;
 mod security_barrier;
+mod series_reduction;
 mod set_window_fields;
 mod sort;
 mod sort_key;

@@ -29,6 +29,7 @@ mod predicates;
 mod ranges;
 mod scan;
 mod text;
+mod time_series;
 mod wildcard;
 
 pub use choose::{candidates, choose};
@@ -40,6 +41,7 @@ pub use hint::Hint;
 pub use key_checks::KeyChecks;
 pub use key_filter::KeyFilter;
 pub use needed_fields::NeededFields;
+pub use time_series::{BlockMatch, SeriesFields, SeriesReduction, time_range};
 
 use interval::Intervals;
 use quire_bson::{DocBuf, RawDoc};

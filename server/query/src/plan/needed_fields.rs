@@ -96,6 +96,12 @@ impl NeededFields {
         NeededFields::of(&fields, below, filter)
     }
 
+    /// Returns whether the query reads a top-level field or any of its subfields.
+    pub fn has_field(&self, name: &[u8]) -> bool {
+        let mut rests = self.paths().filter_map(|path| path.as_bytes().strip_prefix(name));
+        rests.any(|rest| matches!(rest.first(), None | Some(b'.')))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.paths.is_empty()
     }

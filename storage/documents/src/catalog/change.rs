@@ -178,6 +178,9 @@ impl Catalog {
         }
         let storage = match layout {
             Layout::ById => Some(IndexStorage::Rows),
+            Layout::ByRevision if TimeSeries::of(options.as_raw()).is_some() => {
+                Some(IndexStorage::NotStored)
+            }
             Layout::ByRevision => Some(IndexStorage::Entries),
             Layout::View => None,
         };

@@ -165,7 +165,10 @@ impl Collection {
     pub fn row_key(&self, doc: RawDoc<'_>, revision: Timestamp) -> Vec<u8> {
         match self.layout {
             Layout::ById | Layout::View => id_row_key(doc.get("_id").unwrap_or(RawValue::Null)),
-            Layout::ByRevision => revision.0.to_be_bytes().to_vec(),
+            Layout::ByRevision => match self.time_series() {
+                Some(series) => series.row_key(doc, revision).encode(),
+                None => revision.0.to_be_bytes().to_vec(),
+            },
         }
     }
 }

@@ -19,7 +19,7 @@ pub enum IndexStorage {
     Rows,
     Entries,
     /// The index has no entries, because its type is not supported
-    /// ([`quire_keys::IndexKind::Unknown`]).
+    /// ([`quire_keys::IndexKind::Unknown`]) or it is the internal index of a time series.
     NotStored,
 }
 

@@ -1,9 +1,12 @@
 //! Time series options in the catalog.
 //!
-//! A time series collection stores rows in insertion order. Measurements may share an `_id`, so
-//! there is no `_id` index. An internal index on the time field drives expiry.
+//! A time series collection stores rows by series and time. Measurements may share an `_id`, so
+//! there is no `_id` index. In its place is an internal index on the time field, which records the
+//! expiry and has no entries.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_keys::MeasurementKey;
+use quire_log::Timestamp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeSeries<'a> {
@@ -22,6 +25,21 @@ impl<'a> TimeSeries<'a> {
         let time_field = series.get("timeField").and_then(RawValue::as_str)?;
         let meta_field = series.get("metaField").and_then(RawValue::as_str);
         Some(TimeSeries { time_field, meta_field })
+    }
+
+    /// Returns the row key of a new measurement. Inserts reject a measurement without a date, so
+    /// its position does not matter.
+    pub(crate) fn row_key(self, doc: RawDoc<'_>, inserted_at: Timestamp) -> MeasurementKey {
+        let meta = self.meta_field.and_then(|name| doc.find(name));
+        // The top bit is clear, because an index entry's row key must not start with 0xFF.
+        let series = meta.map_or(0, |meta| {
+            crc32c::crc32c_append(u32::from(meta.tag()), meta.value_bytes()) >> 1
+        });
+        let time = match doc.get(self.time_field) {
+            Some(RawValue::DateTime(millis)) => millis,
+            _ => i64::MIN,
+        };
+        MeasurementKey { series, time, inserted_at: inserted_at.0 }
     }
 
     /// Returns the specification of the internal time index. `expire_after` is the collection's

@@ -14,6 +14,7 @@
 //! - For a column that is not constant: the minimum delta (u8), then each delta's excess over that
 //!   minimum, packed low bits first.
 
+use super::projection::{ColumnProjection, FieldTest};
 use super::scaled_doubles;
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
@@ -72,29 +73,38 @@ struct Column<'a> {
 }
 
 impl Column<'_> {
-    fn step(&self, number: usize) -> u8 {
-        let begin = number * self.bits;
-        let byte = |offset: usize| self.steps.get(offset).copied().unwrap_or(0);
-        let held = u16::from_le_bytes([byte(begin / 8), byte(begin / 8 + 1)]) >> (begin % 8);
-        let above = held & ((1_u16 << self.bits) - 1);
-        self.least.wrapping_add(above as u8)
+    /// Writes the column's byte in each entry after the first, where it is `value`.
+    fn fill<'o>(&self, mut value: u8, slots: impl Iterator<Item = &'o mut u8>) {
+        let (mut held, mut held_bits, mut steps) = (0_u32, 0, self.steps.iter());
+        let mask = (1_u32 << self.bits) - 1;
+        for slot in slots {
+            if held_bits < self.bits {
+                held |= u32::from(steps.next().copied().unwrap_or(0)) << held_bits;
+                held_bits += 8;
+            }
+            value = value.wrapping_add(self.least).wrapping_add((held & mask) as u8);
+            held >>= self.bits;
+            held_bits -= self.bits;
+            *slot = value;
+        }
     }
 }
 
-/// Decodes fixed-length entries and appends them to `out`. `length` must not be zero.
+/// Decodes `count` entries of `length` bytes, which must not be zero, and appends them to `out`. If
+/// `fields` is given, the entries are rows, and other fields are left out where possible. Returns
+/// the length of a decoded entry.
 pub(super) fn read(
     input: &mut BinaryReader<'_>,
-    length: usize,
+    (key_bytes, length): (usize, usize),
     count: usize,
+    fields: Option<&FieldTest<'_>>,
     out: &mut Vec<u8>,
-) -> Result<(), MalformedRecord> {
+) -> Result<usize, MalformedRecord> {
     let mut scaled = Vec::new();
     for _ in 0..input.count(2)? {
         scaled.push((input.len()?, input.u8()?));
     }
-    let begin = out.len();
-    out.reserve(length * count);
-    out.extend_from_slice(input.raw(length)?);
+    let first = input.raw(length)?;
     let steps = count.saturating_sub(1);
     let mut columns = Vec::new();
     if steps > 0 {
@@ -102,21 +112,33 @@ pub(super) fn read(
             columns.extend(read_column(input, offset, steps)?);
         }
     }
-    for number in 0..steps {
-        let before = out.len() - length;
-        out.extend_from_within(before..);
-        for column in &columns {
-            if let Some(byte) = out.get_mut(before + length + column.offset) {
-                *byte = byte.wrapping_add(column.step(number));
-            }
+    let varies = |bytes: std::ops::Range<usize>| {
+        let next = columns.partition_point(|column| column.offset < bytes.start);
+        columns.get(next).is_some_and(|column| column.offset < bytes.end)
+    };
+    let projection = fields
+        .and_then(|fields| ColumnProjection::of_fields((first, key_bytes), varies, fields))
+        .unwrap_or_else(|| ColumnProjection::whole(first));
+    let (begin, length) = (out.len(), projection.first.len());
+    out.reserve(length * count);
+    (0..count).for_each(|_| out.extend_from_slice(&projection.first));
+    let entries = &mut out[begin..];
+    let mut offset_of = projection.offsets();
+    for column in &columns {
+        let Some(offset) = offset_of(column.offset) else { continue };
+        let mut slots = entries.iter_mut().skip(offset).step_by(length);
+        if let Some(&mut value) = slots.next() {
+            column.fill(value, slots);
         }
     }
-    for entry in out[begin..].chunks_exact_mut(length) {
-        for (begin, digits) in &scaled {
-            scaled_doubles::restore(entry, *begin, *digits)?;
+    let mut offset_of = projection.offsets();
+    for (begin, digits) in scaled {
+        let Some(begin) = offset_of(begin) else { continue };
+        for entry in entries.chunks_exact_mut(length) {
+            scaled_doubles::restore(entry, begin, digits)?;
         }
     }
-    Ok(())
+    Ok(length)
 }
 
 fn read_column<'a>(

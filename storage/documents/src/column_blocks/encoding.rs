@@ -8,14 +8,19 @@
 //! |---|---|
 //! | u8 | the marker 0x40 |
 //! | `bytes` | the first key, readable without decoding the block |
+//! | `bytes` | the three documents of a [`BlockSummary`], or nothing |
 //! | `len`, `len` | the number of entries and the number of groups |
 //! | `len` per entry | the entry's group, if there are several |
 //! | per group | key length, value length, and the entries encoded by [`columns`] |
 
+use super::projection::FieldTest;
 use super::{BLOCK_MARKER, KeyValue, columns, corrupt_block};
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
+use crate::row::Row;
 use parking_lot::Mutex;
+use quire_bson::RawDoc;
 use quire_engine::EngineResult;
+use quire_keys::BlockSummary;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -23,10 +28,11 @@ use std::sync::Arc;
 const ENTRIES_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 4 << 20;
 
-const RECENT_MAX: usize = 16;
+/// The size of the cache of decoded blocks. A scan of an index on the time field alternates between
+/// the blocks of all series.
+const CACHE_BYTES_MAX: usize = 32 << 20;
 
-pub(super) struct ColumnBlock {
-    stored: Vec<u8>,
+pub(crate) struct ColumnBlock {
     /// Each entry's key followed by its value. Entries with the same key length and value length
     /// are stored together.
     bytes: Vec<u8>,
@@ -46,6 +52,10 @@ impl ColumnBlock {
         let mut out = BinaryWriter::default();
         out.u8(BLOCK_MARKER);
         out.bytes(entries.first().map(|(key, _)| *key).unwrap_or_default());
+        let rows = entries.iter().map(|(_, value)| Some(Row::decode(value)?.doc));
+        let summary = rows.collect::<Option<Vec<_>>>().and_then(|rows| BlockSummary::build(&rows));
+        let summary: Vec<&[u8]> = summary.iter().flatten().map(|doc| doc.as_bytes()).collect();
+        out.bytes(&summary.concat());
         out.len(entries.len());
         out.len(shapes.len());
         if shapes.len() > 1 {
@@ -62,8 +72,16 @@ impl ColumnBlock {
     }
 
     pub(super) fn decode(stored: &[u8]) -> Result<ColumnBlock, MalformedRecord> {
+        ColumnBlock::decode_fields(stored, None)
+    }
+
+    /// Decodes a block. If `fields` is given, documents may lack the fields that it rejects.
+    pub(crate) fn decode_fields(
+        stored: &[u8],
+        fields: Option<&FieldTest<'_>>,
+    ) -> Result<ColumnBlock, MalformedRecord> {
         let mut input = BinaryReader::new(stored);
-        read_first_key(&mut input)?;
+        BlockHeader::read_from(&mut input)?;
         let (entries, shapes) = (input.len()?, input.count(2)?);
         if !(1..=ENTRIES_MAX).contains(&entries) || !(1..=entries).contains(&shapes) {
             return Err(MalformedRecord::Number);
@@ -86,8 +104,9 @@ impl ColumnBlock {
             if count == 0 || each == 0 || all > BYTES_MAX {
                 return Err(MalformedRecord::Number);
             }
-            next.push((bytes.len(), key_bytes, value_bytes));
-            columns::read(&mut input, each, count, &mut bytes)?;
+            let begin = bytes.len();
+            let each = columns::read(&mut input, (key_bytes, each), count, fields, &mut bytes)?;
+            next.push((begin, key_bytes, each - key_bytes));
         }
         input.end()?;
         let mut spans = Vec::with_capacity(entries);
@@ -96,14 +115,14 @@ impl ColumnBlock {
             spans.push(*span);
             span.0 += span.1 + span.2;
         }
-        Ok(ColumnBlock { stored: stored.to_vec(), bytes, spans })
+        Ok(ColumnBlock { bytes, spans })
     }
 
     pub(super) fn len(&self) -> usize {
         self.spans.len()
     }
 
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = KeyValue<'_>> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = KeyValue<'_>> {
         self.spans.iter().map(|span| self.at(span))
     }
 
@@ -121,38 +140,78 @@ impl ColumnBlock {
 
 /// Returns the first key of an encoded block.
 pub(super) fn first_key(stored: &[u8]) -> Result<&[u8], MalformedRecord> {
-    read_first_key(&mut BinaryReader::new(stored))
+    BlockHeader::read(stored).map(|header| header.first_key)
 }
 
-fn read_first_key<'a>(input: &mut BinaryReader<'a>) -> Result<&'a [u8], MalformedRecord> {
-    match input.u8()? {
-        BLOCK_MARKER => input.bytes(),
-        other => Err(MalformedRecord::Format(other)),
+/// The parts of a block that are readable without decoding its entries.
+pub(crate) struct BlockHeader<'a> {
+    pub(crate) first_key: &'a [u8],
+    summary: &'a [u8],
+}
+
+impl<'a> BlockHeader<'a> {
+    pub(crate) fn read(stored: &'a [u8]) -> Result<BlockHeader<'a>, MalformedRecord> {
+        BlockHeader::read_from(&mut BinaryReader::new(stored))
+    }
+
+    fn read_from(input: &mut BinaryReader<'a>) -> Result<BlockHeader<'a>, MalformedRecord> {
+        match input.u8()? {
+            BLOCK_MARKER => Ok(BlockHeader { first_key: input.bytes()?, summary: input.bytes()? }),
+            other => Err(MalformedRecord::Format(other)),
+        }
+    }
+
+    pub(crate) fn summary(&self) -> Result<Option<BlockSummary<'a>>, MalformedRecord> {
+        if self.summary.is_empty() {
+            return Ok(None);
+        }
+        let mut input = BinaryReader::new(self.summary);
+        let mut doc = || input.doc_bytes().map(RawDoc::from_validated);
+        Ok(Some(BlockSummary { constants: doc()?, min: doc()?, max: doc()? }))
     }
 }
 
-/// A cache of recently decoded blocks, since point lookups often hit the same block.
+/// A first-in, first-out cache of decoded blocks, since point lookups often hit the same block.
 #[derive(Default)]
-pub(crate) struct DecodedBlockCache(Mutex<VecDeque<Arc<ColumnBlock>>>);
+pub(crate) struct DecodedBlockCache(Mutex<CachedBlocks>);
+
+#[derive(Default)]
+struct CachedBlocks {
+    /// The latest version of each block that was read, by storage key, with its encoded bytes.
+    blocks: BTreeMap<Vec<u8>, Arc<CachedBlock>>,
+    /// The key and size of each block added, oldest first, including those replaced since.
+    added: VecDeque<(Vec<u8>, usize)>,
+    bytes: usize,
+}
+
+type CachedBlock = (Vec<u8>, Arc<ColumnBlock>);
 
 impl DecodedBlockCache {
-    /// Returns the decoded block. Cached blocks are looked up by their full encoded bytes, so a
+    /// Returns the decoded block. A cached block is used only if its encoded bytes are equal, so a
     /// cache hit is correct for any snapshot.
     pub(super) fn get_or_decode(
         &self,
         key: &[u8],
         stored: &[u8],
     ) -> EngineResult<Arc<ColumnBlock>> {
-        let cached = self.0.lock().iter().find(|block| block.stored == stored).cloned();
-        if let Some(cached) = cached {
-            return Ok(cached);
+        let cached = self.0.lock().blocks.get(key).cloned();
+        if let Some(cached) = cached.filter(|cached| cached.0 == stored) {
+            return Ok(Arc::clone(&cached.1));
         }
         let block = Arc::new(ColumnBlock::decode(stored).map_err(|why| corrupt_block(key, why))?);
-        let mut recent = self.0.lock();
-        if recent.len() >= RECENT_MAX {
-            recent.pop_front();
+        let decoded = block.bytes.capacity() + size_of_val(block.spans.as_slice());
+        let bytes = 2 * key.len() + stored.len() + decoded;
+        let cached = Arc::new((stored.to_vec(), Arc::clone(&block)));
+        let mut cache = self.0.lock();
+        cache.bytes += bytes;
+        while cache.bytes > CACHE_BYTES_MAX
+            && let Some((oldest, bytes)) = cache.added.pop_front()
+        {
+            cache.blocks.remove(&oldest);
+            cache.bytes -= bytes;
         }
-        recent.push_back(Arc::clone(&block));
+        cache.blocks.insert(key.to_vec(), cached);
+        cache.added.push_back((key.to_vec(), bytes));
         Ok(block)
     }
 }

@@ -192,6 +192,20 @@ fn sensor_data_compresses_tenfold() {
 }
 
 #[test]
+fn projection_decodes_only_needed_fields() {
+    let entries = measurements((0..70).map(|n| f64::from(n) / 10.0));
+    let borrowed: Vec<(&[u8], &[u8])> =
+        entries.iter().map(|(key, value)| (key.as_slice(), value.as_slice())).collect();
+    let stored = ColumnBlock::encode(&borrowed);
+    let block = ColumnBlock::decode_fields(&stored, Some(&|name| name == b"x")).unwrap();
+    assert_eq!(block.len(), entries.len());
+    for ((key, value), (n, whole)) in block.iter().zip((0..).zip(&entries)) {
+        let expected = DocBuf::from(&doc! {"x": {"y": [f64::from(n) / 10.0]}});
+        assert_eq!((key, Row::decode(value).unwrap().doc), (&whole.0[..], expected.as_raw()));
+    }
+}
+
+#[test]
 fn corrupt_blocks_are_rejected() {
     let entries = measurements((0..70).map(f64::from));
     let borrowed: Vec<(&[u8], &[u8])> =
@@ -204,6 +218,7 @@ fn corrupt_blocks_are_rejected() {
         let mut corrupted = whole.clone();
         corrupted[offset] ^= 0xFF;
         // A corrupted block that still decodes must not cause a panic.
+        _ = ColumnBlock::decode_fields(&corrupted, Some(&|name| name == b"x"));
         if let Ok(pack) = ColumnBlock::decode(&corrupted) {
             pack.iter().for_each(|(key, _)| _ = pack.find(key));
         }

@@ -2,9 +2,10 @@
 //! single entries into new ones.
 
 use super::encoding::{ColumnBlock, first_key};
-use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block};
+use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block, partition};
 use crate::layers::KeyLayer;
 use quire_engine::{Batch, BatchOperation, Direction, EngineResult, KeyRange, Read, Space};
+use quire_keys::Range;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
@@ -55,36 +56,46 @@ pub(crate) fn compress_batch(
     if !batch.iter().any(is_for_blocks) {
         return Ok(batch);
     }
-    let mut changes: BTreeMap<KeyLayer, Changes<'_>> = BTreeMap::new();
+    let mut changes: BTreeMap<(KeyLayer, &[u8]), Changes<'_>> = BTreeMap::new();
     let mut out = Batch::new();
     for (space, operation) in batch.iter() {
         match operation {
             BatchOperation::Put { key, value } => match layer_of(space, key) {
-                Some(layer) => _ = changes.entry(layer).or_default().insert(key, Some(value)),
+                Some(layer) => {
+                    changes
+                        .entry((layer, partition(layer, key)))
+                        .or_default()
+                        .insert(key, Some(value));
+                }
                 None => out.put(space, key, value),
             },
             BatchOperation::Delete { key } => match layer_of(space, key) {
-                Some(layer) => _ = changes.entry(layer).or_default().insert(key, None),
+                Some(layer) => {
+                    changes.entry((layer, partition(layer, key))).or_default().insert(key, None);
+                }
                 None => out.delete(space, key),
             },
             // A range delete always drops a whole collection or index, whose id is never reused.
             // Discard the batch's earlier changes to that id.
             BatchOperation::DeleteRange { from, to } => {
                 if let Some(layer) = layer_of(space, from) {
-                    changes.remove(&layer);
+                    changes.retain(|(changed, _), _| *changed != layer);
                 }
                 out.delete_range(space, from, to);
             }
         }
     }
-    for (layer, changes) in changes {
-        BlockWriter { layer, stored, done: None, out: &mut out }.write(changes)?;
+    for ((layer, prefix), changes) in changes {
+        let partition = Range::of_prefix(prefix);
+        BlockWriter { layer, partition, stored, done: None, out: &mut out }.write(changes)?;
     }
     Ok(out)
 }
 
 struct BlockWriter<'s> {
     layer: KeyLayer,
+    /// The keys that may share a block with the changed keys.
+    partition: Range,
     stored: &'s dyn Read,
     /// The last key rewritten by this batch. Stored data up to this key is stale.
     done: Option<Vec<u8>>,
@@ -136,7 +147,7 @@ impl BlockWriter<'_> {
     }
 
     fn next(&self, wanted: &[u8]) -> EngineResult<StoredNext> {
-        let all = self.layer.range();
+        let all = &self.partition;
         let following = KeyRange { lower: Bound::Included(wanted), upper: all.bounds().1 };
         let mut next = Ok(StoredNext::Nothing);
         self.stored.scan(
@@ -207,7 +218,7 @@ impl BlockWriter<'_> {
     /// Collects the run of uncompressed entries just before `key`. If a small column block precedes
     /// that run, its entries are included too.
     fn before(&self, key: &[u8]) -> EngineResult<StoredBefore> {
-        let all = self.layer.range();
+        let all = &self.partition;
         let done = self.done.as_deref().map(Bound::Excluded);
         let between =
             KeyRange { lower: done.unwrap_or(all.bounds().0), upper: Bound::Excluded(key) };

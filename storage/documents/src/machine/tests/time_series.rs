@@ -25,9 +25,12 @@ pub(super) fn measured(n: i32) -> Effect {
 }
 
 pub(super) fn delete_measurement(n: u64) -> Effect {
+    let options = buf(doc! { "timeseries": { "timeField": "at", "metaField": "of" } });
+    let Effect::InsertRow { doc, .. } = measured(n as i32) else { panic!("not an insert") };
+    let series = crate::TimeSeries::of(options.as_raw()).unwrap();
     Effect::DeleteRow {
         collection: COLLECTION,
-        row_key: n.to_be_bytes().to_vec(),
+        row_key: series.row_key(doc.as_raw(), Timestamp(n)).encode(),
         revision: Timestamp(0),
         id: None,
         before: None,
