@@ -41,7 +41,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let missing = || format!("collection does not exist: {namespace}");
     let collection =
         target::existing(&context.group().documents.catalog(), &namespace, missing)?.clone();
-    let before = context.group().documents.occupied_bytes(&collection);
+    // Blob files are shared by all collections, so only the change in their size is meaningful.
+    let occupied = || {
+        let documents = &context.group().documents;
+        documents.occupied_bytes(&collection).saturating_add(documents.engine_stats().blob_bytes)
+    };
+    let before = occupied();
     let mut freed = 0;
     // Skip a collection smaller than `freeSpaceTargetMB`, since compacting it cannot free that much
     // space.
@@ -50,7 +55,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         run_on_thread("compact", move || documents.compact(&compacted))
             .await?
             .map_err(local_failure)?;
-        freed = before.saturating_sub(context.group().documents.occupied_bytes(&collection));
+        freed = before.saturating_sub(occupied());
     }
     Ok(Reply::with(|reply| sizes::append_count(reply, "bytesFreed", freed)))
 }

@@ -40,6 +40,12 @@ const DELETIONS_PER_WINDOW: usize = 7800;
 /// Memtable insert hints: a new version of a key is inserted next to the previous one without a
 /// skip list search. Costs 250 bytes per key.
 const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
+/// The size ratio of adjacent levels. Random updates rewrite this many bytes of the last level for
+/// each new byte. Compared with RocksDB's 10, compactions take a quarter less CPU time and updated
+/// data takes an eighth more space.
+const LEVEL_SIZE_RATIO: f64 = 5.0;
+/// On blocks of 16 KiB, Zstd's level 1 compresses as well as its default level, and is faster.
+const BOTTOMMOST_COMPRESSION_LEVEL: &str = "bottommost_compression_opts={level=1;enabled=true}";
 /// Format 6 adds each block's offset to its checksum, which detects misdirected writes.
 const TABLE_FORMAT: i32 = 6;
 const MAX_INFO_LOG_FILES: usize = 3;
@@ -153,8 +159,9 @@ pub(super) fn space(
         space.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
     }
     space.set_level_compaction_dynamic_level_bytes(true);
+    space.set_max_bytes_for_level_multiplier(LEVEL_SIZE_RATIO);
     space.set_compression_type(DBCompressionType::Lz4);
-    // The last level holds 90 % of the data. Zstd reduces it from 87 to 55 bytes per document.
+    // The last level holds 80 % of the data. Zstd reduces it from 87 to 55 bytes per document.
     space.set_bottommost_compression_type(DBCompressionType::Zstd);
-    Ok(space)
+    space.get_options_from_string(BOTTOMMOST_COMPRESSION_LEVEL)
 }
