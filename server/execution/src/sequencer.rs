@@ -55,6 +55,8 @@ pub struct BatchOptions {
     /// True if the caller will submit more batches before waiting for a commit. This batch can then
     /// be queued instead of being committed at once.
     pub more_follows: bool,
+    /// True if the batch may wait briefly to share a log sync with the batches that follow.
+    pub is_delayable: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,7 +64,7 @@ enum ProposalPace {
     Immediate,
     /// Only queue the proposal, because the writer will submit more before it waits for a commit.
     MoreFollows,
-    /// Wait briefly to share a sync with other transactions that are about to commit.
+    /// Wait briefly to share a sync with proposals that are expected soon.
     Delayed,
 }
 
@@ -164,7 +166,8 @@ impl Sequencer {
         changes: Vec<RowChange>,
         ordered: bool,
     ) -> Result<Sequenced, BatchRejection> {
-        self.sequence_with(collection, changes, BatchOptions { ordered, more_follows: false }, None)
+        let options = BatchOptions { ordered, more_follows: false, is_delayable: false };
+        self.sequence_with(collection, changes, options, None)
     }
 
     /// Proposes the changes in as many log entries as needed, continuing past rejected changes, and
@@ -200,21 +203,26 @@ impl Sequencer {
         let (record, gate) = recording.map(|r| (r.record, r.gate)).unzip();
         let mode = if options.ordered { BatchMode::Ordered } else { BatchMode::Unordered };
         let batch = WriteBatch { writes: &mut writes, mode, record };
-        self.propose_batch(batch, gate.flatten(), options.more_follows)
+        let pace = match options {
+            BatchOptions { more_follows: false, .. } => ProposalPace::Immediate,
+            BatchOptions { is_delayable: false, .. } => ProposalPace::MoreFollows,
+            BatchOptions { .. } => ProposalPace::Delayed,
+        };
+        self.propose_batch(batch, gate.flatten(), pace)
     }
 
     fn propose_batch(
         &self,
         batch: WriteBatch<'_, '_>,
         gate: Option<&dyn CommitGate>,
-        more_follows: bool,
+        pace: ProposalPace,
     ) -> Result<Sequenced, BatchRejection> {
         let mut state = self.lock_for_writes()?;
         state.check_not_held(&batch)?;
         let documents = &self.documents;
         let read = if batch.needs_snapshot() { documents.view() } else { documents.live() };
         let mut admitted = state.control.admit(&read, batch, self.clock.now_millis())?;
-        let pace = if more_follows { ProposalPace::MoreFollows } else { ProposalPace::Immediate };
+        let more_follows = pace != ProposalPace::Immediate;
         let is_expensive = admitted.entry.as_ref().is_some_and(is_expensive);
         let previous = admitted.depends_on.revision;
         let entry =

@@ -20,6 +20,10 @@ use std::sync::Arc;
 const ENTRIES_MAX: usize = 256;
 const BYTES_MAX: usize = 16 << 20;
 
+/// After this many batches, a command's batches may be delayed to share log syncs. A shorter command
+/// could lose more time than it saves, if its last statement writes nothing.
+const LONG_BATCHES_MIN: usize = 16;
+
 /// The commits that a command must still wait for.
 #[derive(Default)]
 pub struct CommitBacklog {
@@ -52,6 +56,10 @@ impl CommitBacklog {
             && self.wait_for_oldest(sequencer, deadline).await?
         {}
         Ok(verdicts)
+    }
+
+    pub(super) fn is_long(&self) -> bool {
+        self.waiting.lock().len() >= LONG_BATCHES_MIN
     }
 
     fn is_over_limit(&self, sequencer: &Sequencer, entries_max: usize) -> bool {

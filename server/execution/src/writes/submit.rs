@@ -1,6 +1,6 @@
 //! Submits a batch of row changes for validation and logging, and classifies its failures.
 
-use super::WriteContext;
+use super::{CommitBacklog, WriteContext};
 use crate::{
     BatchOptions, BatchRejection, ChangeVerdict, RetryableWriteRecord, RowChange, Sequenced,
 };
@@ -29,7 +29,8 @@ pub(super) async fn put(
         return written.await.map(SubmitOutcome::Done);
     }
     let backlog = writer.backlog.filter(|_| writer.more_follows);
-    let options = BatchOptions { ordered, more_follows: backlog.is_some() };
+    let is_delayable = backlog.is_some_and(CommitBacklog::is_long);
+    let options = BatchOptions { ordered, more_follows: backlog.is_some(), is_delayable };
     let sequenced = writer.sequencer.sequence_with(collection, changes, options, recording);
     match sequenced {
         Ok(sequenced) => {

@@ -49,7 +49,7 @@ fn sequence_retryable(
     let gate: Option<&dyn CommitGate> = Some(gate);
     let record = StatementRecord { session: SESSION, txn_number: 1, epoch, statements };
     let recording = RetryableWriteRecord { record, gate };
-    let options = BatchOptions { ordered: false, more_follows: false };
+    let options = BatchOptions { ordered: false, more_follows: false, is_delayable: false };
     node.sequencer.sequence_with(&node.collection("c"), changes, options, Some(recording))
 }
 
@@ -167,7 +167,7 @@ fn every_update_of_hot_row_is_recorded() {
         let statements = vec![(id, StatementResult::Updated)];
         let record = StatementRecord { session: SESSION, txn_number: 1, epoch, statements };
         let recording = RetryableWriteRecord { record, gate: Some(&gate) };
-        let options = BatchOptions { ordered: true, more_follows: false };
+        let options = BatchOptions { ordered: true, more_follows: false, is_delayable: false };
         let collection = node.collection("c");
         let sequenced =
             node.sequencer.sequence_with(&collection, vec![change], options, Some(recording));
