@@ -178,7 +178,7 @@ impl<'a> Context<'a> {
             inner_stages: 0,
             origin: StageOrigin::default(),
             random: self.server.query_randomness().for_command(self.server.host().as_ref()),
-            uses_randomness: None,
+            uses_randomness: Some(Arc::default()),
             defers_constant_errors: false,
             order,
             vocabulary,

@@ -79,8 +79,17 @@ pub struct TimeSlice {
 
 impl TimeSlice {
     pub fn begin() -> TimeSlice {
-        let length = LENGTH.get().duration();
+        TimeSlice::of(LENGTH.get().duration())
+    }
+
+    pub(crate) fn of(length: Duration) -> TimeSlice {
         TimeSlice { ends: Instant::now() + length, stride: 1, seen: 0, over: false }
+    }
+
+    /// Like [`TimeSlice::is_over`], but always reads the clock.
+    pub(crate) fn is_over_now(&mut self) -> bool {
+        self.seen = self.stride;
+        self.is_over()
     }
 
     /// Returns true once the time slice has expired. Reads the clock only every few calls.

@@ -4,7 +4,7 @@
 
 use crate::document_generator::{GeneratedDocuments, plain_row};
 use crate::geo_near::NearestDocuments;
-use crate::scan::{Hit, Scan};
+use crate::scan::{Hit, ParallelScan, Scan, ScanStep};
 use crate::wait::Signal;
 use crate::{Hint, TimeSlice, Watch, local_failure};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, ScratchBuffer};
@@ -15,7 +15,7 @@ use quire_query::filter::Filter;
 use quire_query::path::FieldPath;
 use quire_query::pipeline::{
     Flow, ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, Input, Output, Pipeline,
-    StageChain, Stopped,
+    RunningStages, StageChain, Stopped,
 };
 use quire_query::projection::Projection;
 use quire_query::spill::SpilledDocuments;
@@ -153,6 +153,8 @@ pub struct Query {
     /// True if the query reached the end of its results the last time it ran.
     is_drained: bool,
     foreign: ForeignQueries,
+    /// Set if the scan may use helper threads.
+    parallel: Option<ParallelScan>,
 }
 
 struct SourceStep<'a> {
@@ -163,10 +165,27 @@ struct SourceStep<'a> {
     found: &'a mut u64,
     step: QueryStep<'a>,
     slice: &'a mut TimeSlice,
+    /// The minimum number of rows that the stages will consume.
     wanted: u64,
+    /// The number of results that the query's consumer has room for.
+    results_wanted: u64,
+    parallel: Option<&'a mut ParallelScan>,
 }
 
 impl Input for SourceStep<'_> {
+    fn feed(&mut self, stages: &mut RunningStages<'_>) -> Result<Stopped> {
+        let has_metadata = self.record_id || self.index_key.is_some() || self.filter_metadata;
+        match (&mut *self.source, &mut self.parallel) {
+            (DocumentSource::Scan(scan), Some(parallel)) if !has_metadata => {
+                let QueryStep { view, watch, .. } = self.step;
+                let (needed, wanted, found) = (self.wanted, self.results_wanted, &mut *self.found);
+                let mut step = ScanStep { view, watch, stages, needed, wanted, found };
+                parallel.run(scan, &mut step, self.slice)
+            }
+            _ => self.produce(stages.as_output()),
+        }
+    }
+
     fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
         let QueryStep { view, watch, .. } = self.step;
         match self.source {
@@ -263,7 +282,13 @@ impl Query {
             found: 0,
             is_drained: false,
             foreign: ForeignQueries::default(),
+            parallel: None,
         }
+    }
+
+    /// Lets a long scan use idle CPUs. Its filter and stages must have no side effects.
+    pub fn allow_parallel_scan(&mut self) {
+        self.parallel = Some(ParallelScan::default());
     }
 
     /// Converts the scan into a geospatial search that returns the nearest documents first.
@@ -339,7 +364,7 @@ impl Query {
         let record_id =
             self.metadata.record_id || self.output.as_ref().is_some_and(|output| output.record_id);
         let index_key = self.metadata.index_key.as_deref();
-        let wanted = self.chain.input_needed(wanted);
+        let (results_wanted, wanted) = (wanted, self.chain.input_needed(wanted));
         let (source, found) = (&mut self.source, &mut self.found);
         let mut foreign = ForeignStep { queries: &mut self.foreign, step, slice: None };
         let filter_metadata = self.metadata.filter_metadata;
@@ -352,6 +377,8 @@ impl Query {
             step,
             slice,
             wanted,
+            results_wanted,
+            parallel: self.parallel.as_mut(),
         };
         match &self.output {
             None => self.chain.run(&mut input, output, &mut foreign),

@@ -14,7 +14,7 @@
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{SliceLength, run_in_slices};
-use quire_query::interruption::{Supervisor, supervised};
+use quire_query::interruption::{CpuLease, Supervisor, supervised};
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -43,6 +43,12 @@ pub trait ComputePool: Send + Sync {
     /// Called before waiting for another process. Releases the compute permit and moves this
     /// thread's connections to another thread.
     fn blocked(&self) {}
+
+    /// Lends a CPU that no other request is using to the computation on this thread, provided that
+    /// the computation has moved to the pool.
+    fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
+        None
+    }
 
     /// Waits asynchronously for a permit to run on the compute pool.
     fn permit(&self) -> BoxedFuture<'static, ComputePermit>;

@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 
 use quire_execution::Watch;
 use quire_execution::wait::Signal;
-use quire_query::interruption::Supervisor;
+use quire_query::interruption::{CpuLease, Supervisor};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -320,6 +320,10 @@ impl Supervisor for Operation {
 
     fn blocked(&self) {
         self.pool.blocked();
+    }
+
+    fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
+        self.pool.idle_cpu()
     }
 
     fn on_spill(&self) {

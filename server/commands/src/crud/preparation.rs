@@ -191,6 +191,9 @@ impl PreparedQuery {
             .accounted(choice.account);
         let mut query = Query::new(DocumentSource::Scan(Box::new(scan)), chain, None);
         query.set_metadata(details);
+        if constants.is_pure() {
+            query.allow_parallel_scan();
+        }
         PreparedQuery {
             query,
             summary: choice.summary,

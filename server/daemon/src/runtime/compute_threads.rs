@@ -5,12 +5,14 @@
 //! moves to a new thread instead. The old thread joins this pool until the computation blocks or
 //! ends.
 //!
+//! A computation in the pool may borrow the CPUs that neither the pool nor a Tokio worker is using.
+//!
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
-use quire_query::interruption::advance_epoch;
+use quire_query::interruption::{CpuLease, advance_epoch};
 use quire_request::compute_pool::{ComputePermit, ComputePool};
 use std::cell::RefCell;
 use std::io;
@@ -20,6 +22,7 @@ use std::sync::mpsc::sync_channel;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
+use tokio::runtime::{Handle, RuntimeMetrics};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::block_in_place;
 
@@ -122,6 +125,28 @@ impl ComputeThreads {
     }
 }
 
+/// A CPU permit that a helper thread holds until other work needs it.
+struct LentCpu {
+    permit: OwnedSemaphorePermit,
+    queued: Arc<AtomicUsize>,
+    runtime: RuntimeMetrics,
+}
+
+impl CpuLease for LentCpu {
+    fn is_recalled(&self) -> bool {
+        // Short requests run on Tokio workers without a permit. An even count means that the
+        // worker is awake.
+        let is_busy = |at: &usize| self.runtime.worker_park_unpark_count(*at).is_multiple_of(2);
+        let busy = (0..self.runtime.num_workers()).filter(is_busy).count();
+        self.queued.load(Ordering::Relaxed) > 0
+            || busy > self.permit.semaphore().available_permits()
+    }
+
+    fn thread(&self) -> thread::Builder {
+        thread::Builder::new().name("helper".to_owned()).stack_size(STACK_BYTES)
+    }
+}
+
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -195,6 +220,18 @@ impl ComputePool for ComputeThreads {
 
     fn on_end(&self) {
         let _ = COMPUTATION.with_borrow_mut(std::mem::take);
+    }
+
+    fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
+        if COMPUTATION.with_borrow(|own| own.cpu_permit.is_none()) {
+            return None;
+        }
+        let cpu = LentCpu {
+            permit: self.cpu_permits.clone().try_acquire_owned().ok()?,
+            queued: self.queued.clone(),
+            runtime: Handle::try_current().ok()?.metrics(),
+        };
+        if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
@@ -298,9 +335,11 @@ mod tests {
     use quire_errors::Result;
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
     use quire_request::compute_pool::ComputePool;
+    use std::cell::OnceCell;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::time::{Duration, Instant};
+    use tokio::sync::Semaphore;
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -360,6 +399,34 @@ mod tests {
         let other = tokio::spawn(async move { served.store(true, Ordering::Relaxed) });
         other.await.unwrap();
         computing.await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn idle_cpu_is_lent_until_needed() {
+        let cpu_permits = Arc::new(Semaphore::new(2));
+        let threads = ComputeThreads { cpu_permits, ..ComputeThreads::start().unwrap() };
+        assert!(threads.idle_cpu().is_none(), "a short request gets no helper");
+        threads.run(threads.permit().await, &mut || {
+            let began = Instant::now();
+            let wait_until = |holds: &dyn Fn() -> bool| {
+                while !holds() {
+                    assert!(began.elapsed() < TIMEOUT);
+                    std::thread::yield_now();
+                }
+            };
+            let lent = OnceCell::new();
+            wait_until(&|| threads.idle_cpu().is_some_and(|cpu| lent.set(cpu).is_ok()));
+            let cpu = lent.get().unwrap();
+            assert!(threads.idle_cpu().is_none(), "both CPUs are in use");
+            let long_request = threads.permit();
+            assert!(cpu.is_recalled());
+            drop(long_request);
+            wait_until(&|| !cpu.is_recalled());
+            let (finish, finished) = std::sync::mpsc::channel::<()>();
+            let _short_request = tokio::spawn(async move { finished.recv() });
+            wait_until(&|| cpu.is_recalled());
+            drop(finish);
+        });
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

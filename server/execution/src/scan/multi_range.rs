@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::ops::Bound;
 
 /// Maximum number of ranges per batch. The remaining ranges are copied each time the scan resumes.
-const RANGES_AT_ONCE: usize = 32;
+pub(super) const RANGES_AT_ONCE: usize = 32;
 
 impl ScanContext<'_> {
     /// Scans a batch of index ranges, starting at `ranges[*at]`. Returns the reason if it stops

@@ -9,6 +9,7 @@ mod history;
 mod natural_order;
 mod node;
 mod ordering;
+mod parallel;
 mod retryable;
 mod slices;
 mod statements;

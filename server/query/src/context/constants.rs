@@ -38,8 +38,8 @@ pub struct Constants {
     /// The source of an independent seed for each random operator (`$rand`, `$sampleRate`,
     /// `$sample`).
     pub random: RandomStream,
-    /// Set when a `$lookup` sub-pipeline uses a random operator, to disable result caching. Shared
-    /// between clones, because a view's stages are parsed later.
+    /// Set when the command or `$lookup` sub-pipeline uses a random operator, to disable result
+    /// caching and parallel scans. Shared between clones, because a view's stages are parsed later.
     pub uses_randomness: Option<Arc<AtomicBool>>,
     /// Whether an error in a constant expression is raised at evaluation instead of at parse time.
     pub defers_constant_errors: bool,
@@ -81,7 +81,15 @@ impl Constants {
         self.random.clone()
     }
 
-    /// Returns whether the sub-pipeline of the enclosing `$lookup` uses a random operator.
+    /// Returns whether the query parsed so far uses neither random operators nor JavaScript, so
+    /// that its documents may be evaluated in any order, and more than once.
+    pub fn is_pure(&self) -> bool {
+        let uses_scripts = matches!(&self.scripting, Scripting::On(scripts) if scripts.are_used());
+        !uses_scripts && !self.is_random()
+    }
+
+    /// Returns whether the command, or the sub-pipeline of the enclosing `$lookup`, uses a random
+    /// operator.
     pub(crate) fn is_random(&self) -> bool {
         self.uses_randomness.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }

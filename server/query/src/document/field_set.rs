@@ -83,6 +83,7 @@ const LINEAR_MAX: usize = 64;
 
 /// Copies a subset of a document's top-level fields. If a document repeats a field name, only the
 /// first occurrence counts.
+#[derive(Clone)]
 pub(crate) struct FieldPicker {
     /// The field names to match. Kept sorted only if there are more than [`LINEAR_MAX`].
     names: Box<[PickedName]>,
@@ -183,6 +184,7 @@ fn is_found(names: &mut [PickedName], left: &mut usize, element: RawElement<'_>)
 }
 
 /// A field name with its first bytes packed into a word, for fast comparison.
+#[derive(Clone)]
 struct PickedName {
     word: u64,
     name: Box<str>,

@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::thread;
 
 /// Schedules and interrupts the computations of one request.
 pub trait Supervisor: Send + Sync {
@@ -39,6 +40,20 @@ pub trait Supervisor: Send + Sync {
     fn memory(&self) -> Option<&Arc<MemoryBudget>> {
         None
     }
+
+    /// Lends an idle CPU to the computation on this thread, if it has run long enough to need one.
+    fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
+        None
+    }
+}
+
+/// The right to run one helper thread on an idle CPU. Dropping it returns the CPU.
+pub trait CpuLease: Send + Sync {
+    /// Returns whether other requests need the CPU.
+    fn is_recalled(&self) -> bool;
+
+    /// Returns the configuration of the helper thread.
+    fn thread(&self) -> thread::Builder;
 }
 
 /// A global counter that advances every few milliseconds to trigger interruption checks. Always
@@ -111,6 +126,11 @@ pub(crate) fn request_charge() -> Option<MemoryCharge> {
     SUPERVISOR.with_borrow(|supervisor| {
         Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))
     })
+}
+
+/// Returns the supervisor of the request that runs on this thread.
+pub(super) fn current_supervisor() -> Option<Arc<dyn Supervisor>> {
+    SUPERVISOR.with_borrow(Option::clone)
 }
 
 /// Runs `compute` with `supervisor` installed on this thread, and returns the supervisor to the

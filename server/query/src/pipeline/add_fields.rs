@@ -71,6 +71,10 @@ impl StageDefinition for AddFields {
 }
 
 impl Stage for AddFields {
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(Box::new(self.clone()))
+    }
+
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let (fields, env) = (&self.fields, Env::new(row, &self.variables));
         let scratch = self.scratch.try_make(|scratch| fields.write(&env, row.doc, scratch))?;

@@ -1,6 +1,6 @@
 //! The `$count` stage.
 
-use super::flow::{ALL_ROWS, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, PartialResult, PartialStage, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
@@ -56,8 +56,34 @@ impl Stage for Count {
         output.push(self.result().as_raw().into())
     }
 
+    fn partial(&self) -> Option<Box<dyn PartialStage>> {
+        Some(Box::new(PartialCount(0)))
+    }
+
+    fn merge(&mut self, result: PartialResult) -> Result<()> {
+        self.seen = self.seen.saturating_add(result.into_inner()?);
+        Ok(())
+    }
+
     fn input_needed(&self, _: u64) -> u64 {
         ALL_ROWS
+    }
+}
+
+struct PartialCount(i64);
+
+impl PartialStage for PartialCount {
+    fn push(&mut self, _: PipelineRow<'_>) -> Result<()> {
+        self.0 = self.0.saturating_add(1);
+        Ok(())
+    }
+
+    fn bytes(&self) -> usize {
+        0
+    }
+
+    fn take(&mut self) -> Result<PartialResult> {
+        Ok(PartialResult::new(std::mem::take(&mut self.0)))
     }
 }
 

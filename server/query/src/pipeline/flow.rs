@@ -3,8 +3,10 @@
 
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
+use super::run::RunningStages;
 use crate::document::row::{Flow, PipelineRow};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
+use std::any::Any;
 
 /// The reason why a producer stopped sending rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +38,11 @@ impl<F: FnMut(PipelineRow<'_>) -> Result<Flow>> Output for F {
 pub trait Input {
     /// Pushes rows into `output`, and returns why it stopped.
     fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped>;
+
+    /// Like [`Input::produce`], for a producer that can run the leading stages on several threads.
+    fn feed(&mut self, stages: &mut RunningStages<'_>) -> Result<Stopped> {
+        self.produce(stages.as_output())
+    }
 }
 
 /// The result of one call to a stage.
@@ -105,8 +112,52 @@ pub trait Stage: Send {
         false
     }
 
+    /// Returns a copy for another thread, if the stage keeps no state between input rows and reads
+    /// no other collection.
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        None
+    }
+
+    /// Returns the part of a blocking stage that another thread can run on a morsel of the input.
+    fn partial(&self) -> Option<Box<dyn PartialStage>> {
+        None
+    }
+
+    /// Adds the result of this stage's [`PartialStage`], as if its rows were the next input.
+    fn merge(&mut self, _: PartialResult) -> Result<()> {
+        Err(foreign_partial_result())
+    }
+
     /// Returns the minimum number of input rows needed to produce `wanted` output rows.
     fn input_needed(&self, wanted: u64) -> u64;
+}
+
+/// Consumes the rows of one morsel after another on behalf of a blocking stage. It never spills.
+pub trait PartialStage: Send {
+    fn push(&mut self, row: PipelineRow<'_>) -> Result<()>;
+
+    /// Returns the memory held for the current morsel.
+    fn bytes(&self) -> usize;
+
+    /// Ends the current morsel and returns its result.
+    fn take(&mut self) -> Result<PartialResult>;
+}
+
+/// The result of a [`PartialStage`]. Only the stage that merges it knows its type.
+pub struct PartialResult(Box<dyn Any + Send>);
+
+impl PartialResult {
+    pub(super) fn new(result: impl Any + Send) -> PartialResult {
+        PartialResult(Box::new(result))
+    }
+
+    pub(super) fn into_inner<T: Any>(self) -> Result<T> {
+        self.0.downcast().map(|result| *result).map_err(|_| foreign_partial_result())
+    }
+}
+
+fn foreign_partial_result() -> CommandError {
+    CommandError::internal("a pipeline stage received the partial result of another stage")
 }
 
 pub(super) const ALL_ROWS: u64 = u64::MAX;

@@ -22,6 +22,10 @@ impl Match {
 }
 
 impl Stage for Match {
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(Box::new(Match::new(Arc::clone(&self.filter), &self.variables)))
+    }
+
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let env = Env::new(row, &self.variables);
         if self.filter.matches_in(&env)? {

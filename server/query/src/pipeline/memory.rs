@@ -37,6 +37,11 @@ impl StageMemory {
         StageMemory { used: 0, charge: MemoryCharge::new(&workspace.memory, MemoryUser::Stages) }
     }
 
+    /// Returns an empty account in the same budget.
+    pub(super) fn sibling(&self) -> StageMemory {
+        StageMemory { used: 0, charge: MemoryCharge::new(self.charge.budget(), MemoryUser::Stages) }
+    }
+
     /// Counts `bytes` against the memory limits. They are counted even if a limit is exceeded,
     /// because they are already allocated.
     #[inline]

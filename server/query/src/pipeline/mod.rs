@@ -34,6 +34,7 @@ mod limit;
 mod lookup;
 mod match_filter;
 mod memory;
+mod morsel;
 mod nested_field;
 mod optimise;
 mod order_sensitivity;
@@ -45,6 +46,7 @@ mod pushdown;
 mod redact;
 mod replace_root;
 mod row_batch;
+mod row_buffer;
 mod row_limits;
 mod row_queue;
 mod run;
@@ -69,15 +71,16 @@ mod tests;
 pub use crate::document::row::Flow;
 pub use documents::documents;
 pub use endpoint::Endpoint;
-pub use flow::{Input, Output, Stage, StageStep, Stopped};
+pub use flow::{Input, Output, PartialResult, PartialStage, Stage, StageStep, Stopped};
 pub use foreign::{
     ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, ForeignSource, NoCollections,
 };
 pub use group::accumulator_names;
+pub use morsel::MorselResult;
 pub use parse::check_stage_names;
 pub use parsed::Pipeline;
 pub use pushdown::{PushdownPrefix, PushedDown};
-pub use run::StageChain;
+pub use run::{MorselStages, RunningStages, StageChain};
 pub use set_window_fields::window_function_names;
 pub use stage::StageSpec;
 pub use sub_pipeline::{foreign_collections, nested_constants, sub_pipelines};
@@ -154,7 +157,10 @@ impl Pipeline {
 
     /// Instantiates the stages with the given variable bindings.
     pub fn start_with(&self, variables: &Variables) -> StageChain {
-        StageChain::new(self.stages.iter().map(|stage| stage.start(variables)).collect())
+        let mut chain =
+            StageChain::new(self.stages.iter().map(|stage| stage.start(variables)).collect());
+        chain.only_counts = self.is_empty() && self.wanted == Some(FieldSet::NONE);
+        chain
     }
 
     /// Runs the pipeline on one document, as an update does. Returns `None` if there is no output.

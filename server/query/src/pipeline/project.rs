@@ -46,6 +46,10 @@ impl StageDefinition for Project {
 }
 
 impl Stage for Project {
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(Box::new(self.clone()))
+    }
+
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let (projection, env) = (&self.projection, Env::new(row, &self.variables));
         let scratch = self.scratch.try_make(|scratch| projection.apply_into(env, None, scratch))?;

@@ -34,6 +34,10 @@ impl StageDefinition for Replace {
 }
 
 impl Stage for Replace {
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(Box::new(self.clone()))
+    }
+
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         // Encode now, so that the much larger decoded document is freed before later stages run.
         let root = match self.root.evaluate(Env::new(row, &self.variables))? {

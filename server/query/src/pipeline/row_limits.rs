@@ -3,7 +3,7 @@
 //! A stage can nest or duplicate its input, so a pipeline could grow a row without bound. Every stage
 //! that builds rows runs inside [`LimitedStage`]; code that receives a row may therefore recurse over it.
 
-use super::flow::{Output, Stage, StageStep};
+use super::flow::{Output, PartialResult, PartialStage, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use crate::document::row::{Flow, PipelineRow, check_row_size};
@@ -86,6 +86,19 @@ impl Stage for LimitedStage {
             (self.stage, self.buffer) = (None, WorkingMemory::default());
         }
         Ok(flow)
+    }
+
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(Box::new(LimitedStage::new(self.stage.as_ref()?.fork()?, self.is_blocking)))
+    }
+
+    fn partial(&self) -> Option<Box<dyn PartialStage>> {
+        self.stage.as_ref()?.partial()
+    }
+
+    fn merge(&mut self, result: PartialResult) -> Result<()> {
+        let finished = || CommandError::internal("a finished pipeline stage received more input");
+        self.stage.as_mut().ok_or_else(finished)?.merge(result)
     }
 
     fn on_idle(&mut self) -> usize {

@@ -7,12 +7,14 @@
 use super::flow::{Input, Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, NoCollections};
 use super::joined_row::JoinedRow;
+use super::morsel::{MorselResult, MorselSink};
 use super::parsed::Pipeline;
+use crate::context::workspace::Workspace;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
 use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuf, RawDoc};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 
 /// A running pipeline. It owns all its state, so it can be suspended between batches.
 pub struct StageChain {
@@ -20,15 +22,19 @@ pub struct StageChain {
     ended: bool,
     /// Number of leading stages that have emitted all their rows.
     finished: usize,
+    /// The rest of a morsel that was being merged when the pipeline stopped.
+    unmerged: Option<Box<MorselResult>>,
+    /// True if the consumer needs only the number of input rows.
+    pub(super) only_counts: bool,
 }
 
 impl StageChain {
     pub fn new(stages: Vec<Box<dyn Stage>>) -> StageChain {
-        StageChain { stages, ended: false, finished: 0 }
+        StageChain { stages, ended: false, finished: 0, unmerged: None, only_counts: false }
     }
 
     pub fn ended() -> StageChain {
-        StageChain { stages: Vec::new(), ended: true, finished: 0 }
+        StageChain { ended: true, ..StageChain::new(Vec::new()) }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -47,9 +53,15 @@ impl StageChain {
             Flow::Full => return Ok(Stopped::Full),
             Flow::Pause => return Ok(Stopped::Yield),
         }
+        let unmerged = self.unmerged.take();
         if !self.ended {
-            let mut through = Downstream { stages: &mut self.stages, output };
-            match input.produce(&mut through)? {
+            let mut stages = RunningStages {
+                through: Downstream { stages: &mut self.stages, output },
+                unmerged: &mut self.unmerged,
+                only_counts: self.only_counts,
+            };
+            let stopped = unmerged.map_or(Ok(None), |result| stages.merge(*result))?;
+            match stopped.map_or_else(|| input.feed(&mut stages), Ok)? {
                 Stopped::End => self.ended = true,
                 stopped => return Ok(stopped),
             }
@@ -85,7 +97,8 @@ impl StageChain {
     /// Releases reclaimable memory while the cursor is idle. Returns the bytes that the stages
     /// still hold.
     pub fn on_idle(&mut self) -> usize {
-        self.stages.iter_mut().map(|stage| stage.on_idle()).fold(0, usize::saturating_add)
+        let unmerged = self.unmerged.as_ref().map_or(0, |result| result.rows.bytes());
+        self.stages.iter_mut().map(|stage| stage.on_idle()).fold(unmerged, usize::saturating_add)
     }
 
     /// Returns whether the input has ended, so any remaining output is buffered in the stages.
@@ -143,6 +156,75 @@ impl StageChain {
             Some((stage, stages)) => call(stage.as_mut(), &mut Downstream { stages, output }),
             None => Ok(Flow::More),
         }
+    }
+}
+
+/// A pipeline that is ready for input, which it accepts as single rows or as whole morsels.
+pub struct RunningStages<'a> {
+    through: Downstream<'a>,
+    unmerged: &'a mut Option<Box<MorselResult>>,
+    only_counts: bool,
+}
+
+impl RunningStages<'_> {
+    pub fn as_output(&mut self) -> &mut dyn Output {
+        &mut self.through
+    }
+
+    /// Returns the stages that one thread needs to process morsels.
+    pub fn fork(&self, workspace: &Workspace) -> MorselStages {
+        let stages: Vec<_> = self.through.stages.iter().map_while(|stage| stage.fork()).collect();
+        let next = self.through.stages.get(stages.len()).map(Box::as_ref);
+        MorselStages { stages, sink: MorselSink::before(next, self.only_counts, workspace) }
+    }
+
+    /// Returns the minimum number of rows of a morsel's result that the pipeline consumes to
+    /// produce `wanted` output rows.
+    pub fn rows_needed(&self, result: &MorselResult, wanted: u64) -> u64 {
+        let rest = self.through.stages.iter().skip(result.passed);
+        rest.rev().fold(wanted, |wanted, stage| stage.input_needed(wanted))
+    }
+
+    /// Passes the result of the next morsel to the remaining stages. If they stop early, returns
+    /// the reason, and the pipeline consumes the rest before any other input.
+    pub fn merge(&mut self, mut result: MorselResult) -> Result<Option<Stopped>> {
+        let missing = || CommandError::internal("a morsel was forked from another pipeline");
+        let stages = self.through.stages.get_mut(result.passed..).ok_or_else(missing)?;
+        if let Some(partial) = result.partial.take() {
+            stages.first_mut().ok_or_else(missing)?.merge(partial)?;
+        }
+        let mut rest = Downstream { stages, output: self.through.output };
+        while let Some((_, row)) = result.rows.pop() {
+            let stopped = match rest.push(row)? {
+                Flow::More => continue,
+                Flow::Full => Stopped::Full,
+                Flow::Pause => Stopped::Yield,
+                Flow::End => return Ok(Some(Stopped::End)),
+            };
+            *self.unmerged = Some(Box::new(result));
+            return Ok(Some(stopped));
+        }
+        Ok(None)
+    }
+}
+
+/// One thread's copy of the leading stages of a pipeline. It must be discarded after an error.
+pub struct MorselStages {
+    stages: Vec<Box<dyn Stage>>,
+    sink: MorselSink,
+}
+
+impl MorselStages {
+    /// Processes one input row completely. Returns `Full` if the morsel must end after it.
+    #[inline]
+    pub fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
+        Downstream { stages: &mut self.stages, output: &mut self.sink }.push(row)?;
+        Ok(if self.sink.is_full() { Flow::Full } else { Flow::More })
+    }
+
+    /// Ends the current morsel and returns its result.
+    pub fn take(&mut self) -> Result<MorselResult> {
+        self.sink.take(self.stages.len())
     }
 }
 

@@ -33,6 +33,10 @@ impl StageDefinition for SecurityBarrier {
 }
 
 impl Stage for SecurityBarrier {
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(Box::new(SecurityBarrier))
+    }
+
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         Ok(StageStep::Row(row))
     }

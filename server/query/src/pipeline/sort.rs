@@ -1,6 +1,6 @@
 //! The `$sort` stage: a stable blocking sort, or a top-k sort when a `$limit` follows.
 
-use super::flow::{ALL_ROWS, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, PartialResult, PartialStage, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::sorter::Sorter;
 use super::stage::{StageKind, StageSpec};
@@ -89,12 +89,53 @@ impl Stage for Sort {
         self.sorter.finish(output)
     }
 
+    fn partial(&self) -> Option<Box<dyn PartialStage>> {
+        let sort = Sort {
+            pattern: self.pattern.clone(),
+            retained: self.retained.clone(),
+            sorter: self.sorter.for_morsel(),
+            bound: self.bound,
+            key: Vec::new(),
+        };
+        Some(Box::new(PartialSort { sort, bound: self.bound }))
+    }
+
+    fn merge(&mut self, result: PartialResult) -> Result<()> {
+        self.sorter.merge(result.into_inner()?)?;
+        self.bound = self.sorter.cutoff_key().and_then(|last| self.pattern.bound(last));
+        Ok(())
+    }
+
     fn on_idle(&mut self) -> usize {
         self.sorter.on_idle()
     }
 
     fn input_needed(&self, _: u64) -> u64 {
         ALL_ROWS
+    }
+}
+
+/// Sorts the rows of each morsel.
+struct PartialSort {
+    sort: Sort,
+    /// The cutoff of the whole sort when this part was created, which holds for every morsel.
+    bound: Option<SortBound>,
+}
+
+impl PartialStage for PartialSort {
+    fn push(&mut self, row: PipelineRow<'_>) -> Result<()> {
+        self.sort.push(row)?;
+        self.sort.bound = self.sort.bound.or(self.bound);
+        Ok(())
+    }
+
+    fn bytes(&self) -> usize {
+        self.sort.sorter.bytes()
+    }
+
+    fn take(&mut self) -> Result<PartialResult> {
+        self.sort.bound = self.bound;
+        self.sort.sorter.take_run().map(PartialResult::new)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::limits::merge_sort::sorted;
 use crate::spill::{Merge, RunWriter, TakeKeyed};
 use quire_errors::{CommandError, Result};
 use quire_memory::SpillingStage;
+use smallvec::SmallVec;
 use std::collections::BinaryHeap;
 
 /// Minimum size of a spilled run. With less memory available the sort fails, since there would be
@@ -24,14 +25,16 @@ const RUN_BYTES_MIN: usize = 1 << 20;
 /// A row with its sort key, ordered by key and then by input sequence.
 #[derive(Debug)]
 struct Keyed {
-    key: Vec<u8>,
+    /// Short keys are stored inline, because following a pointer dominates a comparison.
+    key: SmallVec<[u8; 24]>,
     sequence: u64,
     row: OwnedPipelineRow,
 }
 
 impl Keyed {
     fn bytes(&self) -> usize {
-        size_of::<Keyed>() + self.key.len() + self.row.len()
+        let key = if self.key.spilled() { self.key.len() } else { 0 };
+        size_of::<Keyed>() + key + self.row.len()
     }
 
     fn replace(&mut self, key: &[u8], sequence: u64, row: PipelineRow<'_>) {
@@ -67,7 +70,10 @@ impl Ord for Keyed {
 pub(super) struct Sorter {
     /// The stage name used in error messages.
     stage: &'static str,
+    /// The rows of a top-k sort.
     heap: BinaryHeap<Keyed>,
+    /// The rows of a sort without a limit. Runs that are already in order make the sort cheaper.
+    rows: Vec<Keyed>,
     /// The `k` of a top-k sort. Counts down while spilled runs are merged.
     limit: Option<u64>,
     next_sequence: u64,
@@ -75,6 +81,12 @@ pub(super) struct Sorter {
     disk: DiskUse,
     runs: Option<RunWriter>,
     sorted: Option<Sorted>,
+}
+
+/// The sorted rows of one morsel.
+pub(super) struct SortedRun {
+    rows: Vec<Keyed>,
+    memory: StageMemory,
 }
 
 enum Sorted {
@@ -87,6 +99,7 @@ impl Sorter {
         Sorter {
             stage,
             heap: BinaryHeap::new(),
+            rows: Vec::new(),
             limit,
             next_sequence: 0,
             memory: StageMemory::new(workspace),
@@ -94,6 +107,66 @@ impl Sorter {
             runs: None,
             sorted: None,
         }
+    }
+
+    /// Returns an empty sorter with the same limit, which never spills.
+    pub(super) fn for_morsel(&self) -> Sorter {
+        let memory = self.memory.sibling();
+        Sorter { memory, ..Sorter::new(self.stage, self.limit, &Workspace::default()) }
+    }
+
+    /// Removes the rows and returns them in order.
+    pub(super) fn take_run(&mut self) -> Result<SortedRun> {
+        let empty = self.memory.sibling();
+        let memory = std::mem::replace(&mut self.memory, empty);
+        Ok(SortedRun { rows: self.take_sorted()?, memory })
+    }
+
+    /// Adds rows that follow all earlier rows in the input, without copying them.
+    pub(super) fn merge(&mut self, run: SortedRun) -> Result<()> {
+        let SortedRun { rows, memory } = run;
+        drop(memory);
+        for mut keyed in rows {
+            if !self.would_retain(&keyed.key) {
+                break;
+            }
+            if self.is_full()
+                && let Some(last) = self.heap.pop()
+            {
+                self.memory.release(last.bytes());
+            }
+            keyed.sequence = self.take_sequence();
+            let bytes = self.insert(keyed);
+            self.memory.take(bytes).or_else(|full| self.spill_or_fail(full))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.memory.used()
+    }
+
+    fn take_sequence(&mut self) -> u64 {
+        let next = self.next_sequence.saturating_add(1);
+        std::mem::replace(&mut self.next_sequence, next)
+    }
+
+    /// Stores a row and returns its size.
+    fn insert(&mut self, keyed: Keyed) -> usize {
+        let bytes = keyed.bytes();
+        match self.limit {
+            Some(_) => self.heap.push(keyed),
+            None => self.rows.push(keyed),
+        }
+        bytes
+    }
+
+    fn take_sorted(&mut self) -> Result<Vec<Keyed>> {
+        let rows = match self.limit {
+            Some(_) => std::mem::take(&mut self.heap).into_vec(),
+            None => std::mem::take(&mut self.rows),
+        };
+        sorted(rows, Keyed::cmp)
     }
 
     fn is_full(&self) -> bool {
@@ -113,8 +186,7 @@ impl Sorter {
     /// Adds a document to the sort. In a top-k sort, a document outside the top k so far is
     /// discarded without being copied.
     pub(super) fn add(&mut self, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
-        let sequence = self.next_sequence;
-        self.next_sequence = self.next_sequence.saturating_add(1);
+        let sequence = self.take_sequence();
         let bytes = if self.is_full() {
             // On equal keys the earlier row wins, which keeps the sort stable.
             let last = self.heap.peek_mut().filter(|last| key < last.key.as_slice());
@@ -123,10 +195,7 @@ impl Sorter {
             last.replace(key, sequence, row);
             last.bytes()
         } else {
-            let keyed = Keyed { key: key.to_vec(), sequence, row: OwnedPipelineRow::from(row) };
-            let bytes = keyed.bytes();
-            self.heap.push(keyed);
-            bytes
+            self.insert(Keyed { key: SmallVec::from_slice(key), sequence, row: row.into() })
         };
         self.memory.take(bytes).or_else(|full| self.spill_or_fail(full))
     }
@@ -150,18 +219,19 @@ impl Sorter {
 
     /// Writes all in-memory rows to disk as one sorted run.
     fn spill(&mut self) -> Result<()> {
+        let rows = self.take_sorted()?;
         let runs = match (&mut self.runs, &self.disk) {
             (Some(runs), _) => runs,
             (none, DiskUse::Allowed(store)) => none.insert(RunWriter::new(store.as_ref())?),
             (None, _) => return Err(self.memory_error(MemoryLimitHit::Stage)),
         };
         runs.begin()?;
-        let rows = self.heap.len();
-        for keyed in sorted(std::mem::take(&mut self.heap).into_vec(), Keyed::cmp)? {
+        let count = rows.len();
+        for keyed in rows {
             checkpoint()?;
             runs.put(&keyed.key, keyed.row.as_row())?;
         }
-        self.memory.note_spill(SpillingStage::Sort, rows, runs.end()?);
+        self.memory.note_spill(SpillingStage::Sort, count, runs.end()?);
         self.memory.set_used(0);
         Ok(())
     }
@@ -203,15 +273,12 @@ impl Sorter {
     }
 
     fn sort(&mut self) -> Result<Sorted> {
-        if self.runs.is_some() && !self.heap.is_empty() {
+        if self.runs.is_some() && !(self.heap.is_empty() && self.rows.is_empty()) {
             self.spill()?;
         }
         Ok(match self.runs.take() {
             Some(runs) => Sorted::OnDisk(runs.merge()?),
-            None => {
-                let all = std::mem::take(&mut self.heap).into_vec();
-                Sorted::InMemory(sorted(all, Keyed::cmp)?.into_iter())
-            }
+            None => Sorted::InMemory(self.take_sorted()?.into_iter()),
         })
     }
 

@@ -11,6 +11,7 @@ mod fusion;
 mod graph_lookup;
 mod group;
 mod metadata;
+mod morsels;
 mod on_disk;
 mod optimise;
 mod pushdown;
@@ -109,7 +110,12 @@ pub(super) fn run(
     // Parse twice with the same seed, because rerunning one parsed `$sample` would draw new random
     // numbers.
     let stages: Vec<Document> = stages.into_iter().collect();
-    run_both(parse(stages.clone())?.start(), parse(stages)?.start(), docs.into_iter().collect())
+    let docs: Vec<Document> = docs.into_iter().collect();
+    let start = || parse(stages.clone()).map(|pipeline| pipeline.start());
+    let found = run_both(start()?, start()?, docs.clone())?;
+    let merged = morsels::run_in_morsels(start()?, &docs, 2, &constants().workspace)?;
+    assert_eq!(DocBuf::from(&doc! { "r": &found }), DocBuf::from(&doc! { "r": merged }));
+    Ok(found)
 }
 
 #[track_caller]

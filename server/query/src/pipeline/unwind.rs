@@ -61,6 +61,10 @@ struct ArrayPosition {
 }
 
 impl Stage for Running {
+    fn fork(&self) -> Option<Box<dyn Stage>> {
+        Some(self.unwind.start(&Variables::default()))
+    }
+
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         self.next = None;
         let Running { unwind, scratch, with_index, .. } = self;

@@ -51,6 +51,10 @@ impl Accumulator for Deviation {
         else {
             return None;
         };
+        // Merging would round differently from one pass, so only an empty state accepts another.
+        if self.count > 0 {
+            return None;
+        }
         (self.count, self.mean, self.squares) = (u64::try_from(*count).ok()?, *mean, *squares);
         Some(())
     }

@@ -55,7 +55,6 @@ impl Accumulator for Extreme {
     }
 
     fn load(&mut self, saved: Bson) -> Option<()> {
-        self.best = load_value(saved)?;
-        Some(())
+        self.add(load_value(saved)?.into()).ok()
     }
 }

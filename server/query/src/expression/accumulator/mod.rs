@@ -29,7 +29,7 @@ pub trait Accumulator: std::fmt::Debug + Send {
     /// Serialises the state for spilling to disk, consuming it.
     fn save(&mut self) -> Bson;
 
-    /// Replaces the state with one produced by `save`. Returns `None` if `saved` is malformed.
+    /// Merges a state that `save` produced from later input. Returns `None` if it is malformed.
     fn load(&mut self, saved: Bson) -> Option<()>;
 }
 

@@ -66,7 +66,7 @@ impl Accumulator for Percentiles {
     fn load(&mut self, saved: Bson) -> Option<()> {
         let Bson::Binary(saved) = saved else { return None };
         let (numbers, []) = saved.bytes.as_chunks() else { return None };
-        self.numbers = numbers.iter().map(|number| f64::from_le_bytes(*number)).collect();
+        self.numbers.extend(numbers.iter().map(|number| f64::from_le_bytes(*number)));
         Some(())
     }
 }

@@ -151,14 +151,16 @@ impl Accumulator for Sum {
         else {
             return None;
         };
-        *self = Sum {
-            integers: i128::from_le_bytes(integers.bytes.as_slice().try_into().ok()?),
-            doubles: Compensated { sum: *sum, lost: *lost },
-            decimals: Number::from_bson(decimals).map(Number::to_decimal),
-            seen_long: *seen_long,
-            seen_double: *seen_double,
-            count: u64::try_from(*count).ok()?,
-        };
+        let integers = i128::from_le_bytes(integers.bytes.as_slice().try_into().ok()?);
+        self.integers = self.integers.saturating_add(integers);
+        self.doubles.add(*sum);
+        self.doubles.lost += *lost;
+        if let Some(later) = Number::from_bson(decimals).map(Number::to_decimal) {
+            self.decimals = Some(self.decimals.map_or(later, |sum| sum + later));
+        }
+        self.seen_long |= *seen_long;
+        self.seen_double |= *seen_double;
+        self.count = self.count.saturating_add(u64::try_from(*count).ok()?);
         Some(())
     }
 }

@@ -28,6 +28,8 @@ enum Syntax {
     Plain(Start),
     /// Like `Plain`, but available only since the given MongoDB version.
     Since(Vocabulary, Start),
+    /// Like `Plain`, but two states cannot be merged without changing the result.
+    Sequential(Start),
     /// The operand is an empty object, `{}`.
     Empty(Start),
     /// The operand is `{input: …, n: …}`.
@@ -78,11 +80,11 @@ const TABLE: &[(&str, Syntax)] = &[
     ),
     (
         "$stdDevPop",
-        Syntax::Plain(|_| AccumulatorSlot::other(NumericState(Deviation::of_population()))),
+        Syntax::Sequential(|_| AccumulatorSlot::other(NumericState(Deviation::of_population()))),
     ),
     (
         "$stdDevSamp",
-        Syntax::Plain(|_| AccumulatorSlot::other(NumericState(Deviation::of_sample()))),
+        Syntax::Sequential(|_| AccumulatorSlot::other(NumericState(Deviation::of_sample()))),
     ),
     ("$sum", Syntax::Plain(|_| AccumulatorSlot::Integers(IntegerSum::default()))),
     ("$top", Syntax::Ranked(TopOrBottom::Top)),
@@ -105,6 +107,7 @@ pub(super) struct Accumulation {
 #[derive(Clone, Debug)]
 enum AccumulatorInit {
     Plain(Start),
+    Sequential(Start),
     Counted(Expression, StartWithN),
     Ranked(Option<Expression>, SortPattern, TopOrBottom),
     Scripted(Arc<Functions>),
@@ -130,7 +133,7 @@ impl Accumulation {
             count_of(n.as_ref())
         };
         Ok(match &self.init {
-            AccumulatorInit::Plain(start) => start(order),
+            AccumulatorInit::Plain(start) | AccumulatorInit::Sequential(start) => start(order),
             AccumulatorInit::Counted(n, start) => start(count(n)?, order),
             AccumulatorInit::Ranked(n, pattern, end) => {
                 let n = n.as_ref().map(count).transpose()?;
@@ -152,6 +155,12 @@ impl Accumulation {
     pub(super) fn as_first(&self) -> Accumulation {
         let init = AccumulatorInit::Plain(|_| AccumulatorSlot::other(First::default()));
         Accumulation { init, ..self.clone() }
+    }
+
+    /// Returns whether the states of consecutive parts of the input can be merged.
+    pub(super) fn is_mergeable(&self) -> bool {
+        use AccumulatorInit::{Reduced, Scripted, Sequential};
+        !matches!(self.init, Sequential(_) | Scripted(_) | Reduced(_))
     }
 
     /// Returns the `sortBy` pattern of `$top`, `$bottom` and their N variants.
@@ -214,6 +223,10 @@ impl Accumulation {
                 argument: expression(operand)?,
                 init: AccumulatorInit::Plain(*start),
             },
+            Syntax::Sequential(start) => Accumulation {
+                argument: expression(operand)?,
+                init: AccumulatorInit::Sequential(*start),
+            },
             Syntax::Empty(start) => {
                 if !operand.as_document().is_some_and(RawDoc::is_empty) {
                     return Err(CommandError::type_mismatch(format!(
@@ -266,9 +279,10 @@ pub(in crate::pipeline) fn accumulator_options(
         AccumulatorInit::Counted(n, _) => (Some(n), None, None),
         AccumulatorInit::Ranked(n, pattern, end) => (n, Some((pattern, end)), None),
         AccumulatorInit::Percentile(shares) => (None, None, Some(shares)),
-        AccumulatorInit::Plain(_) | AccumulatorInit::Scripted(_) | AccumulatorInit::Reduced(_) => {
-            (None, None, None)
-        }
+        AccumulatorInit::Plain(_)
+        | AccumulatorInit::Sequential(_)
+        | AccumulatorInit::Scripted(_)
+        | AccumulatorInit::Reduced(_) => (None, None, None),
     };
     Ok(AccumulatorOptions { argument, n, ranking, shares })
 }

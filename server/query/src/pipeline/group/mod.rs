@@ -26,8 +26,10 @@ mod js_accumulator;
 mod js_reduce;
 mod key_cache;
 mod parse;
+mod partial;
 mod percentile;
 mod ranges;
+mod records;
 mod selection;
 mod set;
 mod spill;
@@ -41,7 +43,7 @@ pub(super) use bucket_auto::parse_bucket_auto;
 pub(super) use parse::{parse, parse_sort_by_count};
 pub(super) use top_bottom::TopOrBottom;
 
-use super::flow::{ALL_ROWS, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, PartialResult, PartialStage, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use super::stage::{DistinctInput, RenamedField, RowMapping, StageDefinition};
@@ -52,6 +54,7 @@ use crate::expression::{Env, Evaluated, Expression, Variables};
 use crate::spill::SpilledPartitions;
 use accumulators::Accumulation;
 pub use accumulators::accumulator_names;
+use partial::{MorselGroups, PartialGroup};
 use quire_bson::{Bson, DocBuilder, Document, RawElement, RawValue, ScratchBuffer};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
@@ -250,6 +253,16 @@ impl Stage for Running {
         }
     }
 
+    fn partial(&self) -> Option<Box<dyn PartialStage>> {
+        Some(Box::new(PartialGroup::new(&self.spec, &self.variables)))
+    }
+
+    fn merge(&mut self, result: PartialResult) -> Result<()> {
+        let morsel: MorselGroups = result.into_inner()?;
+        let merged = morsel.merge_into(&mut self.groups, &self.spec, &self.variables);
+        merged.map_err(with_sbe_error_code)
+    }
+
     fn on_idle(&mut self) -> usize {
         self.groups.on_idle()
     }
@@ -281,8 +294,10 @@ impl Running {
         self.spilled.extend(self.groups.take_spilled()?);
         let Running { spec, variables, groups, spilled, emitting, .. } = self;
         while let Some(file) = spilled.last_mut() {
-            let mut add =
-                |key: &[u8], row: PipelineRow<'_>| groups.add_spilled(spec, variables, key, row);
+            let mut add = |key: &[u8], record: PipelineRow<'_>| match key.is_empty() {
+                true => groups.add_input(spec, variables, None, record),
+                false => groups.add_states(spec, variables, key, record),
+            };
             if file.read_next(&mut add)? {
                 *emitting = None;
                 return Ok(true);
@@ -307,6 +322,11 @@ fn with_sbe_error_code(error: CommandError) -> CommandError {
 }
 
 impl GroupSpec {
+    /// Evaluates the argument of each accumulator.
+    fn arguments<'d>(&'d self, env: Env<'d>) -> impl Iterator<Item = Result<Evaluated<'d>>> {
+        self.fields.iter().map(move |(_, field)| field.argument.look_up(env))
+    }
+
     /// Writes one group's result, consuming its accumulator states from `states`.
     fn write_group(
         &self,

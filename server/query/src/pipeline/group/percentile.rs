@@ -38,8 +38,9 @@ impl AccumulatorState for PercentileAccumulator {
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
+        let before = self.0.count();
         self.0.load(saved)?;
-        Some(Growth(self.0.count().saturating_mul(size_of::<f64>())))
+        Some(Growth(self.0.count().saturating_sub(before).saturating_mul(size_of::<f64>())))
     }
 
     fn finish(&mut self) -> Result<Value> {

@@ -1,7 +1,7 @@
 //! Accumulators that retain input values: `$first`, `$last`, `$firstN`, `$lastN`, `$push`, `$min`,
 //! `$max`, `$minN`, `$maxN` and `$mergeObjects`.
 
-use super::state::{AccumulatorState, Growth, heap_bytes};
+use super::state::{AccumulatorState, Growth, add_saved_values, heap_bytes};
 use crate::expression::accumulator::{Accumulator, Extreme, load_value, save_value};
 use crate::expression::{Evaluated, Value, merge_into, size_of_value};
 use quire_bson::{Bson, Document, RawDoc};
@@ -31,8 +31,7 @@ impl AccumulatorState for First {
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
-        let value = self.0.insert(load_value(saved)?);
-        Some(Growth(heap_bytes(value.as_ref())))
+        self.add(RawDoc::EMPTY, load_value(saved)?.into()).ok()
     }
 }
 
@@ -167,10 +166,7 @@ impl AccumulatorState for List {
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
-        let Bson::Array(values) = saved else { return None };
-        self.held_bytes = values.iter().map(size_of_value).sum();
-        self.values = values.into();
-        Some(Growth(self.held_bytes))
+        add_saved_values(self, saved)
     }
 }
 
@@ -226,10 +222,7 @@ impl AccumulatorState for MinMaxN {
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
-        let Bson::Array(values) = saved else { return None };
-        self.held_bytes = values.iter().map(size_of_value).sum();
-        self.values = values;
-        Some(Growth(self.held_bytes))
+        add_saved_values(self, saved)
     }
 }
 
@@ -256,9 +249,6 @@ impl AccumulatorState for Merged {
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
-        let growth = Growth(size_of_value(&saved));
-        let Bson::Document(doc) = saved else { return None };
-        self.doc = doc;
-        Some(growth)
+        self.add(RawDoc::EMPTY, Evaluated::Owned(saved)).ok()
     }
 }

@@ -1,6 +1,6 @@
 //! The `$addToSet` accumulator, which keeps distinct values in order of first appearance.
 
-use super::state::{AccumulatorState, Growth};
+use super::state::{AccumulatorState, Growth, add_saved_values};
 use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Evaluated, Value, size_of_value};
 use quire_bson::{Bson, RawDoc};
@@ -46,12 +46,6 @@ impl AccumulatorState for Distinct {
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
-        let Bson::Array(values) = saved else { return None };
-        let mut held = 0_usize;
-        for value in values {
-            let Growth(bytes) = self.add(RawDoc::EMPTY, Evaluated::Owned(value)).ok()?;
-            held = held.saturating_add(bytes);
-        }
-        Some(Growth(held))
+        add_saved_values(self, saved)
     }
 }

@@ -1,49 +1,30 @@
 //! Spilling of `$group` input rows and group states to disk.
 //!
-//! All records of one group go to the same hash partition in input order, preceded by the group's
-//! accumulator states if it was evicted from memory. Aggregation therefore resumes where it
-//! stopped, and accumulators never need to merge two states. Only the values that accumulators read
-//! are spilled, not whole documents.
+//! All records of one group go to the same hash partition in input order, so aggregation resumes
+//! where it stopped. Only the values that accumulators read are spilled, not whole documents.
 
 use super::GroupSpec;
-use super::state::{AccumulatorSlot, AccumulatorState};
-use crate::document::row::{PipelineRow, check_row_size};
+use super::records::RecordEncoder;
+use super::state::AccumulatorSlot;
+use crate::document::row::PipelineRow;
 use crate::expression::Evaluated;
 use crate::spill::{PartitionWriter, SpillStore, SpilledPartitions};
-use quire_bson::{Bson, DocBuilder, RawDoc, RawElement, ScratchBuffer};
+use quire_bson::{Bson, RawDoc};
 use quire_errors::Result;
-use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
-
-/// The field names that mark a spilled value as present or missing.
-const PRESENT: &str = "";
-const MISSING: &str = "-";
 
 pub(super) struct GroupSpill {
     partitions: PartitionWriter,
     /// The spill file's sequence number. It seeds the partition hash, so that spilling a partition
     /// again splits it further.
     number: u64,
-    /// The top-level fields in the accumulators' `sortBy` patterns.
-    ranked_by: BTreeSet<Box<str>>,
-    values: ScratchBuffer,
-    ranked: ScratchBuffer,
+    encoder: RecordEncoder,
 }
 
 impl GroupSpill {
     pub(super) fn new(store: &dyn SpillStore, spec: &GroupSpec, number: u64) -> Result<GroupSpill> {
-        let rankings = spec.fields.iter().filter_map(|(_, field)| field.ranking());
-        let paths = rankings.flat_map(|pattern| pattern.fields());
-        Ok(GroupSpill {
-            partitions: PartitionWriter::new(store)?,
-            number,
-            ranked_by: paths
-                .filter_map(|(path, _)| path.split('.').next())
-                .map(Box::from)
-                .collect(),
-            values: ScratchBuffer::default(),
-            ranked: ScratchBuffer::default(),
-        })
+        let partitions = PartitionWriter::new(store)?;
+        Ok(GroupSpill { partitions, number, encoder: RecordEncoder::new(spec) })
     }
 
     /// Spills one document's accumulator arguments for the group with this key.
@@ -52,27 +33,10 @@ impl GroupSpill {
         key: &[u8],
         doc: RawDoc<'_>,
         id: &Evaluated<'_>,
-        mut arguments: impl Iterator<Item = Result<Evaluated<'a>>>,
+        arguments: impl Iterator<Item = Result<Evaluated<'a>>>,
     ) -> Result<()> {
         let hash = self.hash(key);
-        let values = self.values.try_make(|values| {
-            id.with_raw(|id| _ = values.append(PRESENT, id));
-            arguments.try_for_each(|argument| {
-                let argument = argument?;
-                let name = if matches!(argument, Evaluated::Missing) { MISSING } else { PRESENT };
-                argument.with_raw(|argument| _ = values.append(name, argument));
-                check_row_size(values.len())
-            })
-        })?;
-        let ranked_by = &self.ranked_by;
-        let meta = match ranked_by.is_empty() {
-            true => RawDoc::EMPTY,
-            false => self.ranked.make(|ranked| {
-                let fields = doc.iter().filter(|field| ranked_by.contains(field.key()));
-                fields.for_each(|field| _ = ranked.append_element(field));
-            }),
-        };
-        self.partitions.put(hash, &[], PipelineRow { doc: values, meta })
+        self.partitions.put(hash, &[], self.encoder.input(doc, id, arguments)?)
     }
 
     /// Spills a group's accumulator states. Unlike a spilled input row, the record has a key.
@@ -82,10 +46,8 @@ impl GroupSpill {
         id: &Bson,
         states: impl Iterator<Item = AccumulatorSlot>,
     ) -> Result<()> {
-        let mut values = DocBuilder::new();
-        values.append_bson(PRESENT, id);
-        states.for_each(|mut state| _ = values.append_bson(PRESENT, &state.save()));
-        self.put_group_record(key, values.finish().as_raw().into())
+        let hash = self.hash(key);
+        self.partitions.put(hash, key, self.encoder.states(id, states))
     }
 
     /// Writes an already serialised group record, such as one read from another spill file.
@@ -103,8 +65,4 @@ impl GroupSpill {
     pub(super) fn finish(self) -> Result<SpilledPartitions> {
         self.partitions.finish()
     }
-}
-
-pub(super) fn argument(value: RawElement<'_>) -> Evaluated<'_> {
-    if value.key() == MISSING { Evaluated::Missing } else { Evaluated::Borrowed(value.value()) }
 }

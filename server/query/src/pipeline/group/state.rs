@@ -16,8 +16,18 @@ pub(super) trait AccumulatorState: Send {
     /// Serialises the state for spilling, and consumes it.
     fn save(&mut self) -> Bson;
 
-    /// Restores the output of `save` into a fresh state. Returns `None` if it is malformed.
+    /// Merges a state that `save` produced from later input. Returns `None` if it is malformed.
+    /// Unless the accumulator is mergeable, this state must be fresh.
     fn load(&mut self, saved: Bson) -> Option<Growth>;
+}
+
+/// Merges a state that was saved as an array of input values.
+pub(super) fn add_saved_values(state: &mut impl AccumulatorState, saved: Bson) -> Option<Growth> {
+    let Bson::Array(values) = saved else { return None };
+    values.into_iter().try_fold(Growth::NONE, |Growth(held), value| {
+        let Growth(bytes) = state.add(RawDoc::EMPTY, Evaluated::Owned(value)).ok()?;
+        Some(Growth(held.saturating_add(bytes)))
+    })
 }
 
 /// The growth of an accumulator's state, in bytes.
@@ -160,7 +170,7 @@ impl AccumulatorState for AccumulatorSlot {
         if let AccumulatorSlot::Other(state) = self {
             return state.load(saved);
         }
-        let mut sum = Sum::default();
+        let mut sum = self.general_sum();
         sum.load(saved)?;
         let integers = IntegerSum::of(&sum).map(AccumulatorSlot::Integers);
         match integers.or_else(|| sum.as_doubles().map(AccumulatorSlot::Doubles)) {

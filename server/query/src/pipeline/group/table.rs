@@ -8,7 +8,8 @@
 
 use super::GroupSpec;
 use super::key_cache::GroupKeyCache;
-use super::spill::{self, GroupSpill};
+use super::records::argument;
+use super::spill::GroupSpill;
 use super::state::{AccumulatorSlot, AccumulatorState, Growth, heap_bytes};
 use crate::context::workspace::{DiskUse, Workspace};
 use crate::document::row::PipelineRow;
@@ -18,7 +19,7 @@ use crate::limits::interruption::checkpoint;
 use crate::pipeline::memory::{MemoryLimitHit, STAGE_BYTES_MAX, StageMemory};
 use crate::spill::{PartitionWriter, SpilledPartitions};
 use hashbrown::HashMap;
-use quire_bson::{Bson, RawDoc, RawValue};
+use quire_bson::{Bson, RawDoc};
 use quire_errors::{CommandError, Result};
 use quire_memory::SpillingStage;
 use smallvec::SmallVec;
@@ -35,6 +36,14 @@ pub(super) struct GroupTable {
     /// Spill files for documents of new groups, once the memory limit is reached.
     spill: Option<GroupSpill>,
     spills: u64,
+    may_spill: bool,
+}
+
+/// The group to which a document belongs.
+pub(super) enum Located<'d> {
+    Existing(usize),
+    /// A group that is not in the table, with its `_id`.
+    New(Evaluated<'d>),
 }
 
 /// An encoded group key. Numbers, dates, ObjectIds and short strings fit inline.
@@ -58,16 +67,37 @@ impl GroupTable {
             memory: StageMemory::new(workspace),
             spill: None,
             spills: 0,
+            may_spill: true,
         }
     }
 
+    /// Creates a table that fails at the memory limit instead of spilling.
+    pub(super) fn in_memory(workspace: &Workspace) -> GroupTable {
+        GroupTable { may_spill: false, ..GroupTable::new(workspace) }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.ids.len()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.memory.used()
+    }
+
     pub(super) fn add(&mut self, spec: &GroupSpec, env: Env<'_>) -> Result<()> {
+        let located = self.locate(spec, env)?;
+        self.add_located(spec, env, located)
+    }
+
+    /// Finds the group of a document.
+    #[inline]
+    pub(super) fn locate<'d>(&mut self, spec: &'d GroupSpec, env: Env<'d>) -> Result<Located<'d>> {
         if self.ids.len() == 1 && spec.id.is_constant() {
-            return self.add_to(spec, env, 0);
+            return Ok(Located::Existing(0));
         }
         let field = spec.id.field_in(env);
         if let Some(at) = field.and_then(|field| self.recent.find(field, self.ids.len())) {
-            return self.add_to(spec, env, at);
+            return Ok(Located::Existing(at));
         }
         let id = match field {
             Some(field) => Evaluated::Borrowed(field.value()),
@@ -76,13 +106,33 @@ impl GroupTable {
         self.key.clear();
         append_evaluated_key(&mut self.key, &id, &spec.order);
         let Some(at) = self.by_key.get(self.key.as_slice()).copied() else {
-            let arguments = spec.fields.iter().map(|(_, field)| field.argument.look_up(env));
-            return self.add_new(spec, env.variables, env.root, id, arguments);
+            return Ok(Located::New(id));
         };
         if let Some(field) = field {
             self.recent.insert(field, at, self.ids.len());
         }
-        self.add_to(spec, env, at)
+        Ok(Located::Existing(at))
+    }
+
+    /// Returns the encoded key of the new group that `locate` has just reported.
+    pub(super) fn located_key(&self) -> &[u8] {
+        &self.key
+    }
+
+    /// Adds the document that `locate` has just received.
+    #[inline]
+    pub(super) fn add_located(
+        &mut self,
+        spec: &GroupSpec,
+        env: Env<'_>,
+        located: Located<'_>,
+    ) -> Result<()> {
+        match located {
+            Located::Existing(at) => self.add_to(spec, env, at),
+            Located::New(id) => {
+                self.add_new(spec, env.variables, env.root, id, spec.arguments(env))
+            }
+        }
     }
 
     /// Hot path: adds a document to an existing group, passing each argument directly to its
@@ -160,39 +210,54 @@ impl GroupTable {
         Ok(bytes)
     }
 
-    /// Adds a record read back from a spill file.
-    pub(super) fn add_spilled(
+    /// Adds an input record. Its group key is computed unless the caller has it.
+    pub(super) fn add_input(
+        &mut self,
+        spec: &GroupSpec,
+        variables: &Variables,
+        key: Option<&[u8]>,
+        record: PipelineRow<'_>,
+    ) -> Result<()> {
+        let mut values = record.doc.iter();
+        let id = values.next().ok_or_else(corrupt_record_error)?;
+        let arguments = values.map(|value| Ok(argument(value)));
+        self.key.clear();
+        match key {
+            Some(key) => self.key.extend_from_slice(key),
+            None => append_evaluated_key(&mut self.key, &argument(id), &spec.order),
+        }
+        match self.by_key.get(self.key.as_slice()).copied() {
+            Some(at) => self.accumulate(spec, record.meta, at, 0, arguments),
+            None => self.add_new(spec, variables, record.meta, argument(id), arguments),
+        }
+    }
+
+    /// Merges a state record into the group with this key.
+    pub(super) fn add_states(
         &mut self,
         spec: &GroupSpec,
         variables: &Variables,
         key: &[u8],
-        row: PipelineRow<'_>,
+        record: PipelineRow<'_>,
     ) -> Result<()> {
-        let mut values = row.doc.iter();
-        let id = values.next().map_or(RawValue::Null, |id| id.value());
-        if key.is_empty() {
-            let arguments = values.map(|value| Ok(spill::argument(value)));
-            let id = Evaluated::Borrowed(id);
-            self.key.clear();
-            append_evaluated_key(&mut self.key, &id, &spec.order);
-            return match self.by_key.get(self.key.as_slice()).copied() {
-                Some(at) => self.accumulate(spec, row.meta, at, 0, arguments),
-                None => self.add_new(spec, variables, row.meta, id, arguments),
-            };
-        }
-        if let Some(spill) = &mut self.spill {
-            return spill.put_group_record(key, row);
-        }
-        self.key.clear();
-        self.key.extend_from_slice(key);
-        let first = self.states.len();
-        let mut held = self.create_group(spec, variables, id.to_bson())?;
-        for (state, saved) in self.states.iter_mut().skip(first).zip(values) {
+        let mut values = record.doc.iter();
+        let id = values.next().ok_or_else(corrupt_record_error)?;
+        let (at, mut held) = match (self.by_key.get(key).copied(), &mut self.spill) {
+            (Some(at), _) => (at, 0),
+            (None, Some(spill)) => return spill.put_group_record(key, record),
+            (None, None) => {
+                self.key.clear();
+                self.key.extend_from_slice(key);
+                (self.ids.len(), self.create_group(spec, variables, id.value().to_bson())?)
+            }
+        };
+        let states = self.states.iter_mut().skip(at.saturating_mul(spec.fields.len()));
+        for (saved, state) in values.zip(states) {
             let Growth(bytes) =
-                state.load(saved.value().to_bson()).ok_or_else(corrupt_spill_error)?;
+                state.load(saved.value().to_bson()).ok_or_else(corrupt_record_error)?;
             held = held.saturating_add(bytes);
         }
-        self.charge(spec, held)
+        if held == 0 { Ok(()) } else { self.charge(spec, held) }
     }
 
     fn charge(&mut self, spec: &GroupSpec, bytes: usize) -> Result<()> {
@@ -206,24 +271,39 @@ impl GroupTable {
         let store = match &spec.workspace.disk {
             // Spilling does not help if there is only one group, because a single group must fit in
             // memory.
-            DiskUse::Allowed(store) if is_worth_spilling && self.ids.len() > 1 => store,
+            DiskUse::Allowed(store)
+                if self.may_spill && is_worth_spilling && self.ids.len() > 1 =>
+            {
+                store
+            }
             _ => return Err(self.memory_error(spec, full)),
         };
-        let Some(spill) = &mut self.spill else {
+        let Some(mut spill) = self.spill.take() else {
             self.spill = Some(GroupSpill::new(store.as_ref(), spec, self.spills)?);
             self.spills = self.spills.saturating_add(1);
             self.memory.set_used(self.memory.used().saturating_add(PartitionWriter::BYTES));
             return Ok(());
         };
+        let drained = self.drain(spec, |key, id, states| spill.put_group(key, id, states));
+        self.spill = Some(spill);
+        self.memory.set_used(PartitionWriter::BYTES);
+        drained
+    }
+
+    /// Removes all groups, and visits their keys, `_id`s and states in order of first appearance.
+    pub(super) fn drain(
+        &mut self,
+        spec: &GroupSpec,
+        mut visit: impl FnMut(&[u8], &Bson, &mut dyn Iterator<Item = AccumulatorSlot>) -> Result<()>,
+    ) -> Result<()> {
         self.recent.clear();
         let mut keys: Vec<_> = std::mem::take(&mut self.by_key).into_iter().collect();
         keys.sort_unstable_by_key(|(_, at)| *at);
         let mut states = std::mem::take(&mut self.states).into_iter();
         for ((key, _), id) in keys.into_iter().zip(std::mem::take(&mut self.ids)) {
             checkpoint()?;
-            spill.put_group(&key, &id, states.by_ref().take(spec.fields.len()))?;
+            visit(&key, &id, &mut states.by_ref().take(spec.fields.len()))?;
         }
-        self.memory.set_used(PartitionWriter::BYTES);
         Ok(())
     }
 
@@ -262,6 +342,6 @@ impl GroupTable {
     }
 }
 
-fn corrupt_spill_error() -> CommandError {
-    CommandError::internal("corrupt accumulator state in a $group spill file")
+fn corrupt_record_error() -> CommandError {
+    CommandError::internal("corrupt accumulator state in a $group record")
 }

@@ -41,13 +41,8 @@ impl Ranked {
     fn bytes(key: &[u8], value: &Bson) -> usize {
         key.len().saturating_add(size_of_value(value))
     }
-}
 
-impl AccumulatorState for Ranked {
-    fn add(&mut self, doc: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
-        let before = self.held_bytes;
-        let key = self.pattern.key(doc)?;
-        let value = value.into_value().unwrap_or(Bson::Null);
+    fn insert(&mut self, key: Vec<u8>, value: Bson) {
         self.held_bytes = self.held_bytes.saturating_add(Ranked::bytes(&key, &value));
         self.values.insert((key, self.sequence), value);
         self.sequence = self.sequence.saturating_add(1);
@@ -60,6 +55,15 @@ impl AccumulatorState for Ranked {
                 self.held_bytes = self.held_bytes.saturating_sub(Ranked::bytes(&key, &value));
             }
         }
+    }
+}
+
+impl AccumulatorState for Ranked {
+    fn add(&mut self, doc: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
+        let before = self.held_bytes;
+        let key = self.pattern.key(doc)?;
+        let value = value.into_value().unwrap_or(Bson::Null);
+        self.insert(key, value);
         Ok(Growth::between(before, self.held_bytes))
     }
 
@@ -77,12 +81,10 @@ impl AccumulatorState for Ranked {
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
         let Bson::Array(saved) = saved else { return None };
-        let mut saved = saved.into_iter();
+        let (mut saved, before) = (saved.into_iter(), self.held_bytes);
         while let (Some(Bson::Binary(key)), Some(value)) = (saved.next(), saved.next()) {
-            self.held_bytes = self.held_bytes.saturating_add(Ranked::bytes(&key.bytes, &value));
-            self.values.insert((key.bytes, self.sequence), value);
-            self.sequence = self.sequence.saturating_add(1);
+            self.insert(key.bytes, value);
         }
-        Some(Growth(self.held_bytes))
+        Some(Growth::between(before, self.held_bytes))
     }
 }
