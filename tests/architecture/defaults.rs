@@ -36,7 +36,6 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/replica.rs", 1, "joins threads in Drop"),
     ("server/execution/src/capped_trim.rs", 1, "a lost batch deleted nothing and is planned again"),
     ("server/execution/src/concurrency/capped.rs", 2, "clamps a negative limit; a ControlFlow"),
-    ("server/execution/src/concurrency/insertion_order.rs", 2, "the empty key is below all keys"),
     ("server/execution/src/concurrency/unique.rs", 2, "a document without _id; an error's text"),
     ("server/execution/src/writes/insert.rs", 1, "clamps a negative limit"),
     ("storage/documents/src/catalog/change.rs", 1, "the caller has just found the index"),

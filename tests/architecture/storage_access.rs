@@ -14,7 +14,15 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
     (&["Scan::new("], &["crud/preparation.rs", "crud/explain/trials.rs"]),
     (&["ChangeStream::open("], &["crud/aggregate/change_stream.rs"]),
     (
-        &[".get_row(", ".get_rows(", ".scan_rows(", ".documents_hash(", ".replica().log()"],
+        &[
+            ".get_row(",
+            ".get_rows(",
+            ".get_by_id(",
+            ".scan_by_id(",
+            ".scan_rows(",
+            ".documents_hash(",
+            ".replica().log()",
+        ],
         &[
             "access_control/stored.rs",
             "catalog/coll_mod/index.rs",

@@ -119,15 +119,6 @@ impl Store {
             }
             "index-ready" => Effect::IndexReady { collection, index: index(rest) },
             "drop-index" => Effect::DropIndex { collection, index: index(rest) },
-            "index-insertion-order" => {
-                let since = Timestamp(self.time - 1);
-                Effect::IndexInsertionOrder {
-                    collection,
-                    since,
-                    earlier: self.rows(&target),
-                    unindexed: None,
-                }
-            }
             "insert" => Effect::InsertRow {
                 collection,
                 revision,
@@ -136,7 +127,7 @@ impl Store {
             },
             "replace" => {
                 let doc = self.document(rest);
-                let row_key = target.row_key(doc.as_raw(), revision);
+                let row_key = self.row_key(&target, &doc);
                 Effect::ReplaceRow {
                     collection,
                     row_key,
@@ -149,16 +140,25 @@ impl Store {
             "update" => self.update(&target, revision, rest),
             "delete" => {
                 let id = self.document(rest);
-                let row_key = target.row_key(id.as_raw(), revision);
+                let row_key = self.row_key(&target, &id);
                 Effect::DeleteRow { collection, row_key, revision, id: Some(id), before: None }
             }
             _ => panic!("unknown effect: {verb}"),
         }
     }
 
+    /// Returns the key of the stored row that has the document's `_id`.
+    fn row_key(&self, target: &Collection, doc: &DocBuf) -> Vec<u8> {
+        let id_key = target.id_key(doc.as_raw().get("_id").unwrap());
+        match target.stored_id_index() {
+            Some(index) => self.documents.view().record_id(index, &id_key).unwrap().unwrap().into(),
+            None => id_key,
+        }
+    }
+
     fn update(&mut self, target: &Collection, revision: Timestamp, json: &str) -> Effect {
         let doc = self.document(json);
-        let row_key = target.row_key(doc.as_raw(), revision);
+        let row_key = self.row_key(target, &doc);
         let mut update = None;
         let mut visit = |row: quire_documents::Row<'_>| {
             update = Some((row.revision, difference::between(row.doc, doc.as_raw())));
@@ -178,7 +178,7 @@ impl Store {
             namespace: Namespace::parse(name).unwrap(),
             uuid: [0; 16],
             options: DocBuf::new(),
-            layout: if layout == "by revision" { Layout::ByRevision } else { Layout::ById },
+            layout: if layout == "clustered" { Layout::ById } else { Layout::ByRevision },
             id_index: IndexId(ids.index.0),
         }
     }

@@ -74,6 +74,13 @@ fn newer_data_format_fails_startup() {
 }
 
 #[test]
+fn older_data_format_fails_startup() {
+    let directory = stopped_store();
+    put(&directory.path().join("data"), META, FORMAT_VERSION, &3_u32.to_le_bytes());
+    assert_needs_downgrade(directory.path(), "format version 3, which this server no longer reads");
+}
+
+#[test]
 fn newer_log_format_fails_startup() {
     const FORMAT_OFFSET: usize = 7;
     let directory = stopped_store();
@@ -87,6 +94,6 @@ fn newer_log_format_fails_startup() {
 #[test]
 fn handwritten_current_format_is_accepted() {
     let directory = stopped_store();
-    put(&directory.path().join("data"), META, FORMAT_VERSION, &3_u32.to_le_bytes());
+    put(&directory.path().join("data"), META, FORMAT_VERSION, &4_u32.to_le_bytes());
     assert_eq!(DaemonLaunch::on(directory.path()).start().stop(), Some(0));
 }

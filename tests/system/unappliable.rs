@@ -4,8 +4,8 @@
 
 use crate::FreshServer;
 use crate::operators::key_file_auth::key_file;
-use quire_bson::{Document, RawValue, doc};
-use quire_documents::{CollectionId, Effect, Effects, id_row_key};
+use quire_bson::{Document, doc};
+use quire_documents::{CollectionId, Effect, Effects};
 use quire_log::{
     DiskFiles, Entry, EntryKind, HardState, LogIndex, LogStore, SEGMENT_BYTES, SegmentLog,
     Timestamp,
@@ -43,13 +43,13 @@ fn poison() -> Effect {
 fn deletion(log: &SegmentLog) -> Effect {
     let decoded = entries(log).into_iter().filter_map(|entry| Effects::decode(&entry.payload).ok());
     let inserts = decoded.flat_map(|content| content.effects).filter_map(|effect| match effect {
-        Effect::InsertRow { collection, doc, .. } if doc.as_raw().get("n").is_some() => {
-            Some(collection)
+        Effect::InsertRow { collection, revision, doc, .. } if doc.as_raw().get("n").is_some() => {
+            Some((collection, revision))
         }
         _ => None,
     });
-    let collection = inserts.last().expect("an insert");
-    let row_key = id_row_key(RawValue::Int32(0));
+    let (collection, inserted_at) = inserts.last().expect("an insert");
+    let row_key = inserted_at.0.to_be_bytes().to_vec();
     Effect::DeleteRow { collection, row_key, revision: Timestamp::ZERO, id: None, before: None }
 }
 

@@ -8,9 +8,7 @@ use crate::Server;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::capped_trim::trim_capped;
 use quire_execution::wait::race;
-use quire_execution::{
-    Watch, backfill_insertion_order, drop_orphans, expire_sessions, index_build, ttl,
-};
+use quire_execution::{Watch, drop_orphans, expire_sessions, index_build, ttl};
 use quire_groups::RaftGroup;
 use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_transactions::sessions::{SessionJobStats, SessionUpkeep};
@@ -245,26 +243,6 @@ impl Server {
             }
         }
         is_done
-    }
-
-    /// Backfills the hidden index that provides `$natural` (insertion) order. Only indexes that
-    /// already cover at least half of their collection's documents are backfilled. Called
-    /// periodically.
-    pub async fn backfill_insertion_order(&self) {
-        for (group, watch) in self.maintained_groups() {
-            let backfilled = backfill_insertion_order(&group.sequencer, watch.as_ref()).await;
-            if let Err(error) = backfilled
-                && watch.check().is_ok()
-            {
-                tracing::warn!(
-                    target: "STORAGE",
-                    id = 7_100_074,
-                    error = %error,
-                    "Failed to backfill the index that keeps a collection's documents in \
-                     insertion order; retrying in the next maintenance pass"
-                );
-            }
-        }
     }
 
     /// Returns the change counters to pass to `wait_for_orphans`. Call before dropping orphaned

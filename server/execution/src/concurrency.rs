@@ -35,7 +35,6 @@
 
 mod batch;
 mod capped;
-mod insertion_order;
 mod key_names;
 mod pending;
 mod proposed_position;
@@ -52,23 +51,18 @@ pub use batch::{
     StatementRecord, WriteBatch,
 };
 pub use proposed_position::ProposedPosition;
-pub use row::{CurrentRow, Lookup};
+pub use row::{CurrentRow, IdLocation, Lookup};
 pub use transaction::{EntrySizes, Transaction};
 pub use unique::{duplicate, key_error};
 pub use write_locks::TransactionId;
 
-pub(crate) use insertion_order::BackfillRows;
-
 use batch::Draft;
-use insertion_order::GreatestKeys;
 use pending::Pending;
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, Effects, EntryNames, KeyError, Layout, NextIds,
-    ReadView,
+    Catalog, Collection, CollectionId, Effect, Effects, EntryNames, KeyError, NextIds, ReadView,
 };
 use quire_errors::Result;
 use quire_log::Timestamp;
-use row::RowTimestamps;
 use std::collections::{HashMap, VecDeque};
 use unique::PreparedChange;
 use write_locks::WriteLocks;
@@ -107,7 +101,6 @@ pub struct Progress {
 #[derive(Debug)]
 pub struct ConcurrencyControl {
     pending: Pending,
-    greatest: GreatestKeys,
     last: Timestamp,
     proposed: Timestamp,
     catalog_change: Timestamp,
@@ -127,7 +120,6 @@ impl ConcurrencyControl {
     pub fn new(progress: Progress) -> ConcurrencyControl {
         ConcurrencyControl {
             pending: Pending::over(progress.applied),
-            greatest: GreatestKeys::default(),
             last: progress.applied,
             proposed: progress.applied,
             catalog_change: Timestamp::ZERO,
@@ -168,7 +160,6 @@ impl ConcurrencyControl {
         // Restart write tracking after the last assigned timestamp, so that writes based on lost
         // proposals fail the conflict check.
         self.pending = Pending::over(self.last.next());
-        self.greatest = GreatestKeys::default();
         if self.lost_ranges.len() > LOST_RANGES_MAX {
             self.lost_ranges.pop_front();
         }
@@ -179,7 +170,7 @@ impl ConcurrencyControl {
     }
 
     /// Validates a batch and returns its accepted changes as one pending log entry. The caller must
-    /// propose it, then call `note_proposed` or `withdraw_entry` before any other operation.
+    /// propose it, then call `note_proposed` or `withdraw` before any other operation.
     ///
     /// The read view must be taken after the last [`ConcurrencyControl::catch_up`], and must be a
     /// snapshot if [`WriteBatch::needs_snapshot`] is true.
@@ -202,7 +193,7 @@ impl ConcurrencyControl {
         let mut draft = Draft::new(changes, now_millis);
         let holds = self.draft(read, batch.writes, batch.mode, &mut draft);
         if !matches!(holds, Ok(true)) {
-            self.withdraw(draft.effects.iter());
+            self.withdraw();
             holds?;
             draft.abort(changes);
         }
@@ -248,7 +239,7 @@ impl ConcurrencyControl {
             let is_stopped = failed && mode == BatchMode::Ordered;
             let verdict = if is_stopped { ChangeVerdict::Skipped } else { ChangeVerdict::Deferred };
             draft.verdicts.extend(std::iter::repeat_n(verdict, *deferred));
-            if collection.layout == Layout::ByRevision {
+            if collection.capped().is_some() {
                 self.evict(read, collection, first, draft)?;
             }
         }
@@ -270,16 +261,12 @@ impl ConcurrencyControl {
         let row_key = change.row_key.as_deref();
         if let Some((row_key, seen)) = row_key.zip(change.seen.as_ref())
             && !self.pending.is_untouched_since(seen.read_at, collection.id, row_key)
-            && self.row_timestamps(read, collection.id, row_key)?.map(|row| row.revision)
-                != Some(seen.revision)
+            && self.row_revision(read, collection.id, row_key)? != Some(seen.revision)
         {
             return Ok(ChangeVerdict::Stale);
         }
         if let Some(error) = self.find_duplicate(read, collection, &change)? {
             return Ok(ChangeVerdict::Duplicate(error));
-        }
-        if let (Some(row_key), None) = (row_key, &change.seen) {
-            self.keep_natural_order(read, collection, row_key, draft)?;
         }
         draft.key_cost += change.key_cost;
         draft.effects.extend(change.pre_image(collection));
@@ -333,23 +320,10 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Removes a log entry's changes from the pending writes, after the entry could not be proposed
-    /// to Raft.
-    pub fn withdraw_entry(&mut self, entry: &PlannedEntry) {
-        let parts = entry.parts.iter().map(|(_, part)| part);
-        self.withdraw(parts.chain([&entry.effects]).flat_map(|content| &content.effects));
-    }
-
     /// Discards pending writes that were never proposed, so that no writer depends on a change
     /// missing from the log.
-    fn withdraw<'e>(&mut self, effects: impl Iterator<Item = &'e Effect>) {
+    pub fn withdraw(&mut self) {
         self.pending.discard_above(self.proposed);
-        let mut before = None;
-        for collection in effects.filter_map(Effect::collection) {
-            if before.replace(collection) != Some(collection) {
-                self.greatest.discard_above(collection, self.proposed);
-            }
-        }
     }
 
     /// Records that a membership change was proposed. `timestamp` must be the most recently
@@ -372,25 +346,20 @@ impl ConcurrencyControl {
         self.progress.applied >= self.proposed
     }
 
-    /// Returns the timestamps of the row at this key, including pending writes, or `None` if there
-    /// is no row.
-    fn row_timestamps(
+    /// Returns the revision of the row at this key, including pending writes, or `None` if there is
+    /// no row.
+    fn row_revision(
         &self,
         read: &ReadView,
         collection: CollectionId,
         row_key: &[u8],
-    ) -> Result<Option<RowTimestamps>> {
+    ) -> Result<Option<Timestamp>> {
         if let Some(row) = self.pending.row(collection, row_key) {
-            return Ok(row.map(|CurrentRow { revision, inserted_at, .. }| RowTimestamps {
-                revision,
-                inserted_at,
-            }));
+            return Ok(row.map(|row| row.revision));
         }
         let mut found = None;
-        read.get_row(collection, row_key, &mut |row| {
-            found = Some(RowTimestamps { revision: row.revision, inserted_at: row.inserted_at });
-        })
-        .map_err(crate::local_failure)?;
+        read.get_row(collection, row_key, &mut |row| found = Some(row.revision))
+            .map_err(crate::local_failure)?;
         Ok(found)
     }
 

@@ -114,7 +114,7 @@ pub fn plan_collection(
     let new = NewCollection {
         namespace: namespace.clone(),
         options: DocBuf::new(),
-        layout: Layout::ById,
+        layout: Layout::ByRevision,
     };
     let effect = creation(catalog, catalog.next_ids(), random_uuid(identities), &new)?;
     let mut scratch = Catalog::default();
@@ -153,7 +153,7 @@ pub async fn ensure_collection(
         let new = NewCollection {
             namespace: namespace.clone(),
             options: DocBuf::new(),
-            layout: Layout::ById,
+            layout: Layout::ByRevision,
         };
         // Loop, because the collection may be dropped again before the next lookup.
         create_collection(sequencer, identities, &new).await?;

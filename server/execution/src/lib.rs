@@ -65,12 +65,11 @@ pub use replacement::{
 };
 pub use rules::DocumentRules;
 pub use scan::{
-    EntryUse, Hit, NaturalOrderLimit, OwnedHit, Scan, ScanAccess, SeriesScan, SkippedPrefix,
-    SortedPart, VisitHit,
+    EntryUse, Hit, OwnedHit, Scan, ScanAccess, SeriesScan, SkippedPrefix, SortedPart, VisitHit,
 };
 pub use sequencer::{
     BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, RetryableWriteRecord,
-    Sequenced, Sequencer, SessionStatus, backfill_insertion_order, lost,
+    Sequenced, Sequencer, SessionStatus, lost,
 };
 pub use session_expiry::expire_sessions;
 pub use snapshots::{ReadSnapshot, SnapshotHistory, SnapshotUnavailable};

@@ -7,7 +7,7 @@
 //! briefly needs three times the written size on every member. A transaction is therefore limited
 //! to a quarter of the request memory budget.
 
-use crate::concurrency::{Lookup, RowChange, Transaction, TransactionId};
+use crate::concurrency::{IdLocation, Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
 use crate::sequencer::LockRejection;
 use crate::{
@@ -107,6 +107,10 @@ impl OpenTransaction {
     /// Looks up a document by its storage key, including the transaction's own writes.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         self.inner.lock().look_up(collection.id, row_key)
+    }
+
+    pub(crate) fn locate(&self, collection: &Collection, id_key: &[u8]) -> Result<IdLocation> {
+        self.inner.lock().locate(collection, id_key)
     }
 
     /// Buffers changes in the transaction and acquires their write locks. `lock_deadline` limits

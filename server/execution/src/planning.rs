@@ -23,7 +23,7 @@ pub use rejected::RejectedPlan;
 pub use time_series::series_fields;
 
 use crate::collection_cache::indexes_of;
-use crate::{EntryUse, NaturalOrderLimit, QueryWorkStats, ScanAccess, SortedPart};
+use crate::{EntryUse, QueryWorkStats, ScanAccess, SortedPart};
 use index_filters::only_natural;
 use quire_bson::{RawDoc, shell_text};
 use quire_documents::{Collection, Direction, Documents, FieldOrder, Index, Layout};
@@ -79,10 +79,14 @@ pub struct ChosenPlan {
 }
 
 impl ChosenPlan {
-    /// Returns true if two query plans read the same documents or index entries, possibly in a
-    /// different order.
+    /// Returns true if two query plans for one filter read the same documents or index entries,
+    /// possibly in a different order. A scan of the `_id` index can replace a collection scan.
     pub fn reads_same_as(&self, other: &ChosenPlan) -> bool {
-        self.summary == other.summary || (self.is_collection_scan() && other.is_collection_scan())
+        let reads_all = match &self.access {
+            ScanAccess::Index { index, .. } => index.is_on_id(),
+            _ => self.is_collection_scan(),
+        };
+        self.summary == other.summary || (reads_all && other.is_collection_scan())
     }
 
     pub fn is_collection_scan(&self) -> bool {
@@ -213,7 +217,7 @@ pub fn choose_with(
     let options = PlanOptions {
         namespace: &namespace,
         clustered: collection.layout == Layout::ById,
-        natural_by_id: collection.insertion_order.is_none(),
+        id_lookups: collection.has_binary_id_keys(),
         near_without_index: collection.time_series().is_some(),
         hint,
         min: plan_request.min,
@@ -237,17 +241,7 @@ pub fn choose_with(
         plan = series.cheaper_plan(plan, &indexes, numbers)?;
     }
     let key_filter = plan.key_filter(filter, &indexes.descriptions, options.clustered)?;
-    let mut access = match plan.access {
-        Planned::Rows { backwards, by_id: false }
-            if plan.provides_sort && !plan_request.any_order =>
-        {
-            let access = ScanAccess::natural(collection, direction(backwards));
-            let is_requested =
-                sort.natural().is_some() || matches!(hint, Some(Hint::Natural { .. }));
-            if is_requested { access } else { access.within(NaturalOrderLimit::DEFAULT) }
-        }
-        _ => access(&plan.access, &indexes),
-    };
+    let mut access = access(&plan.access, &indexes);
     if let (Some(series), Planned::Rows { backwards, .. }) = (&series, &plan.access) {
         access = ScanAccess::Series(Arc::new(series.scan(collection, *backwards)));
     }
@@ -283,7 +277,7 @@ fn access(planned: &Planned, indexes: &UsableIndexes) -> ScanAccess {
         Planned::Nothing => ScanAccess::Union(Vec::new()),
         Planned::Rows { backwards, .. } => ScanAccess::everything(direction(*backwards)),
         Planned::RowLookups { keys, backwards, .. } => {
-            ScanAccess::Lookups { row_keys: in_scan_order(keys, *backwards) }
+            ScanAccess::Lookups { id_keys: in_scan_order(keys, *backwards) }
         }
         Planned::RowRanges { ranges, backwards, .. } => ScanAccess::Rows {
             ranges: in_scan_order(ranges, *backwards),

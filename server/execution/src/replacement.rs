@@ -95,7 +95,7 @@ impl CollectionShape {
     pub fn like(existing: Option<&Collection>) -> CollectionShape {
         let Some(existing) = existing else {
             let (options, indexes) = (DocBuf::new(), Vec::new());
-            return CollectionShape { options, layout: Layout::ById, indexes };
+            return CollectionShape { options, layout: Layout::ByRevision, indexes };
         };
         let indexes = existing.secondary_indexes().iter();
         CollectionShape {

@@ -11,7 +11,6 @@ mod interruptible;
 mod intersection;
 mod morsels;
 mod multi_range;
-mod natural;
 mod parallel;
 mod ranges;
 mod seek_policy;
@@ -21,7 +20,7 @@ mod sort_merge;
 mod step;
 mod target;
 
-pub use access::{NaturalOrderLimit, ScanAccess};
+pub use access::ScanAccess;
 pub use count_distinct::EntryUse;
 pub(crate) use interruptible::scan_index_ranges;
 pub(crate) use parallel::{ParallelScan, ScanStep};
@@ -34,7 +33,6 @@ use crate::work_stats::{QueryWorkStats, StatsWatch};
 use crate::{TimeSlice, Watch, local_failure};
 use access::ScanLeaf;
 use hashbrown::HashSet;
-use natural::NaturalScanState;
 use quire_bson::DocBuf;
 use quire_documents::{Collection, CollectionId, Direction, IndexId, Range, ReadView, Row};
 use quire_errors::{Code, CommandError, Result};
@@ -47,7 +45,7 @@ use smallvec::SmallVec;
 use sort_merge::MergeScan;
 use std::ops::Bound;
 use std::sync::Arc;
-use step::{RowSubset, ScanContext};
+use step::ScanContext;
 use target::ScanTarget;
 
 /// A row found by a scan, with its key, borrowed from the engine.
@@ -88,8 +86,6 @@ pub struct Scan {
     leaf: usize,
     range: usize,
     after: Option<Vec<u8>>,
-    /// State of a scan in `$natural` (insertion) order.
-    natural_scan: NaturalScanState,
     /// Read-ahead state of a sort-merge scan, retained within a batch.
     merge: Option<MergeScan>,
     /// Row keys already returned. Set only if the scan can visit a document twice.
@@ -106,7 +102,7 @@ pub struct Scan {
     ended: bool,
 }
 
-/// A row key retained for deduplication. Typical `_id`s are stored inline.
+/// A row key retained for deduplication. Record ids and typical `_id`s are stored inline.
 type RepeatableKey = SmallVec<[u8; 24]>;
 
 struct Seen {
@@ -166,7 +162,6 @@ impl Scan {
             leaf: 0,
             range: 0,
             after: None,
-            natural_scan: NaturalScanState::default(),
             merge: None,
             seen: repeats.then(|| Seen::new(memory)),
             skipped: None,
@@ -242,6 +237,9 @@ impl Scan {
             [rows @ ScanLeaf::Rows { direction: Direction::Forward, .. }] => {
                 rows.is_on_rows_by_id()
             }
+            [ScanLeaf::Index { index, direction: Direction::Forward, .. }] => {
+                index.is_on_id() && index.spec.order.collation().is_none()
+            }
             _ => false,
         }
     }
@@ -309,27 +307,14 @@ impl Scan {
                 seen: &mut self.seen,
                 after: &mut self.after,
                 records_end: self.target.evicts,
-                part: RowSubset::of(leaf, self.natural_scan.left_at()),
                 checks: leaf.checks(),
                 key_filter: leaf.key_filter(),
                 examined: 0,
-                limit: u64::MAX,
             };
             let stopped = match leaf {
                 ScanLeaf::Rows { ranges, direction } => {
                     walk.rows(&rest(ranges, *direction), *direction, visit)?
                 }
-                ScanLeaf::Unindexed { range, direction, .. } => {
-                    let range = rest(std::slice::from_ref(range), *direction);
-                    walk.unindexed(&range, *direction, visit)?
-                }
-                ScanLeaf::InsertionOrder(noted) => {
-                    self.natural_scan.run(noted, &mut walk, visit)?
-                }
-                ScanLeaf::Rest { direction, .. } if self.natural_scan.left_at().is_some() => {
-                    walk.rows(&rest(&[Range::ALL], *direction), *direction, visit)?
-                }
-                ScanLeaf::Rest { .. } => None,
                 ScanLeaf::Index { index, ranges, direction, entry_use, .. } => {
                     let ranges = (&**index, &**ranges, *direction);
                     let skipped = &mut self.skipped;
@@ -350,9 +335,9 @@ impl Scan {
                     stopped
                 }
                 ScanLeaf::Intersection(parts) => walk.intersection(parts, visit)?,
-                ScanLeaf::Lookups { row_keys } => {
-                    let row_keys = row_keys.get(self.range..).unwrap_or_default();
-                    walk.lookups(row_keys, &mut self.range, visit)?
+                ScanLeaf::Lookups { id_keys } => {
+                    let id_keys = id_keys.get(self.range..).unwrap_or_default();
+                    walk.lookups(id_keys, &mut self.range, visit)?
                 }
             };
             match stopped {

@@ -7,7 +7,6 @@
 mod catalog_changes;
 mod commit_wait;
 mod long_hold;
-mod order_backfill;
 mod rejection;
 mod retryable_writes;
 mod state_guard;
@@ -16,7 +15,6 @@ mod transactions;
 mod write_blocking;
 
 pub use commit_wait::Sequenced;
-pub use order_backfill::backfill_insertion_order;
 pub use rejection::lost;
 pub use retryable_writes::{CommitGate, RetryableWriteRecord, SessionStatus};
 pub use write_blocking::{CollectionHold, DiskSpaceLevel};
@@ -27,12 +25,14 @@ pub(crate) use transactions::LockRejection;
 
 use crate::concurrency::{
     BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow, EXPENSIVE_KEY_COST,
-    Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId, WriteBatch,
+    IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId,
+    WriteBatch,
 };
 use crate::wait::Signal;
 use commit_wait::ProposalStatus;
 use long_hold::LongHolds;
 use parking_lot::Mutex;
+use quire_bson::RawValue;
 use quire_consensus::{Payload, Replica, Submitted};
 use quire_documents::{Collection, CollectionId, DiffOnlyThreshold, Documents, Effect, Effects};
 use quire_errors::Result;
@@ -158,6 +158,27 @@ impl Sequencer {
         Lookup::applied(&self.documents.live(), read_at, collection.id, row_key)
     }
 
+    /// Like [`Sequencer::current`], but finds the document by `_id` and also returns its row key.
+    pub fn current_by_id(
+        &self,
+        collection: &Collection,
+        id: RawValue<'_>,
+    ) -> Result<Option<(Vec<u8>, CurrentRow)>> {
+        let Some(row_key) = self.locate(collection, &collection.id_key(id))?.row_key else {
+            return Ok(None);
+        };
+        Ok(self.current(collection, &row_key)?.map(|row| (row_key, row)))
+    }
+
+    /// Finds the row key for a key of the `_id` index, including writes that are not yet applied.
+    pub(crate) fn locate(&self, collection: &Collection, id_key: &[u8]) -> Result<IdLocation> {
+        let index = collection.stored_id_index();
+        match index.and_then(|index| self.lock().control.pending_id(index.id, id_key)) {
+            Some(pending) => Ok(pending),
+            None => IdLocation::applied(&self.documents.live(), collection, id_key),
+        }
+    }
+
     /// Validates changes to one collection and proposes the accepted ones as one log entry. If
     /// `ordered` is true, stops at the first failure.
     pub fn sequence(
@@ -258,7 +279,7 @@ impl Sequencer {
         let submitted = self.submit(entry, gate, pace);
         match &submitted {
             Ok(_) => control.note_proposed(entry),
-            Err(_) => control.withdraw_entry(entry),
+            Err(_) => control.withdraw(),
         }
         submitted
     }

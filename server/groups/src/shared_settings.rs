@@ -2,7 +2,7 @@
 
 use crate::GroupRouter;
 use quire_bson::{RawDoc, RawValue};
-use quire_documents::{Catalog, Direction, Range, id_row_key};
+use quire_documents::{Catalog, Range};
 use quire_errors::Result;
 use quire_execution::local_failure;
 use std::ops::ControlFlow;
@@ -23,14 +23,14 @@ impl SharedSetting<'_> {
         read: impl FnOnce(RawDoc<'_>) -> T,
     ) -> Result<Option<T>> {
         let documents = &groups.metadata().documents;
-        let find = |catalog: &Catalog| Some(catalog.find_by_name(DATABASE, self.collection)?.id);
+        let find = |catalog: &Catalog| catalog.find_by_name(DATABASE, self.collection).cloned();
         // Fast path: this runs for every request, and the collection rarely exists.
         let Some(collection) = documents.with_catalog(find) else { return Ok(None) };
         let (mut read, mut found) = (Some(read), None);
-        let key = id_row_key(RawValue::String(self.id));
+        let key = collection.id_key(RawValue::String(self.id));
         documents
             .live()
-            .get_row(collection, &key, &mut |row| {
+            .get_by_id(&collection, &key, &mut |row| {
                 found = read.take().map(|read| read(row.doc));
             })
             .map_err(local_failure)?;
@@ -54,7 +54,7 @@ pub fn for_each_setting(
     let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
         return Ok(());
     };
-    let scanned = view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
+    let scanned = view.scan_by_id(collection, &Range::ALL, &mut |_, row| {
         visit(row.doc);
         ControlFlow::Continue(())
     });

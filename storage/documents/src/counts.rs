@@ -5,16 +5,12 @@
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 const FORMAT: u8 = 1;
-const FORMAT_WITH_UNINDEXED: u8 = 2;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CollectionCounts {
     pub documents: u64,
     /// The total size of the documents, reported as `size` by `collStats`.
     pub bytes: u64,
-    /// The number of documents not yet added to the hidden index that provides natural order, if
-    /// the collection has one.
-    pub unindexed: u64,
 }
 
 impl CollectionCounts {
@@ -31,23 +27,18 @@ impl CollectionCounts {
     }
 
     pub(crate) fn write(self, out: &mut BinaryWriter) {
-        out.u8(if self.unindexed > 0 { FORMAT_WITH_UNINDEXED } else { FORMAT });
+        out.u8(FORMAT);
         out.u64(self.documents);
         out.u64(self.bytes);
-        if self.unindexed > 0 {
-            out.u64(self.unindexed);
-        }
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<CollectionCounts, MalformedRecord> {
         let mut input = BinaryReader::new(bytes);
         let format = input.u8()?;
-        if ![FORMAT, FORMAT_WITH_UNINDEXED].contains(&format) {
+        if format != FORMAT {
             return Err(MalformedRecord::Format(format));
         }
-        let (documents, bytes) = (input.u64()?, input.u64()?);
-        let unindexed = if format == FORMAT_WITH_UNINDEXED { input.u64()? } else { 0 };
-        let counts = CollectionCounts { documents, bytes, unindexed };
+        let counts = CollectionCounts { documents: input.u64()?, bytes: input.u64()? };
         input.end()?;
         Ok(counts)
     }

@@ -39,7 +39,7 @@ pub use document::SharedDoc;
 pub use fork::ForkedCollection;
 pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
-pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, id_document};
+pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, has_same_id, id_document};
 
 /// The payload of a log entry that changes documents or the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,7 +102,9 @@ impl Effects {
 }
 
 /// The size and insertion time of the document that a write replaces or deletes. Logging them
-/// avoids reading that document on apply, if the collection has no secondary indexes.
+/// avoids reading that document on apply, if the collection has no secondary indexes. A write that
+/// changes the bytes of `_id`, as from `1` to `1.0`, must not log them, because the `_id` index
+/// records the type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PriorRow {
     pub bytes: usize,
@@ -138,8 +140,8 @@ pub enum Effect {
         partial: Vec<IndexId>,
         row: UpdatedRow,
     },
-    /// Deletes a row. Equal `_id` values such as `1` and `1.0` share a row key, so the original
-    /// `_id` is included for oplog readers, wrapped in a document.
+    /// Deletes a row. `id` is its `_id`, wrapped in a document, for oplog readers and for removing
+    /// the entry in the `_id` index.
     DeleteRow {
         collection: CollectionId,
         row_key: Vec<u8>,
@@ -152,18 +154,6 @@ pub enum Effect {
     PreImage {
         collection: CollectionId,
         doc: SharedDoc,
-    },
-    /// Creates a hidden insertion-time index, which preserves natural order in a collection stored
-    /// by `_id`. Logged before the first insert that is out of `_id` order.
-    ///
-    /// The field `earlier` lists the existing documents to index now. The field `unindexed` is the
-    /// remaining key range, which later log entries with the same `since` value index from its end
-    /// backwards.
-    IndexInsertionOrder {
-        collection: CollectionId,
-        since: Timestamp,
-        earlier: Vec<(Vec<u8>, Timestamp)>,
-        unindexed: Option<(Vec<u8>, Vec<u8>)>,
     },
     /// Creates a collection or view. `id_index` is the id of its `_id` index, unused for views.
     CreateCollection {
@@ -271,7 +261,6 @@ impl Effect {
             | Effect::UpdateRow { collection, .. }
             | Effect::DeleteRow { collection, .. }
             | Effect::PreImage { collection, .. }
-            | Effect::IndexInsertionOrder { collection, .. }
             | Effect::CreateIndex { collection, .. }
             | Effect::IndexRows { collection, .. }
             | Effect::IndexReady { collection, .. }
@@ -364,7 +353,6 @@ impl Effect {
             | Effect::DeleteRow { .. }
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
-            | Effect::IndexInsertionOrder { .. }
             | Effect::IndexRows { .. }
             | Effect::RecordStatements { .. }
             | Effect::StagePart(_)

@@ -12,6 +12,7 @@
 
 mod budget;
 mod compound;
+mod entry;
 mod expansion;
 mod geospatial;
 mod path;
@@ -21,9 +22,9 @@ mod text;
 mod wildcard;
 
 pub use budget::{KEY_COST_MAX, KeyGenerator};
+pub use entry::IndexEntry;
 
 use crate::Index;
-use crate::row_reference::RowReference;
 use budget::KeyBudget;
 use quire_bson::{DocBuf, RawDoc};
 use quire_geometry::GeometryError;
@@ -74,7 +75,7 @@ pub enum KeyError {
     /// Indexing fails with code 388 because the document's index entries exceed [`KEY_COST_MAX`].
     #[error(
         "the index entries of one document must not exceed {} MiB across all indexes; each entry \
-         contains the indexed values and the _id",
+         contains the indexed values and the record id",
         KEY_COST_MAX >> 20
     )]
     TooLarge,
@@ -193,18 +194,4 @@ fn add_keys(
 /// `None` if `doc` does not produce the key.
 pub fn values_of(index: &Index, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     expansion::values(&index.spec, doc, key)
-}
-
-/// Splits an index entry (without the index id) into its encoded field values and the reference to
-/// its document. Returns `None` if it is malformed.
-pub(crate) fn split_entry<'a>(
-    index: &Index,
-    entry: &'a [u8],
-) -> Option<(&'a [u8], RowReference<'a>)> {
-    let mut end = 0_usize;
-    for _ in &index.spec.fields {
-        end = end.checked_add(quire_keys::skip_value(entry.get(end..)?)?)?;
-    }
-    let (fields, reference) = entry.split_at_checked(end)?;
-    Some((fields, RowReference::decode(reference)))
 }

@@ -21,7 +21,6 @@ mod namespace;
 mod open;
 mod read;
 mod row;
-mod row_reference;
 mod session;
 mod snapshot;
 mod snapshot_mark;
@@ -31,27 +30,26 @@ mod validate;
 
 pub use catalog::{
     Capped, Catalog, CatalogError, Collection, DerivedCache, Index, IndexState, IndexStorage,
-    IndexUses, InsertionOrderState, Layout, NamedSnapshot, NextIds, SnapshotCollection, TimeSeries,
-    id_row_key,
+    IndexUses, Layout, NamedSnapshot, NextIds, SnapshotCollection, TimeSeries, id_row_key,
 };
 pub use column_blocks::FieldTest;
 pub use counts::CollectionCounts;
 pub use effect::{
     CollectionName, DiffOnlyThreshold, Effect, Effects, EntryNames, ForkedCollection,
-    MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow, id_document,
+    MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow, has_same_id,
+    id_document,
 };
 pub use ids::{CollectionId, IndexId};
-pub use index::{IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
+pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{Documents, StoredBytes, UncommittedState};
 pub use namespace::{
     DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
 };
 pub use open::OpenError;
 pub use read::{
-    IndexEntry, Measurements, ReadView, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
+    Measurements, ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
 };
 pub use row::Row;
-pub use row_reference::{insertion_timestamp_at, resume_position_after};
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
 pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};

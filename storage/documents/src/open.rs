@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The version of the on-disk format, stored under the store's first key. Versions below 3 were
+/// The version of the on-disk format, stored under the store's first key. Versions below 4 were
 /// never released.
-pub(crate) const FORMAT_VERSION: u32 = 3;
+pub(crate) const FORMAT_VERSION: u32 = 4;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {
@@ -26,6 +26,12 @@ pub enum OpenError {
          {FORMAT_VERSION}; open it with the Quire version that wrote it"
     )]
     Newer { found: u32 },
+    #[error(
+        "the data directory has format version {found}, which this server no longer reads (it \
+         uses version {FORMAT_VERSION}); run mongodump against the Quire version that wrote it, \
+         and restore the dump into an empty directory"
+    )]
+    Older { found: u32 },
     #[error("the data directory is corrupt: {what}: {why}")]
     Corrupt { what: String, why: MalformedRecord },
     #[error(
@@ -106,7 +112,7 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
         let found = input.u32().map_err(|why| corrupt("format version", why))?;
         return match found {
             FORMAT_VERSION => Ok(()),
-            ..FORMAT_VERSION => Err(corrupt("format version", MalformedRecord::Number)),
+            ..FORMAT_VERSION => Err(OpenError::Older { found }),
             _ => Err(OpenError::Newer { found }),
         };
     }

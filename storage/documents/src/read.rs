@@ -3,9 +3,11 @@
 //! Scans use callbacks, so a view borrows nothing from the engine and can be stored, cloned and
 //! sent between threads.
 
+mod by_id;
 mod measurements;
 mod sessions;
 
+pub use by_id::RecordId;
 pub use measurements::Measurements;
 pub use sessions::SessionRecord;
 
@@ -13,9 +15,9 @@ use crate::CollectionId;
 use crate::catalog::{Catalog, Index, IndexStorage};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
-use crate::index::split_entry;
+use crate::index::IndexEntry;
 use crate::open::read_applied;
-use crate::row::Row;
+use crate::row::{Row, abbreviated};
 use quire_engine::{Direction, EngineError, EntryVisitor, KeyRange, Read, ScanProgressVisitor};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::AppliedPosition;
@@ -34,18 +36,6 @@ pub struct ReadView {
 }
 
 pub type VisitRow<'v> = dyn FnMut(&[u8], Row<'_>) -> ControlFlow<()> + 'v;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IndexEntry<'a> {
-    /// The full key of the index entry. A scan can resume after this key.
-    pub key: &'a [u8],
-    /// The encoded values of the indexed fields. They form the start of the index entry's key.
-    pub fields: &'a [u8],
-    /// The key of the indexed row, which is a suffix of `key`.
-    pub row_key: &'a [u8],
-    /// The BSON type information that the key encoding loses; see [`crate::IndexKeys::types`].
-    pub types: &'a [u8],
-}
 
 pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 
@@ -245,16 +235,12 @@ impl ReadView {
         let full =
             ranges.iter().map(|range| prefixed_range(Key::entries_of(id), id, range)).collect();
         let mut outcome = Ok(());
-        let mut visit_stored = |key: &[u8], types: &[u8]| {
+        let mut visit_stored = |key: &[u8], value: &[u8]| {
             let key = without_id(key);
-            match split_entry(index, key) {
-                Some((fields, reference)) => {
-                    visit(IndexEntry { key, fields, row_key: reference.row_key, types })
-                }
+            match index.decode_entry(key, value) {
+                Some(entry) => visit(entry),
                 None => {
-                    let name = &index.spec.name;
-                    let text = format!("corrupt entry in index {name} ({}): {key:02x?}", index.id);
-                    outcome = Err(EngineError::Corruption(text));
+                    outcome = Err(corrupt_entry(index, key));
                     ControlFlow::Break(())
                 }
             }
@@ -287,6 +273,10 @@ impl ReadView {
         if index.storage == IndexStorage::Rows {
             let held = except != Some(key) && self.get_row(index.collection, key, &mut |_| {})?;
             return Ok(held.then(|| key.to_vec()));
+        }
+        if index.is_on_id() {
+            let holder = self.record_id(index, key)?.map(Vec::from);
+            return Ok(holder.filter(|holder| except != Some(holder.as_slice())));
         }
         let mut holder = None;
         let range = Range::of_prefix(key);
@@ -328,6 +318,11 @@ pub(crate) fn prefixed_range(all: Range, id: u32, range: &Range) -> Range {
 
 fn without_id(key: &[u8]) -> &[u8] {
     key.get(4..).unwrap_or_default()
+}
+
+fn corrupt_entry(index: &Index, key: &[u8]) -> EngineError {
+    let (name, key) = (&index.spec.name, abbreviated(key));
+    EngineError::Corruption(format!("corrupt entry in index {name} ({}): {key}", index.id))
 }
 
 fn corrupt_row(collection: CollectionId, row_key: &[u8]) -> EngineError {

@@ -3,7 +3,7 @@
 //! Simulations and tests use the hash of the whole state; `dbHash` uses the per-collection hash.
 //! Both are independent of the physical storage layout.
 
-use crate::catalog::{Collection, IndexStorage};
+use crate::catalog::Collection;
 use crate::engine_keys::{key_range, space};
 use crate::{Documents, ReadView};
 use md5::{Digest, Md5};
@@ -53,37 +53,15 @@ impl ReadView {
     ) -> Result<Option<StateHash>, EngineError> {
         let mut hash = Md5::new();
         let mut stopped = false;
-        // Hash in `_id` order, using the `_id` index if the rows are stored in another order.
-        // Capped collections are hashed in insertion order.
-        let by_id = collection.id_index().filter(|_| collection.capped().is_none());
-        match by_id.filter(|index| index.storage == IndexStorage::Entries) {
-            None => {
-                self.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
-                    hash.update(row.doc.as_bytes());
-                    next(may_continue, &mut stopped)
-                })?
-            }
-            Some(index) => {
-                let mut outcome = Ok(());
-                let mut visit = |row_key: &[u8]| {
-                    let mut add = |row: crate::Row<'_>| hash.update(row.doc.as_bytes());
-                    if let Err(error) = self.get_row(collection.id, row_key, &mut add) {
-                        outcome = Err(error);
-                        return ControlFlow::Break(());
-                    }
-                    next(may_continue, &mut stopped)
-                };
-                self.scan_index(index, &Range::ALL, Direction::Forward, &mut |entry| {
-                    visit(entry.row_key)
-                })?;
-                outcome?;
-            }
+        let mut add = |_: &[u8], row: crate::Row<'_>| {
+            hash.update(row.doc.as_bytes());
+            stopped = !may_continue();
+            if stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        match collection.id_index().is_some() && collection.capped().is_none() {
+            true => self.scan_by_id(collection, &Range::ALL, &mut add)?,
+            false => self.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut add)?,
         }
         Ok((!stopped).then(|| hash.finalize().into()))
     }
-}
-
-fn next(may_continue: &mut dyn FnMut() -> bool, stopped: &mut bool) -> ControlFlow<()> {
-    *stopped = !may_continue();
-    if *stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
 }

@@ -13,7 +13,7 @@ use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
 use crate::row::{Row, abbreviated};
 use crate::{CollectionCounts, IndexId, ReadView};
-use entries::{ExpectedEntries, ExpectedEntry, ScannedEntry, key_of};
+use entries::{ExpectedEntries, ExpectedEntry, ScannedEntry};
 use quire_bson::RawDoc;
 use quire_engine::{Direction, EngineError};
 use quire_keys::{KeySpace, Range};
@@ -89,13 +89,10 @@ impl ReadView {
                 IndexStorage::Rows => report.counts.documents,
                 IndexStorage::NotStored => 0,
                 IndexStorage::Entries => {
-                    self.check_index(collection, index, &matched, partial_test, &mut report)?
+                    self.check_index(index, &matched, partial_test, &mut report)?
                 }
             };
             report.keys_per_index.insert(index.spec.name.clone(), entries);
-        }
-        if let Some(order) = collection.insertion_order_index() {
-            self.check_index(collection, &order, &matched, partial_test, &mut report)?;
         }
         Ok(report)
     }
@@ -103,7 +100,6 @@ impl ReadView {
     /// Checks the entries of an index and returns their number.
     fn check_index(
         &self,
-        collection: &Collection,
         index: &Index,
         matched: &MatchedEntries,
         partial_test: Option<&PartialIndexTest<'_>>,
@@ -111,7 +107,7 @@ impl ReadView {
     ) -> Result<u64, EngineError> {
         let checked = self.count_entries(index, report).and_then(|entries| {
             if entries > 0 && matched.get(&index.id) != Some(&entries) {
-                self.find_stray_entries(collection, index, partial_test, report)?;
+                self.find_stray_entries(index, partial_test, report)?;
             }
             Ok(entries)
         });
@@ -134,7 +130,7 @@ impl ReadView {
     ) -> Result<MatchedEntries, EngineError> {
         let (mut range, mut matched) = (Range::ALL, MatchedEntries::new());
         loop {
-            let mut expected = ExpectedEntries::of(collection);
+            let mut expected = ExpectedEntries::default();
             let mut last = None;
             let mut rows = 0;
             self.scan_raw_rows(collection.id, &range, &mut |row_key, value| {
@@ -164,18 +160,17 @@ impl ReadView {
         for chunk in expected.entries.chunks(CHUNK) {
             let keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.key.as_slice()).collect();
             self.reader().get_many(space(KeySpace::Index), &keys, &mut |n, stored| {
-                let ExpectedEntry { index, key, types, is_required } = &chunk[n];
+                let ExpectedEntry { index, key, value, is_required } = &chunk[n];
                 *matched.entry(*index).or_default() += u64::from(stored.is_some());
                 let why = match stored {
                     None if *is_required => "missing index entry",
-                    Some(stored) if *stored != **types => {
-                        "the BSON types recorded in the index entry differ from those in the \
-                         document"
+                    Some(stored) if *stored != **value => {
+                        "the BSON types or the record id in the index entry differ from those of \
+                         the document"
                     }
                     _ => return,
                 };
-                let is_insertion_order = expected.is_insertion_order(&chunk[n]);
-                let index = collection.index(*index).filter(|_| !is_insertion_order);
+                let index = collection.index(*index);
                 report.add(index.map(AsRef::as_ref), format!("{why}: {}", abbreviated(key)));
             })?;
         }
@@ -207,7 +202,6 @@ impl ReadView {
     /// Scans an inconsistent index and reports the entries that do not match their row.
     fn find_stray_entries(
         &self,
-        collection: &Collection,
         index: &Index,
         partial_test: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
@@ -225,7 +219,7 @@ impl ReadView {
             })?;
             let row_keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.row_key.as_slice()).collect();
             self.get_rows(index.collection, &row_keys, &mut |n, row| {
-                let ScannedEntry { key, fields, row_key } = &chunk[n];
+                let ScannedEntry { fields, row_key, .. } = &chunk[n];
                 let mut has_key = |doc| {
                     cached.take_if(|(cached, _)| cached != row_key);
                     let generate = || KeyGenerator::new(doc, row_key.len()).keys(index).ok();
@@ -239,12 +233,6 @@ impl ReadView {
                     }
                     Some(row) if is_wanted(index, row.doc, partial_test) == Some(false) => {
                         "index entry refers to a document that does not match the partial filter"
-                    }
-                    Some(row)
-                        if key_of(collection, index, fields, row_key, row).as_ref()
-                            != Some(key) =>
-                    {
-                        "index entry has an insertion timestamp that differs from its document's"
                     }
                     Some(_) => return,
                 };
@@ -293,9 +281,6 @@ fn check_row(
             ),
         );
     }
-    if !expected.add_insertion_entry(collection, row_key, row) {
-        report.counts.unindexed = report.counts.unindexed.saturating_add(1);
-    }
     let mut generator = KeyGenerator::new(row.doc, row_key.len());
     for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
         let (keys, wanted) = (generator.keys(index), is_wanted(index, row.doc, partial_test));
@@ -323,9 +308,7 @@ fn check_row(
             );
         }
         for fields in keys.iter() {
-            if let Some(entry) = key_of(collection, index, fields, row_key, row) {
-                expected.push(index.id, &entry, keys.types(), is_required);
-            }
+            expected.push(index, (fields, keys.types()), row_key, is_required);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Model-based test of the state machine against a plain map.
 //!
-//! A simulated leader generates valid row and catalog changes from the model. The rows and their
-//! insertion order must match the model, every collection must validate, and the stored bytes must
+//! A simulated leader generates valid row and catalog changes from the model. The rows must match
+//! the model and be found by `_id`, every collection must validate, and the stored bytes must
 //! not depend on batching, crashes or snapshot installation.
 
 #![allow(clippy::unwrap_used)]
@@ -11,12 +11,12 @@ use quire_bson::{DocBuf, Document, difference, doc};
 use quire_documents::{
     Catalog, Collection, CollectionId, Direction, Documents, Effect, Effects, Index, IndexId,
     Layout, Namespace, PriorRow, Range, ReadView, SessionKey, StatementResult, Statements,
-    UpdatedRow, id_document, id_row_key,
+    UpdatedRow, id_document,
 };
 use quire_engine::{Engine, KeyRange, MemoryEngine, Read, Space};
 use quire_keys::KeySpace;
 use quire_log::{Entry, EntryKind, LogIndex, SnapshotExport, StateMachine, Term, Timestamp};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 enum Action {
     Create {
-        capped: bool,
+        clustered: bool,
     },
     Drop(usize),
     Rename {
@@ -64,17 +64,12 @@ enum Action {
         session: u8,
         record: Option<u8>,
     },
-    /// Adds some missing rows to the insertion-order (`$natural`) index, last row first.
-    Backfill {
-        collection: usize,
-        rows: usize,
-    },
 }
 
 fn action() -> impl Strategy<Value = Action> {
     let n = any::<usize>;
     prop_oneof![
-        1 => any::<bool>().prop_map(|capped| Action::Create { capped }),
+        1 => any::<bool>().prop_map(|clustered| Action::Create { clustered }),
         1 => n().prop_map(Action::Drop),
         1 => (n(), proptest::option::of(n()))
             .prop_map(|(from, over)| Action::Rename { from, over }),
@@ -89,7 +84,6 @@ fn action() -> impl Strategy<Value = Action> {
         2 => any::<bool>().prop_map(|ready| Action::Build { ready }),
         3 => (0..3_u8, proptest::option::weighted(0.9, any::<u8>()))
             .prop_map(|(session, record)| Action::Session { session, record }),
-        2 => (n(), 1..9_usize).prop_map(|(collection, rows)| Action::Backfill { collection, rows }),
     ]
 }
 
@@ -126,7 +120,7 @@ impl Leader {
     fn act(&mut self, action: &Action) {
         self.clock += 1;
         match action {
-            Action::Create { capped } => self.create(*capped),
+            Action::Create { clustered } => self.create(*clustered),
             Action::Drop(n) => {
                 if let Some(id) = self.pick(*n) {
                     self.rows.remove(&id);
@@ -139,7 +133,6 @@ impl Leader {
                     let key = i32::try_from(self.clock).unwrap_or_default();
                     // Insert some rows out of key order.
                     let key = if value % 5 == 0 { -key } else { key };
-                    self.start_insertion_index(id, key, *shape);
                     self.write(id, None, document(key, *shape, *value));
                 }
             }
@@ -157,7 +150,7 @@ impl Leader {
                         collection,
                         row_key,
                         revision,
-                        id: None,
+                        id: id_document(DocBuf::from(&old.doc).as_raw()),
                         before,
                     });
                 }
@@ -175,7 +168,6 @@ impl Leader {
             Action::Session { session, record } => {
                 self.record(*session, *record);
             }
-            Action::Backfill { collection, rows } => self.backfill(*collection, *rows),
         }
     }
 
@@ -202,30 +194,6 @@ impl Leader {
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, inserted_at })
     }
 
-    /// Creates the insertion-order index if the next `_id` is out of order.
-    fn start_insertion_index(&mut self, id: CollectionId, next: i32, shape: u8) {
-        let Some(collection) = self.catalog.collection(id) else { return };
-        let rows = self.rows.get(&id).into_iter().flatten();
-        let last = rows.clone().next_back().map(|(key, _)| key.clone());
-        let next = id_row_key(quire_bson::RawValue::Int32(next));
-        let (Some(last), None) = (last.filter(|last| *last > next), &collection.insertion_order)
-        else {
-            return;
-        };
-        if collection.layout != Layout::ById {
-            return;
-        }
-        let (mut earlier, mut unindexed) = (Vec::new(), None);
-        if shape.is_multiple_of(2) {
-            earlier = rows.map(|(key, row)| (key.clone(), row.inserted_at)).collect();
-        } else {
-            unindexed = rows.clone().next().map(|(first, _)| (first.clone(), last));
-        }
-        let since = Timestamp(self.clock);
-        self.clock += 1;
-        self.propose(Effect::IndexInsertionOrder { collection: id, since, earlier, unindexed });
-    }
-
     /// Records a statement under the current or a new transaction number, or removes the session.
     fn record(&mut self, n: u8, record: Option<u8>) {
         let (session, revision) = (session_key(n), Timestamp(self.clock));
@@ -250,14 +218,14 @@ impl Leader {
         self.propose(Effect::RecordStatements { session, txn_number, revision, statements });
     }
 
-    fn create(&mut self, capped: bool) {
+    fn create(&mut self, clustered: bool) {
         let ids = self.catalog.next_ids();
         self.propose(Effect::CreateCollection {
             id: ids.collection,
             namespace: Namespace::new("db", &format!("c{}", ids.collection)).unwrap(),
             uuid: [7; 16],
-            options: DocBuf::from(&doc! { "capped": capped }),
-            layout: if capped { Layout::ByRevision } else { Layout::ById },
+            options: DocBuf::new(),
+            layout: if clustered { Layout::ById } else { Layout::ByRevision },
             id_index: ids.index,
         });
         self.rows.insert(ids.collection, Rows::new());
@@ -322,25 +290,6 @@ impl Leader {
             }
         };
         Effect::UpdateRow { collection, row_key, revision, difference, partial, row }
-    }
-
-    fn backfill(&mut self, collection: usize, count: usize) {
-        let Some(collection) = self.pick(collection) else { return };
-        let order_state =
-            self.catalog.collection(collection).and_then(|c| c.insertion_order.clone());
-        let Some(order_state) = order_state.filter(|order_state| order_state.unindexed.is_some())
-        else {
-            return;
-        };
-        let rows = self.rows.get(&collection).into_iter().flatten();
-        let unindexed = rows.filter(|(key, row)| !order_state.is_indexed(row.inserted_at, key));
-        let unindexed: Vec<_> =
-            unindexed.map(|(key, row)| (key.clone(), row.inserted_at)).collect();
-        let (left, earlier) = unindexed.split_at(unindexed.len().saturating_sub(count));
-        let (earlier, since) = (earlier.to_vec(), order_state.since);
-        let unindexed =
-            left.first().zip(left.last()).map(|((a, _), (b, _))| (a.clone(), b.clone()));
-        self.propose(Effect::IndexInsertionOrder { collection, since, earlier, unindexed });
     }
 
     fn create_index(&mut self, collection: usize, kind: usize) {
@@ -481,10 +430,7 @@ fn assert_matches_model(leader: &Leader, documents: &Documents) {
         })
         .unwrap();
         assert_eq!(Some(&found), leader.rows.get(&collection.id));
-        let mut order: Vec<_> = found.iter().map(|(key, row)| (row.inserted_at, key)).collect();
-        order.sort();
-        let order: Vec<_> = order.into_iter().map(|(_, key)| key.clone()).collect();
-        assert_eq!(natural_order(&view, collection), order);
+        assert_eq!(rows_by_id(&view, collection), found.keys().cloned().collect());
         let partial_test = |_: &Index, doc: quire_bson::RawDoc<'_>| doc.get("p").is_some();
         let report = view.validate(collection, Some(&partial_test)).unwrap();
         assert!(report.findings.is_empty(), "{report:?}");
@@ -505,31 +451,19 @@ fn assert_matches_model(leader: &Leader, documents: &Documents) {
     assert_eq!(found, leader.sessions.len());
 }
 
-fn natural_order(view: &ReadView, collection: &Collection) -> Vec<Vec<u8>> {
-    let mut keys = Vec::new();
-    let range = match &collection.insertion_order {
-        Some(arrivals) => arrivals.unindexed_range(),
-        None => Some(Range::ALL),
-    };
-    let order_state = collection.insertion_order.as_ref();
-    let is_indexed = |inserted_at, key: &[u8]| {
-        order_state.is_some_and(|order_state| order_state.is_indexed(inserted_at, key))
-    };
-    if let Some(range) = range {
-        view.scan_rows(collection.id, &range, Direction::Forward, &mut |key, row| {
-            keys.extend((!is_indexed(row.inserted_at, key)).then(|| key.to_vec()));
-            ControlFlow::Continue(())
-        })
-        .unwrap();
-    }
-    if let Some(order) = collection.insertion_order_index() {
-        view.scan_index(&order, &Range::ALL, Direction::Forward, &mut |entry| {
-            keys.push(entry.row_key.to_vec());
-            ControlFlow::Continue(())
-        })
-        .unwrap();
-    }
-    keys
+/// Returns the keys of the rows that a scan by `_id` visits, and looks up each of them by `_id`.
+fn rows_by_id(view: &ReadView, collection: &Collection) -> BTreeSet<Vec<u8>> {
+    let (mut row_keys, mut previous) = (BTreeSet::new(), Vec::new());
+    view.scan_by_id(collection, &Range::ALL, &mut |row_key, row| {
+        let id_key = collection.id_key(row.doc.get("_id").unwrap());
+        assert!(view.get_by_id(collection, &id_key, &mut |found| assert_eq!(found, row)).unwrap());
+        assert!(previous < id_key);
+        previous = id_key;
+        row_keys.insert(row_key.to_vec());
+        ControlFlow::Continue(())
+    })
+    .unwrap();
+    row_keys
 }
 
 fn session_key(n: u8) -> SessionKey {
@@ -548,7 +482,7 @@ proptest! {
         chunk_bytes in 1..2_000_usize,
     ) {
         let mut leader = Leader::default();
-        leader.act(&Action::Create { capped: false });
+        leader.act(&Action::Create { clustered: false });
         for action in &actions {
             leader.act(action);
         }
@@ -623,7 +557,9 @@ fn copy(export: &mut dyn SnapshotExport, to: &Documents, chunk_bytes: usize) {
 
 #[test]
 fn row_key_ignores_numeric_type() {
-    let key = |doc: Document| id_row_key(DocBuf::from(&doc).as_raw().get("_id").unwrap());
+    let key = |doc: Document| {
+        quire_documents::id_row_key(DocBuf::from(&doc).as_raw().get("_id").unwrap())
+    };
     assert_eq!(key(doc! { "_id": 1 }), key(doc! { "_id": 1.0 }));
     assert_ne!(key(doc! { "_id": 1 }), key(doc! { "_id": "1" }));
 }

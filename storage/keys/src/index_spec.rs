@@ -140,19 +140,6 @@ impl IndexSpec {
         IndexSpec::parse(builder.finish())
     }
 
-    /// Returns an index specification with no key fields. The entries of such an index differ only
-    /// in the row that they point to.
-    pub fn without_fields(name: &str) -> IndexSpec {
-        let on_id = IndexSpec::on_id();
-        IndexSpec {
-            document: DocBuf::new(),
-            name: name.to_owned(),
-            fields: Vec::new(),
-            unique: false,
-            ..on_id
-        }
-    }
-
     pub fn key(&self) -> RawDoc<'_> {
         let key = self.document.as_raw().get("key").and_then(RawValue::as_document);
         key.unwrap_or(RawDoc::EMPTY)

@@ -16,17 +16,17 @@
 //! | 0 meta | `10` collection u32 | catalog record of the collection |
 //! | 0 meta | `11` collection u32 | document and byte counts of the collection |
 //! | 1 rows | collection u32, row key | row |
-//! | 2 index | index u32, encoded fields, insertion timestamp (if recorded), row key | type tags of the values and of `_id`, or empty |
-//! | 2 index | `_id` index u32, insertion timestamp, row key | empty; only for rows keyed by `_id` and inserted out of order |
+//! | 2 index | index u32, encoded fields, row key | type tags of the values and of `_id`, or empty |
+//! | 2 index | `_id` index u32, encoded `_id` | type tags, record id |
 //! | 3 sessions | session, 48 bytes | header of the session record |
 //! | 3 sessions | session, 48 bytes, number u32 | continuation of the session record |
 //!
 //! In time series collections, adjacent rows or index entries may be combined into one column
 //! block, stored under the last key with a value that starts with 0x40.
 //!
-//! A row key is the document's `_id` encoded by [`crate::encode_value`], or eight bytes in a
-//! collection stored in insertion order. It is always the last component, so it needs no
-//! terminator.
+//! A row key is a record id (the insertion timestamp, a big-endian u64) or, in a clustered
+//! collection, the `_id` encoded by [`crate::encode_value`]. It is always the last component, so it
+//! needs no terminator.
 
 use crate::Range;
 

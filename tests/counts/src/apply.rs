@@ -5,10 +5,9 @@
 //! its rows are copies of one template.
 
 use crate::requests::texts;
-use quire_bson::{DocBuf, RawValue, doc};
+use quire_bson::{DocBuf, doc};
 use quire_documents::{
     CollectionId, Documents, Effect, Effects, IndexId, Layout, Namespace, UpdatedRow, id_document,
-    id_row_key,
 };
 use quire_engine::MemoryEngine;
 use quire_keys::KeySpace;
@@ -34,7 +33,7 @@ pub(crate) fn apply(times: u32) -> Result<(), String> {
 pub(crate) fn apply_update(times: u32) -> Result<(), String> {
     let mut follower = Follower::new()?;
     let doc = DocBuf::from(&texts(0, 163));
-    let (row_key, id) = (id_row_key(RawValue::Int64(0)), id_document(doc.as_raw()));
+    let (row_key, id) = (1_u64.to_be_bytes().to_vec(), id_document(doc.as_raw()));
     let (id, bytes) = (id.ok_or("the document has no _id")?, doc.as_bytes().len());
     let (collection, doc, partial) = (COLLECTION, doc.into(), Vec::new());
     follower.apply(vec![Effect::InsertRow { collection, revision: Timestamp(1), doc, partial }])?;
@@ -66,7 +65,7 @@ impl Follower {
             namespace: Namespace::new("test", "c").map_err(|error| error.to_string())?,
             uuid: [7; 16],
             options: DocBuf::new(),
-            layout: Layout::ById,
+            layout: Layout::ByRevision,
             id_index: IndexId(1),
         }])?;
         Ok(follower)

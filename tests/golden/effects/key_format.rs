@@ -3,7 +3,6 @@
 use quire_bson::{RawDoc, RawValue, shell_text, shell_value};
 use quire_documents::{
     Collection, CollectionId, Index, IndexState, IndexStorage, Layout, ReadView, SessionKey,
-    insertion_timestamp_at,
 };
 use quire_keys::{Key, KeySpace, SESSION_BYTES, encode_value, encode_value_descending, skip_value};
 use std::collections::BTreeMap;
@@ -128,20 +127,15 @@ impl KeyFormatter<'_> {
 
     fn entry(&self, id: u32, mut entry: &[u8]) -> String {
         let (collection, index) = self.index(id);
-        let mut name = match index.storage {
-            // The `_id` index has no entries of its own, since rows are keyed by `_id`. Its id is
-            // reused for the internal index that records insertion order.
-            IndexStorage::Rows => format!("insertion order {}", collection.namespace),
-            _ => format!("index {} {}", collection.namespace, index.spec.name),
-        };
-        if index.storage != IndexStorage::Rows {
-            for _ in &index.spec.fields {
-                write!(name, " {}", self.values.next(&mut entry)).unwrap();
-            }
+        let mut name = format!("index {} {}", collection.namespace, index.spec.name);
+        if index.is_on_id() {
+            let stored = |view: &ReadView| view.record_id(&index, entry).unwrap();
+            let record_id = stored(self.after).or_else(|| stored(self.before)).expect("an entry");
+            let row_key = self.row_key(&collection, &record_id);
+            return format!("{name} {} -> {row_key}", self.values.next(&mut entry));
         }
-        if let Some(inserted_at) = insertion_timestamp_at(entry) {
-            write!(name, " @{}", inserted_at.0).unwrap();
-            entry = &entry[9..];
+        for _ in &index.spec.fields {
+            write!(name, " {}", self.values.next(&mut entry)).unwrap();
         }
         format!("{name} -> {}", self.row_key(&collection, entry))
     }
@@ -175,9 +169,6 @@ fn catalog_record(collection: &Collection) -> String {
                 write!(text, ", multikey on {}", field.path).unwrap();
             }
         }
-    }
-    if collection.insertion_order.is_some() {
-        text.push_str("; insertion order indexed");
     }
     text
 }

@@ -197,10 +197,10 @@ impl Rig {
     }
 
     pub fn create(&self, database: &str, collection: &str, options: Document) {
-        let layout = match (options.get("viewOn"), options.get("capped")) {
+        let layout = match (options.get("viewOn"), options.get("clusteredIndex")) {
             (Some(_), _) => Layout::View,
-            (None, Some(_)) => Layout::ByRevision,
-            (None, None) => Layout::ById,
+            (None, Some(_)) => Layout::ById,
+            (None, None) => Layout::ByRevision,
         };
         let namespace = Namespace::new(database, collection).unwrap();
         let new = NewCollection { namespace, options: DocBuf::from(&options), layout };
@@ -237,19 +237,21 @@ impl Rig {
         assert!(report.is_valid(), "{:?}", report.findings);
     }
 
+    /// Returns the documents in `_id` order, or in insertion order if the collection is capped, has
+    /// a collation or is a time series.
     pub fn stored(&self, database: &str, collection: &str) -> Vec<Document> {
         let view = self.server.groups().replicated().documents.view();
         let mut found = Vec::new();
         if let Some(collection) = view.catalog().find_by_name(database, collection) {
-            view.scan_rows(
-                collection.id,
-                &quire_documents::Range::ALL,
-                quire_documents::Direction::Forward,
-                &mut |_, row| {
-                    found.push(row.doc.to_document());
-                    std::ops::ControlFlow::Continue(())
-                },
-            )
+            let mut add = |_: &[u8], row: quire_documents::Row<'_>| {
+                found.push(row.doc.to_document());
+                std::ops::ControlFlow::Continue(())
+            };
+            let (all, forward) = (quire_documents::Range::ALL, quire_documents::Direction::Forward);
+            match collection.has_binary_id_keys() && collection.capped().is_none() {
+                true => view.scan_by_id(collection, &all, &mut add),
+                false => view.scan_rows(collection.id, &all, forward, &mut add),
+            }
             .unwrap();
         }
         found

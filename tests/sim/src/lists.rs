@@ -69,7 +69,7 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
         namespace: Namespace::new("sim", name).ok()?,
         uuid: [u8::try_from(id.0).unwrap_or_default(); 16],
         options: DocBuf::new(),
-        layout: Layout::ById,
+        layout: Layout::ByRevision,
         id_index,
     })
 }
@@ -198,7 +198,7 @@ pub fn session_number(session: &SessionKey) -> u32 {
 pub fn read_list(view: &ReadView, key: i32) -> Result<Option<Vec<i64>>, EngineError> {
     let Some(lists) = find(view.catalog(), LISTS) else { return Ok(None) };
     let mut list = Vec::new();
-    view.get_row(lists.id, &list_key(key), &mut |row| list = operations(row.doc))?;
+    view.get_by_id(&lists, &list_key(key), &mut |row| list = operations(row.doc))?;
     Ok(Some(list))
 }
 

@@ -19,8 +19,8 @@ use quire_consensus::{Member, Membership, ProposalLost, Ticket};
 use quire_documents::{Collection, DiffOnlyThreshold, Documents, Effect};
 use quire_errors::{Code, CommandError};
 use quire_execution::concurrency::{
-    BatchMode, ConcurrencyControl, EntrySizes, Lookup, PlannedEntry, PreparedWrites, Progress,
-    WriteBatch,
+    BatchMode, ConcurrencyControl, EntrySizes, IdLocation, Lookup, PlannedEntry, PreparedWrites,
+    Progress, WriteBatch,
 };
 use quire_execution::{BatchRejection, CurrentRow, ProposedPosition, RowChange, StatementRecord};
 use quire_log::{StateMachine, Timestamp};
@@ -136,10 +136,10 @@ impl Primary {
         }
         let before = OperationId(session, number.saturating_sub(1));
         let list = |before: Option<RawDoc<'_>>| Some(list_with(before, key, id));
-        let list = self.change(&into.lists, list_key(key), list);
-        let note = self.change(&into.notes, note_key(id), |_| Some(note_of(id)));
+        let list = self.change(&into.lists, &list_key(key), list);
+        let note = self.change(&into.notes, &note_key(id), |_| Some(note_of(id)));
         // The previous operation's marker document may have been lost in a forced reconfiguration.
-        let old = self.change(&into.notes, note_key(before), |_| None);
+        let old = self.change(&into.notes, &note_key(before), |_| None);
         let (Ok(Some(list)), Ok(note), Ok(old)) = (list, note, old) else {
             return Evaluation::Wait;
         };
@@ -151,10 +151,19 @@ impl Primary {
     fn change(
         &self,
         collection: &Collection,
-        row_key: Vec<u8>,
+        id_key: &[u8],
         edit: impl FnOnce(Option<RawDoc<'_>>) -> Option<DocBuf>,
     ) -> Result<Option<RowChange>, CommandError> {
-        Ok(edited(self.look_up(collection, &row_key)?.row, row_key, edit))
+        let index = collection.stored_id_index();
+        let located = match index.and_then(|index| self.control.pending_id(index.id, id_key)) {
+            Some(pending) => pending,
+            None => IdLocation::applied(&self.documents.live(), collection, id_key)?,
+        };
+        let row = match &located.row_key {
+            Some(row_key) => self.look_up(collection, row_key)?.row,
+            None => None,
+        };
+        Ok(edited(located.row_key.zip(row), edit))
     }
 
     fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup, CommandError> {
@@ -290,17 +299,16 @@ impl Primary {
 }
 
 fn edited(
-    row: Option<CurrentRow>,
-    row_key: Vec<u8>,
+    row: Option<(Vec<u8>, CurrentRow)>,
     edit: impl FnOnce(Option<RawDoc<'_>>) -> Option<DocBuf>,
 ) -> Option<RowChange> {
-    let doc = edit(row.as_ref().map(|row| row.doc.as_raw())).map(Arc::new);
+    let doc = edit(row.as_ref().map(|(_, row)| row.doc.as_raw())).map(Arc::new);
     let partial = Vec::new();
     match (row, doc) {
         (None, None) => None,
         (None, Some(doc)) => Some(RowChange::Insert { doc, partial }),
-        (Some(seen), None) => Some(RowChange::Delete { row_key, seen }),
-        (Some(seen), Some(doc)) => {
+        (Some((row_key, seen)), None) => Some(RowChange::Delete { row_key, seen }),
+        (Some((row_key, seen)), Some(doc)) => {
             Some(RowChange::Update { row_key, seen, doc, partial, replaced_paths: None })
         }
     }

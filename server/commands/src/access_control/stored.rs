@@ -116,8 +116,7 @@ pub fn documents_of(
         return Ok(Vec::new());
     };
     let (mut found, mut bytes, mut stopped) = (Vec::new(), 0usize, Ok(()));
-    let (all, forward) = (quire_documents::Range::ALL, quire_documents::Direction::Forward);
-    view.scan_rows(collection.id, &all, forward, &mut |_, row| {
+    view.scan_by_id(collection, &quire_documents::Range::ALL, &mut |_, row| {
         if predicate(row.doc) {
             bytes = bytes.saturating_add(row.doc.as_bytes().len());
             found.push(DocBuf::from(row.doc));

@@ -56,8 +56,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Minimum interval between checks for orphaned index builds and collections.
 const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
 
-const BACKFILL_EVERY: Duration = Duration::from_secs(10);
-
 const TRANSACTION_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval between checks of whether periodic no-ops have been re-enabled.
@@ -75,7 +73,6 @@ pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     spawn(shutdown, reap_sessions(server.clone()));
     spawn(shutdown, resume_index_builds(server.clone()));
     spawn(shutdown, drop_orphans(server.clone()));
-    spawn(shutdown, backfill_insertion_order(server.clone()));
     spawn(shutdown, write_noops(server.clone()));
     spawn(shutdown, follow_changes(server.clone()));
     for keeping in key_refresh_tasks(server.security()) {
@@ -284,13 +281,6 @@ async fn drop_orphans(server: Arc<Server>) {
         } else {
             tokio::time::sleep(RETRY_DELAY).await;
         }
-    }
-}
-
-async fn backfill_insertion_order(server: Arc<Server>) {
-    loop {
-        tokio::time::sleep(BACKFILL_EVERY).await;
-        server.backfill_insertion_order().await;
     }
 }
 

@@ -13,8 +13,9 @@ pub(crate) fn open(
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
-    // Tune the `rows` key space for point lookups, which every write and many queries perform.
-    options.point_lookup_spaces = &["rows"];
+    // Tune these key spaces for point lookups: every write and many queries read a row or an entry
+    // of the `_id` index.
+    options.point_lookup_spaces = &["rows", "index"];
     // Every write overwrites the same few keys in these key spaces: the applied log position,
     // document counts and session records.
     options.hot_key_spaces = &["meta", "sessions"];

@@ -139,7 +139,7 @@ fn log_failure(error: &LogError) -> FatalError {
 
 fn open_failure(error: &OpenError) -> FatalError {
     let code = match error {
-        OpenError::Newer { .. } => NEED_DOWNGRADE,
+        OpenError::Newer { .. } | OpenError::Older { .. } => NEED_DOWNGRADE,
         OpenError::Corrupt { .. } | OpenError::Foreign | OpenError::Engine(_) => UNCAUGHT,
     };
     startup_error(code, &error.to_string())

@@ -173,7 +173,7 @@ impl<'a> PreparedWrites<'a> {
         let rules = rules_of(collection)?;
         let count = changes.len();
         let mut changes = unique::prepare(collection, &rules, changes, left_out_from)?;
-        unique::check_rows_absent(read, read_at, collection, &mut changes)?;
+        unique::check_keys_absent(read, read_at, collection, &mut changes)?;
         Ok(PreparedWrites { collection, deferred: count - changes.len(), changes })
     }
 

@@ -28,6 +28,8 @@ type Holder = Option<Arc<[u8]>>;
 pub(super) struct AcceptedChange {
     pub(super) collection: CollectionId,
     pub(super) row_key: Arc<[u8]>,
+    /// True if the change inserts a row under a new record id, which no writer can have read.
+    pub(super) is_new_record: bool,
     pub(super) revision: Timestamp,
     pub(super) row: PendingRow,
     pub(super) released: Vec<(IndexId, Vec<u8>)>,
@@ -136,15 +138,15 @@ impl Pending {
         self.recent.restart_at(applied);
     }
 
-    /// Returns true if the row is certainly unchanged since `read_at`. Otherwise the caller must
-    /// look it up.
+    /// Returns true if no write after `read_at` can have changed the row, or acquired the unique
+    /// value, that `key` names. Otherwise the caller must look it up.
     pub(super) fn is_untouched_since(
         &self,
         read_at: Timestamp,
         collection: CollectionId,
-        row_key: &[u8],
+        key: &[u8],
     ) -> bool {
-        self.recent.unchanged_since(collection, row_key, read_at)
+        self.recent.unchanged_since(collection, key, read_at)
     }
 
     /// The newest pending version of a row: `Some(None)` when it is being deleted.
@@ -172,11 +174,21 @@ impl Pending {
 
     /// Returns the key of the pending row that owns a unique index value.
     pub(super) fn holder(&self, index: IndexId, value: &[u8]) -> Option<&[u8]> {
+        self.last_holder(index, value)?.1
+    }
+
+    /// Returns the timestamp of the newest pending write that acquires or releases a unique value,
+    /// and the row that then owns the value.
+    pub(super) fn last_holder(
+        &self,
+        index: IndexId,
+        value: &[u8],
+    ) -> Option<(Timestamp, Option<&[u8]>)> {
         if self.values.is_empty() {
             return None;
         }
-        let (_, holder) = &self.values.get(&KeyNameRef(index, value))?.newest;
-        holder.as_deref()
+        let (revision, holder) = &self.values.get(&KeyNameRef(index, value))?.newest;
+        Some((*revision, holder.as_deref()))
     }
 
     /// Returns the timestamps of the newest pending writes to a change's row and to the unique
@@ -219,9 +231,11 @@ impl Pending {
     }
 
     pub(super) fn add(&mut self, written: AcceptedChange) {
-        let AcceptedChange { collection, row_key, revision, row: pending, released, held, growth } =
-            written;
-        self.recent.record(collection, &row_key, revision);
+        let AcceptedChange { collection, row_key, revision, released, held, growth, .. } = written;
+        if !written.is_new_record {
+            self.recent.record(collection, &row_key, revision);
+        }
+        held.iter().for_each(|(_, value)| self.recent.record(collection, value, revision));
         let mut values = Vec::with_capacity(released.len() + held.len());
         let holders = released.into_iter().map(|value| (value, None));
         let holder = |value| (value, Some(row_key.clone()));
@@ -232,7 +246,7 @@ impl Pending {
         }
         self.growth.entry(collection).or_default().add(growth);
         let row = (collection, row_key);
-        add_version(&mut self.rows, row.clone(), revision, pending);
+        add_version(&mut self.rows, row.clone(), revision, written.row);
         self.order.push_back(Trace { revision, row, values, growth });
     }
 
@@ -311,6 +325,7 @@ mod tests {
         AcceptedChange {
             collection: COLLECTION,
             row_key: Arc::from(&b"row"[..]),
+            is_new_record: false,
             revision: Timestamp(revision),
             row: n.map(|n| (Timestamp(revision), Arc::new(DocBuf::from(&doc! {"n": n})))),
             released: vec![(INDEX, b"old".to_vec())],

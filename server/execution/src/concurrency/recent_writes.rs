@@ -2,7 +2,8 @@
 //!
 //! Several rows share each hash bucket. If a row's bucket has not been written since the row was
 //! read, the row is unchanged. Otherwise it may have changed, and is looked up in storage while
-//! holding the write lock.
+//! holding the write lock. The unique index values that writes acquire, including `_id`s, are
+//! recorded in the same way.
 
 use quire_documents::CollectionId;
 use quire_log::Timestamp;

@@ -2,7 +2,7 @@
 
 use super::ConcurrencyControl;
 use quire_bson::DocBuf;
-use quire_documents::{CollectionId, ReadView, Row};
+use quire_documents::{Collection, CollectionId, IndexId, Layout, ReadView, Row};
 use quire_errors::Result;
 use quire_log::Timestamp;
 use std::sync::Arc;
@@ -24,12 +24,6 @@ impl CurrentRow {
     pub fn found(revision: Timestamp, inserted_at: Timestamp, doc: Arc<DocBuf>) -> CurrentRow {
         CurrentRow { revision, inserted_at, doc, read_at: revision }
     }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RowTimestamps {
-    pub(super) revision: Timestamp,
-    pub(super) inserted_at: Timestamp,
 }
 
 #[derive(Debug)]
@@ -61,7 +55,36 @@ impl Lookup {
     }
 }
 
+/// The result of looking up an `_id`. The row must then be read with a [`Lookup`].
+#[derive(Debug)]
+pub struct IdLocation {
+    /// The key of the only row that can have the `_id`, or `None` if no row has it.
+    pub row_key: Option<Vec<u8>>,
+    /// Timestamp of the uncommitted write that the lookup saw, or zero if none.
+    pub depends_on: Timestamp,
+}
+
+impl IdLocation {
+    /// Looks up a key of the `_id` index in storage.
+    pub fn applied(read: &ReadView, collection: &Collection, id_key: &[u8]) -> Result<IdLocation> {
+        let row_key = match collection.stored_id_index() {
+            Some(index) => {
+                read.record_id(index, id_key).map_err(crate::local_failure)?.map(Vec::from)
+            }
+            None => (collection.layout == Layout::ById).then(|| id_key.to_vec()),
+        };
+        Ok(IdLocation { row_key, depends_on: Timestamp::ZERO })
+    }
+}
+
 impl ConcurrencyControl {
+    /// Returns the row that the newest pending insert or delete leaves under a key of the `_id`
+    /// index, or `None` if there is no such write.
+    pub fn pending_id(&self, index: IndexId, id_key: &[u8]) -> Option<IdLocation> {
+        let (depends_on, holder) = self.pending.last_holder(index, id_key)?;
+        Some(IdLocation { row_key: holder.map(<[u8]>::to_vec), depends_on })
+    }
+
     /// Returns the row as left by its newest pending write, or `None` if there is no pending write.
     pub fn pending_row(&self, collection: CollectionId, row_key: &[u8]) -> Option<Lookup> {
         let (depends_on, row) = self.pending.last_write(collection, row_key)?;

@@ -4,8 +4,8 @@
 mod transactions;
 
 use super::{
-    Admitted, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow, Lookup,
-    PlannedEntry, PreparedWrites, Progress, RowChange, StatementRecord, WriteBatch,
+    Admitted, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow, IdLocation,
+    Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, StatementRecord, WriteBatch,
 };
 use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_documents::{
@@ -50,13 +50,12 @@ impl Primary {
 
     fn create(&mut self, name: &str, options: &Document) {
         let ids = self.documents.catalog().next_ids();
-        let capped = options.contains_key("capped");
         self.plan(vec![Effect::CreateCollection {
             id: ids.collection,
             namespace: Namespace::new("db", name).unwrap(),
             uuid: [7; 16],
             options: DocBuf::from(options),
-            layout: if capped { Layout::ByRevision } else { Layout::ById },
+            layout: Layout::ByRevision,
             id_index: ids.index,
         }]);
         self.apply();
@@ -99,10 +98,13 @@ impl Primary {
 
     fn row(&mut self, name: &str, id: i32) -> Option<CurrentRow> {
         self.catch_up();
-        let (collection, row_key) = (self.collection(name).id, key(id));
+        let (collection, live) = (self.collection(name), self.documents.live());
+        let pending = self.control.pending_id(collection.id_index()?.id, &key(id));
+        let stored = || IdLocation::applied(&live, &collection, &key(id)).unwrap();
+        let (collection, row_key) = (collection.id, pending.unwrap_or_else(stored).row_key?);
         let pending = self.control.pending_row(collection, &row_key);
         let read_at = self.control.progress().applied;
-        let applied = || Lookup::applied(&self.documents.live(), read_at, collection, &row_key);
+        let applied = || Lookup::applied(&live, read_at, collection, &row_key);
         pending.unwrap_or_else(|| applied().unwrap()).row
     }
 
@@ -162,12 +164,21 @@ fn key(id: i32) -> Vec<u8> {
     id_row_key(RawValue::Int32(id))
 }
 
+fn record_id(row: &CurrentRow) -> Vec<u8> {
+    row.inserted_at.0.to_be_bytes().to_vec()
+}
+
+fn delete(seen: CurrentRow) -> RowChange {
+    RowChange::Delete { row_key: record_id(&seen), seen }
+}
+
 fn insert(doc: Document) -> RowChange {
     RowChange::Insert { doc: Arc::new(DocBuf::from(&doc)), partial: Vec::new() }
 }
 
 fn replace(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
-    let (row_key, doc) = (key(id), Arc::new(DocBuf::from(&doc)));
+    assert_eq!(doc.get_i32("_id").ok(), Some(id));
+    let (row_key, doc) = (record_id(&seen), Arc::new(DocBuf::from(&doc)));
     RowChange::Replace { row_key, seen, doc, partial: Vec::new() }
 }
 
@@ -217,9 +228,9 @@ fn batch_mode_controls_changes_after_failure() {
 fn withdrawn_entry_leaves_no_pending_state() {
     let mut primary = Primary::new();
     let parts = || vec![("b", vec![insert(doc! { "_id": 1, "u": "x" })])];
-    let entry = primary.admit(BatchMode::Ordered, None, parts()).unwrap().entry.unwrap();
+    assert!(primary.admit(BatchMode::Ordered, None, parts()).unwrap().entry.is_some());
     assert!(primary.row("b", 1).is_some());
-    primary.control.withdraw_entry(&entry);
+    primary.control.withdraw();
     assert!(primary.row("b", 1).is_none());
     assert_eq!(primary.write(BatchMode::Ordered, parts()), ["accepted"]);
     primary.apply();
@@ -325,4 +336,27 @@ fn admission_is_deterministic() {
     let ((entries, last), again) = (run(), run());
     assert!(last > Timestamp::new(1000, 1));
     assert_eq!((entries, last), again);
+}
+
+#[test]
+fn pending_writes_decide_whether_id_is_taken() {
+    let mut primary = Primary::new();
+    let write = |primary: &mut Primary, change| {
+        primary.write(BatchMode::Ordered, vec![("a", vec![change])])[0]
+    };
+    assert_eq!(write(&mut primary, insert(doc! { "_id": 1 })), "accepted");
+    assert_eq!(write(&mut primary, insert(doc! { "_id": 1.0 })), "duplicate");
+    primary.apply();
+    let first = primary.row("a", 1).unwrap();
+    assert_eq!(write(&mut primary, replace(1, first, doc! { "_id": 1, "n": 1 })), "accepted");
+    assert_eq!(write(&mut primary, insert(doc! { "_id": 1 })), "duplicate");
+    let updated = primary.row("a", 1).unwrap();
+    assert_eq!(write(&mut primary, delete(updated.clone())), "accepted");
+    assert!(primary.row("a", 1).is_none());
+    assert_eq!(write(&mut primary, insert(doc! { "_id": 1, "n": 2 })), "accepted");
+    assert!(primary.row("a", 1).unwrap().inserted_at > updated.revision);
+    assert_eq!(write(&mut primary, delete(updated)), "stale");
+    primary.lose();
+    assert_eq!(primary.row("a", 1).unwrap().doc.as_raw().to_document(), doc! { "_id": 1 });
+    assert_eq!(write(&mut primary, insert(doc! { "_id": 1 })), "duplicate");
 }

@@ -15,12 +15,12 @@ pub use split::EntrySizes;
 
 use super::unique::{self, PreparedChange};
 use super::write_locks::TransactionId;
-use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, insertion_order};
+use super::{ChangeVerdict, ConcurrencyControl, IdLocation, Lookup, RowChange};
 use crate::catalog_check::check_catalog_change;
 use crate::collection_cache::rules_of;
 use crate::local_failure;
 use quire_documents::{
-    Catalog, Collection, CollectionId, DiffOnlyThreshold, Effect, KEY_COST_MAX, Layout, Namespace,
+    Catalog, Collection, CollectionId, DiffOnlyThreshold, Effect, KEY_COST_MAX, Namespace,
     ReadView, SessionKey, UncommittedState,
 };
 use quire_errors::{Code, CommandError, Result};
@@ -62,9 +62,6 @@ pub struct Transaction {
     /// Each written collection's definition, captured at the first write and refreshed on index
     /// creation.
     written: HashMap<CollectionId, Arc<Collection>>,
-    /// The greatest `_id` key of each collection that the transaction has inserted into. Used to
-    /// detect the first insert that is out of `_id` order.
-    greatest: HashMap<CollectionId, Vec<u8>>,
     /// The write locks are held for this many changes, counting from the first.
     locked: usize,
     /// The placeholder timestamp of the transaction's latest write. Real timestamps are assigned at
@@ -105,6 +102,12 @@ impl Transaction {
     pub fn view(&mut self) -> Result<ReadView> {
         self.materialise_rows()?;
         Ok(self.state.view())
+    }
+
+    /// Finds the row key for a key of the `_id` index, including the transaction's own inserts. The
+    /// transaction may have deleted the row, which [`Transaction::look_up`] then reports.
+    pub fn locate(&self, collection: &Collection, id_key: &[u8]) -> Result<IdLocation> {
+        IdLocation::applied(&self.state.view(), collection, id_key)
     }
 
     /// Looks up a row, including the transaction's own writes.
@@ -289,9 +292,6 @@ impl Transaction {
         }
         if change.seen.is_none() {
             change.absent_at = Some(self.read_at());
-            if let Some(row_key) = &change.row_key {
-                self.keep_natural_order(collection, row_key)?;
-            }
         }
         self.last = self.last.next();
         let revision = self.last;
@@ -312,32 +312,6 @@ impl Transaction {
             self.materialise_rows()?;
         }
         Ok(ChangeVerdict::Accepted)
-    }
-
-    /// Keeps `$natural` order correct within the transaction. The first insert that is out of `_id`
-    /// order creates the internal insertion-order index in the transaction's own view. The commit
-    /// later creates the real one.
-    fn keep_natural_order(&mut self, collection: &Collection, row_key: &[u8]) -> Result<()> {
-        let id = collection.id;
-        let is_indexed = |now: &Arc<Collection>| now.insertion_order.is_some();
-        if collection.layout != Layout::ById
-            || collection.is_clustered()
-            || self.catalog().collection(id).is_none_or(is_indexed)
-        {
-            return Ok(());
-        }
-        let greatest = match self.greatest.remove(&id) {
-            Some(greatest) => greatest,
-            None => insertion_order::last_key(&self.view()?, id).map_err(local_failure)?,
-        };
-        if row_key > greatest.as_slice() {
-            self.greatest.insert(id, row_key.to_vec());
-            return Ok(());
-        }
-        self.last = self.last.next();
-        let note = insertion_order::start_order_index_after_all(&self.view()?, id, self.last)
-            .map_err(local_failure)?;
-        self.state.apply(&[note]).map_err(local_failure)
     }
 
     fn add_bytes(&mut self, effects: &[Effect]) {
@@ -368,7 +342,6 @@ impl ConcurrencyControl {
             unread: 0,
             unread_bytes: 0,
             written: HashMap::new(),
-            greatest: HashMap::new(),
             locked: 0,
             last: PROVISIONAL_BASE,
             log_bytes: 0,

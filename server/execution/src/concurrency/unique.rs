@@ -7,8 +7,8 @@ use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
     Collection, CollectionId, DiffOnlyThreshold, Direction, Effect, Index, IndexId, IndexKeys,
-    IndexStorage, KeyError, KeyGenerator, Layout, PriorRow, Range, ReadView, RowDifference,
-    TextError, UpdatedRow, id_document, values_of,
+    IndexState, IndexStorage, KeyError, KeyGenerator, Layout, PriorRow, Range, ReadView,
+    RowDifference, TextError, UpdatedRow, has_same_id, id_document, values_of,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -28,11 +28,14 @@ pub(super) struct PreparedChange {
     pub(super) unindexable: Option<CommandError>,
     /// True if the change marks an index field as multikey in the catalog.
     pub(super) marks_multikey: bool,
-    /// For an insert, a timestamp at which the primary key was known to be unused.
+    /// A timestamp at which no other row had the change's new unique values or, for an insert, its
+    /// row key.
     pub(super) absent_at: Option<Timestamp>,
     /// Approximate size in bytes of the index keys generated for the old and the new document.
     pub(super) key_cost: usize,
     doc: Option<Arc<DocBuf>>,
+    /// True if the change leaves the `_id` index as it is, so that its keys are not generated.
+    keeps_id: bool,
     /// For an update, the diff from the old document.
     difference: Option<RowDifference>,
     partial: Vec<IndexId>,
@@ -68,13 +71,22 @@ fn prepare_one(
     change: RowChange,
     left_out_from: DiffOnlyThreshold,
 ) -> Result<PreparedChange> {
+    let keeps_id = match &change {
+        RowChange::Update { seen, doc, .. } | RowChange::Replace { seen, doc, .. } => {
+            collection.stored_id_index().is_none() || has_same_id(seen.doc.as_raw(), doc.as_raw())
+        }
+        RowChange::Insert { .. } | RowChange::Delete { .. } => false,
+    };
     let difference = match &change {
-        RowChange::Update { seen, doc, replaced_paths, .. } => Some(RowDifference::between(
-            seen.doc.as_raw(),
-            doc.as_raw(),
-            replaced_paths.as_ref(),
-            left_out_from,
-        )),
+        // An update that changes the type of `_id` is logged as a replacement: see `PriorRow`.
+        RowChange::Update { seen, doc, replaced_paths, .. } if keeps_id => {
+            Some(RowDifference::between(
+                seen.doc.as_raw(),
+                doc.as_raw(),
+                replaced_paths.as_ref(),
+                left_out_from,
+            ))
+        }
         _ => None,
     };
     let (row_key, seen, doc, partial) = match change {
@@ -101,6 +113,7 @@ fn prepare_one(
         marks_multikey: false,
         key_cost: 0,
         doc,
+        keeps_id,
         difference,
         partial,
         released: Vec::new(),
@@ -131,6 +144,12 @@ impl PreparedChange {
         self.held.iter().filter(|value| self.released.binary_search(value).is_err())
     }
 
+    /// Returns the unique values that a transaction locks for the change. A delete locks those that
+    /// it releases, so that an insert of the same `_id` waits for the transaction's outcome.
+    pub(super) fn locked_values(&self) -> &[(IndexId, Vec<u8>)] {
+        if self.puts_row() { &self.held } else { &self.released }
+    }
+
     fn key_generator<'d>(&self, doc: &'d DocBuf) -> KeyGenerator<'d> {
         let row_key_bytes = self.row_key.as_ref().map_or(size_of::<Timestamp>(), Vec::len);
         KeyGenerator::new(doc.as_raw(), row_key_bytes).interruptible(|| checkpoint().is_ok())
@@ -146,7 +165,7 @@ impl PreparedChange {
     ) -> Result<()> {
         let Some(seen) = &self.seen else { return Ok(()) };
         let mut generator = self.key_generator(&seen.doc);
-        for index in indexes_with_entries(collection) {
+        for index in affected_indexes(collection, self.keeps_id) {
             match generator.keys(index) {
                 Ok(keys) if is_unique(index) && is_member(index, partial_before) => {
                     self.released.extend(named(index, &keys));
@@ -166,7 +185,7 @@ impl PreparedChange {
         let Some(doc) = &self.doc else { return Ok(()) };
         let mut generator = self.key_generator(doc);
         self.held.clear();
-        for index in indexes_with_entries(collection) {
+        for index in affected_indexes(collection, self.keeps_id) {
             // Generate keys even if a partial index excludes the document, to count their cost: a
             // later delete generates them too.
             match generator.keys(index) {
@@ -222,6 +241,7 @@ impl PreparedChange {
         collection: &Collection,
         revision: Timestamp,
     ) -> (AcceptedChange, Effect) {
+        let is_new_record = self.row_key.is_none();
         let row_key: Arc<[u8]> = match self.row_key {
             Some(row_key) => row_key.into(),
             None => {
@@ -245,6 +265,7 @@ impl PreparedChange {
         let accepted = AcceptedChange {
             collection: collection.id,
             row_key: row_key.clone(),
+            is_new_record,
             revision,
             row: self.doc.clone().map(|doc| (arrival, doc)),
             released: self.released,
@@ -274,6 +295,7 @@ impl PreparedChange {
             }
             (Some(doc), None) => {
                 let (row_key, doc) = (row_key.to_vec(), doc.into());
+                let before = before.filter(|_| self.keeps_id);
                 Effect::ReplaceRow { collection, row_key, revision, doc, partial, before }
             }
         };
@@ -281,8 +303,9 @@ impl PreparedChange {
     }
 }
 
-fn indexes_with_entries(collection: &Collection) -> impl Iterator<Item = &Arc<Index>> {
-    collection.indexes.iter().filter(|index| index.storage == IndexStorage::Entries)
+fn affected_indexes(collection: &Collection, keeps_id: bool) -> impl Iterator<Item = &Arc<Index>> {
+    let stored = collection.indexes.iter().filter(|index| index.storage == IndexStorage::Entries);
+    stored.filter(move |index| !(keeps_id && index.is_on_id()))
 }
 
 fn is_unique(index: &Index) -> bool {
@@ -326,19 +349,16 @@ pub fn key_error(error: &KeyError) -> CommandError {
     CommandError::new(code, error.to_string())
 }
 
-/// Checks for duplicate `_id`s before taking the global write lock, so that only later writes need
-/// checking under the lock.
-pub(super) fn check_rows_absent(
+/// Checks for duplicate `_id`s and unique values before taking the global write lock, so that only
+/// later writes need checking under the lock.
+pub(super) fn check_keys_absent(
     read: &ReadView,
     read_at: Timestamp,
     collection: &Collection,
     prepared: &mut [PreparedChange],
 ) -> Result<()> {
-    for change in prepared.iter_mut().filter(|change| change.seen.is_none()) {
-        let Some(row_key) = &change.row_key else { continue };
-        let exists =
-            read.get_row(collection.id, row_key, &mut |_| ()).map_err(crate::local_failure)?;
-        change.absent_at = (!exists).then_some(read_at);
+    for change in prepared.iter_mut().filter(|change| change.takes_keys()) {
+        change.absent_at = taken_key(read, collection, change)?.is_none().then_some(read_at);
     }
     Ok(())
 }
@@ -358,15 +378,14 @@ impl ConcurrencyControl {
             && !change.absent_at.is_some_and(|read_at| {
                 self.pending.is_untouched_since(read_at, collection.id, row_key)
             })
-            && self.row_timestamps(read, collection.id, row_key)?.is_some()
+            && self.row_revision(read, collection.id, row_key)?.is_some()
             && let Some(index) = collection.id_index()
         {
             return Ok(Some(duplicate(collection, index, doc.as_raw(), row_key)));
         }
-        let row_key = change.row_key.as_deref();
         for (id, value) in change.new_values() {
             if let Some(index) = collection.index(*id)
-                && self.value_holder(read, collection, row_key, index, value)?.is_some()
+                && self.value_holder(read, collection, change, index, value)?.is_some()
             {
                 return Ok(Some(duplicate(collection, index, doc.as_raw(), value)));
             }
@@ -374,17 +393,31 @@ impl ConcurrencyControl {
         Ok(None)
     }
 
-    /// Returns the key of the row, other than `row_key`, that owns a unique value.
+    /// Returns the key of the row, other than the change's own, that owns one of the change's new
+    /// unique values.
     pub(super) fn value_holder(
         &self,
         read: &ReadView,
         collection: &Collection,
-        row_key: Option<&[u8]>,
+        change: &PreparedChange,
         index: &Index,
         value: &[u8],
     ) -> Result<Option<Vec<u8>>> {
+        // An index build adds entries without a write that would be recorded.
+        let absent_at = change.absent_at.filter(|_| index.state == IndexState::Ready);
+        if absent_at.is_some_and(|at| self.pending.is_untouched_since(at, collection.id, value)) {
+            return Ok(None);
+        }
+        let row_key = change.row_key.as_deref();
         if let Some(holder) = self.pending.holder(index.id, value) {
             return Ok((Some(holder) != row_key).then(|| holder.to_vec()));
+        }
+        if index.is_on_id() {
+            // A pending update leaves the stored entry valid. Only a pending delete releases it.
+            return match self.pending.last_holder(index.id, value) {
+                Some(_) => Ok(None),
+                None => read.find_row_with_key(index, value, row_key).map_err(crate::local_failure),
+            };
         }
         let mut found = None;
         read.scan_index(index, &Range::of_prefix(value), Direction::Forward, &mut |entry| {
@@ -415,7 +448,7 @@ impl ConcurrencyControl {
         if seen_at.is_some_and(|at| self.pending.is_untouched_since(at, collection, row_key)) {
             return Ok(true);
         }
-        let now = self.row_timestamps(read, collection, row_key)?.map(|row| row.revision);
+        let now = self.row_revision(read, collection, row_key)?;
         Ok(now == change.seen.as_ref().map(|seen| seen.revision))
     }
 }
@@ -427,13 +460,22 @@ pub(super) fn find_duplicate_in(
     collection: &Collection,
     change: &PreparedChange,
 ) -> Result<Option<CommandError>> {
-    let Some(doc) = &change.doc else { return Ok(None) };
+    let taken = taken_key(view, collection, change)?.zip(change.doc.as_ref());
+    Ok(taken.map(|((index, key), doc)| duplicate(collection, index, doc.as_raw(), key)))
+}
+
+/// Returns the first of the change's new keys that another document in `view` has, and its index.
+fn taken_key<'c>(
+    view: &ReadView,
+    collection: &'c Collection,
+    change: &'c PreparedChange,
+) -> Result<Option<(&'c Index, &'c [u8])>> {
     let row_key = change.row_key.as_deref();
     if let (Some(row_key), None) = (row_key, &change.seen)
         && let Some(index) = collection.id_index()
         && view.get_row(collection.id, row_key, &mut |_| ()).map_err(crate::local_failure)?
     {
-        return Ok(Some(duplicate(collection, index, doc.as_raw(), row_key)));
+        return Ok(Some((index, row_key)));
     }
     for (id, value) in change.new_values() {
         if let Some(index) = collection.index(*id)
@@ -442,7 +484,7 @@ pub(super) fn find_duplicate_in(
                 .map_err(crate::local_failure)?
                 .is_some()
         {
-            return Ok(Some(duplicate(collection, index, doc.as_raw(), value)));
+            return Ok(Some((index, value)));
         }
     }
     Ok(None)

@@ -14,7 +14,7 @@ pub(super) struct RetainedPlannerInput {
     pub(super) wanted: Option<u64>,
     pub(super) is_hinted: bool,
     pub(super) clustered: bool,
-    natural_by_id: bool,
+    id_lookups: bool,
     version: u64,
 }
 
@@ -36,7 +36,7 @@ impl RetainedPlannerInput {
             wanted,
             is_hinted,
             clustered: collection.layout == Layout::ById,
-            natural_by_id: collection.insertion_order.is_none(),
+            id_lookups: collection.has_binary_id_keys(),
             version: collection.version,
         }
     }
@@ -45,7 +45,7 @@ impl RetainedPlannerInput {
 impl ExplainablePlan {
     /// Returns the candidate plans that were not chosen, best first by the planner's rules.
     pub fn rejected(&self, filter: &Filter) -> Vec<RejectedPlan> {
-        let RetainedPlannerInput { sort, wanted, is_hinted, clustered, natural_by_id, .. } =
+        let RetainedPlannerInput { sort, wanted, is_hinted, clustered, id_lookups, .. } =
             &self.planner_input;
         if *is_hinted {
             return Vec::new();
@@ -53,7 +53,7 @@ impl ExplainablePlan {
         let options = PlanOptions {
             namespace: "",
             clustered: *clustered,
-            natural_by_id: *natural_by_id,
+            id_lookups: *id_lookups,
             near_without_index: false,
             hint: None,
             min: None,

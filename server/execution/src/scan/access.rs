@@ -1,10 +1,9 @@
 //! Access paths: the key ranges that a plan scans, in scan order.
 
 use super::count_distinct::EntryUse;
-use super::natural::InsertionOrderScan;
 use super::series::SeriesScan;
 use super::sort_merge::SortedPart;
-use quire_documents::{Collection, Direction, Index, InsertionOrderState, Range};
+use quire_documents::{Direction, Index, Range};
 use quire_query::plan::{KeyChecks, KeyFilter};
 use std::sync::Arc;
 
@@ -15,15 +14,9 @@ pub enum ScanAccess {
         ranges: Vec<Range>,
         direction: Direction,
     },
-    /// Scans all rows in `$natural` order, using the internal index on insertion time.
-    Natural {
-        insertion_order: InsertionOrderState,
-        order: Index,
-        direction: Direction,
-        limit: Option<NaturalOrderLimit>,
-    },
+    /// Point lookups by `_id`.
     Lookups {
-        row_keys: Vec<Vec<u8>>,
+        id_keys: Vec<Vec<u8>>,
     },
     /// Scans an index and fetches the rows. `repeats` is true if a document can appear more than
     /// once.
@@ -59,41 +52,14 @@ pub enum ScanAccess {
     Union(Vec<ScanAccess>),
 }
 
-/// Row count and collection size above which a scan switches from insertion order to key order.
-/// Insertion order needs random reads, which thrash the cache.
-#[derive(Clone, Copy, Debug)]
-pub struct NaturalOrderLimit {
-    pub rows: u64,
-    pub bytes: u64,
-}
-
-impl NaturalOrderLimit {
-    /// The default thresholds for switching from insertion order to key order. They apply to
-    /// queries that do not explicitly request `$natural` order.
-    pub const DEFAULT: NaturalOrderLimit = NaturalOrderLimit { rows: 1_000_000, bytes: 4 << 30 };
-}
-
 #[derive(Clone, Debug)]
 pub(super) enum ScanLeaf {
     Rows {
         ranges: Arc<[Range]>,
         direction: Direction,
     },
-    /// Scans the rows that are missing from the internal index on insertion time, because they are
-    /// older than that index.
-    Unindexed {
-        range: Range,
-        direction: Direction,
-        insertion_order: Arc<InsertionOrderState>,
-    },
-    InsertionOrder(InsertionOrderScan),
-    /// Scans the remaining rows in key order, after a large scan has abandoned insertion order.
-    Rest {
-        direction: Direction,
-        insertion_order: Arc<InsertionOrderState>,
-    },
     Lookups {
-        row_keys: Arc<[Vec<u8>]>,
+        id_keys: Arc<[Vec<u8>]>,
     },
     Index {
         index: Arc<Index>,
@@ -152,18 +118,15 @@ impl ScanLeaf {
         }
     }
 
-    /// Returns the number of ranges or row keys to visit.
+    /// Returns the number of ranges or `_id`s to visit.
     pub(super) fn len(&self) -> usize {
         match self {
             ScanLeaf::Rows { ranges, .. } | ScanLeaf::Index { ranges, .. } => ranges.len(),
-            ScanLeaf::Unindexed { .. }
-            | ScanLeaf::InsertionOrder(_)
-            | ScanLeaf::Rest { .. }
-            | ScanLeaf::Merged { .. }
+            ScanLeaf::Merged { .. }
             | ScanLeaf::Intersection(_)
             | ScanLeaf::Series(_)
             | ScanLeaf::FastCount => 1,
-            ScanLeaf::Lookups { row_keys } => row_keys.len(),
+            ScanLeaf::Lookups { id_keys } => id_keys.len(),
         }
     }
 }
@@ -173,24 +136,6 @@ impl ScanAccess {
         ScanAccess::Rows { ranges: vec![Range::ALL], direction }
     }
 
-    pub fn natural(collection: &Collection, direction: Direction) -> ScanAccess {
-        match collection.insertion_order.clone().zip(collection.insertion_order_index()) {
-            Some((insertion_order, order)) => {
-                ScanAccess::Natural { insertion_order, order, direction, limit: None }
-            }
-            None => ScanAccess::everything(direction),
-        }
-    }
-
-    /// Sets the point at which a large scan switches from insertion order to key order.
-    #[must_use]
-    pub fn within(mut self, max: NaturalOrderLimit) -> ScanAccess {
-        if let ScanAccess::Natural { limit, .. } = &mut self {
-            *limit = Some(max);
-        }
-        self
-    }
-
     /// Splits the access path into parts that are scanned in sequence. Also returns whether a
     /// document can appear more than once.
     pub(super) fn into_leaves(self) -> (Vec<ScanLeaf>, bool) {
@@ -198,30 +143,8 @@ impl ScanAccess {
             ScanAccess::Rows { ranges, direction } => {
                 (vec![ScanLeaf::Rows { ranges: ranges.into(), direction }], false)
             }
-            ScanAccess::Natural { insertion_order, order, direction, limit } => {
-                let insertion_order = Arc::new(insertion_order);
-                let unindexed = insertion_order.unindexed_range().map(|range| {
-                    let insertion_order = Arc::clone(&insertion_order);
-                    ScanLeaf::Unindexed { range, direction, insertion_order }
-                });
-                let rest =
-                    ScanLeaf::Rest { direction, insertion_order: Arc::clone(&insertion_order) };
-                let order = Arc::new(order);
-                let mut leaves = vec![ScanLeaf::InsertionOrder(InsertionOrderScan {
-                    insertion_order,
-                    order,
-                    direction,
-                    limit,
-                })];
-                leaves.extend(limit.map(|_| rest));
-                match direction {
-                    Direction::Forward => leaves.splice(..0, unindexed).for_each(drop),
-                    Direction::Backward => leaves.extend(unindexed),
-                }
-                (leaves, false)
-            }
-            ScanAccess::Lookups { row_keys } => {
-                (vec![ScanLeaf::Lookups { row_keys: row_keys.into() }], false)
+            ScanAccess::Lookups { id_keys } => {
+                (vec![ScanLeaf::Lookups { id_keys: id_keys.into() }], false)
             }
             ScanAccess::Index {
                 index,

@@ -2,7 +2,7 @@
 
 use super::covered_scan::CoveredDocuments;
 use super::seek_policy::SeekPolicy;
-use super::step::{EntryBuffer, ScanContext};
+use super::step::{EntryBuffer, LOOKUPS_MAX, ScanContext};
 use super::{Hit, VisitHit};
 use crate::local_failure;
 use quire_bson::RawDoc;
@@ -45,6 +45,8 @@ impl FinishedGroup {
     fn end_from(&self, position: &[u8], direction: Direction) -> Option<Vec<u8>> {
         match direction {
             _ if !position.starts_with(&self.prefix) => None,
+            // An entry of the `_id` index is a whole group, and the next `_id` can be its successor.
+            _ if self.key == self.prefix => None,
             // No entry equals the successor, and none starts with `FF`.
             Direction::Forward if *position >= *self.key => {
                 Some(successor(&self.prefix).unwrap_or_else(|| vec![0xFF]))
@@ -112,7 +114,7 @@ impl ScanContext<'_> {
         visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
         let mut rest = range.clone();
-        let mut ahead = EntryBuffer::of_keys();
+        let mut ahead = EntryBuffer::default();
         let mut documents = covered.map(|covered| CoveredDocuments::new(index, covered));
         let mut policy = SeekPolicy::default();
         // The latest groups whose document was visited or is in `ahead`.
@@ -145,7 +147,7 @@ impl ScanContext<'_> {
                         ahead.push(entry, is_wanted);
                         // With inexact bounds, the document decides whether its group is finished.
                         let is_due = is_wanted && !keys.is_exact
-                            || ahead.len() >= walk.left_at_once()
+                            || ahead.len() >= LOOKUPS_MAX
                             || walk.slice.is_over();
                         if is_due { walk.visit(&mut ahead, true, &mut visit) } else { Ok(None) }
                     }

@@ -4,9 +4,9 @@
 //! can resume from the last suffix returned. Prefetched keys are discarded after each batch or
 //! write.
 
-use super::VisitHit;
 use super::interruptible::scan_index;
-use super::step::ScanContext;
+use super::step::{LOOKUPS_MAX, ScanContext};
+use super::{RepeatableKey, VisitHit};
 use crate::local_failure;
 use quire_documents::{Direction, Index, IndexEntry, Range, ReadView};
 use quire_errors::Result;
@@ -30,19 +30,17 @@ pub struct SortedPart {
 const AHEAD_MAX: usize = 64;
 const AHEAD_BYTES: usize = 16 << 10;
 
-/// An index key without the prefix shared by all keys in its ranges. The suffix ends with the row
-/// key.
+/// An index key without the prefix shared by all keys in its ranges, and the entry's row key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct KeySuffix {
     bytes: Vec<u8>,
-    row_key: usize,
+    row_key: RepeatableKey,
 }
 
 impl KeySuffix {
     pub(super) fn of(entry: &IndexEntry<'_>, part: &SortedPart) -> KeySuffix {
         let bytes = entry.key.get(part.prefix.len()..).unwrap_or_default().to_vec();
-        let row_key = bytes.len().saturating_sub(entry.row_key.len());
-        KeySuffix { bytes, row_key }
+        KeySuffix { bytes, row_key: RepeatableKey::from_slice(entry.row_key) }
     }
 
     pub(super) fn bytes(&self) -> &[u8] {
@@ -50,7 +48,7 @@ impl KeySuffix {
     }
 
     pub(super) fn row_key(&self) -> &[u8] {
-        self.bytes.get(self.row_key..).unwrap_or_default()
+        &self.row_key
     }
 }
 
@@ -247,7 +245,7 @@ impl MergeScan {
             if walk.slice.is_over() {
                 return Ok(Some(Stopped::Yield));
             }
-            at_once = at_once.saturating_mul(2).min(walk.left_at_once());
+            at_once = at_once.saturating_mul(2).min(LOOKUPS_MAX);
         }
     }
 }
@@ -280,7 +278,7 @@ mod tests {
     fn heap_yields_keys_in_scan_order() {
         let order = |direction| {
             let next = |(input, key): (usize, &str)| Next {
-                end: KeySuffix { bytes: key.as_bytes().to_vec(), row_key: 0 },
+                end: KeySuffix { bytes: key.as_bytes().to_vec(), row_key: RepeatableKey::new() },
                 input,
                 direction,
             };

@@ -4,21 +4,16 @@
 //! Applies the filter, deduplicates documents, and records the position from which the next step
 //! resumes.
 
-use super::access::ScanLeaf;
 use super::covered_scan::EntryFilter;
 use super::interruptible::{scan_index_ranges, scan_rows};
-use super::natural::rank;
 use super::ranges::from_position;
 use super::seek_policy::SeekPolicy;
 use super::{Hit, RepeatableKey, Seen, VisitHit};
 use crate::{TimeSlice, Watch, local_failure};
 use hashbrown::HashSet;
 use quire_bson::RawDoc;
-use quire_documents::{
-    CollectionId, Direction, Index, IndexEntry, InsertionOrderState, Range, ReadView,
-};
+use quire_documents::{CollectionId, Direction, Index, IndexEntry, Range, ReadView};
 use quire_errors::Result;
-use quire_log::Timestamp;
 use quire_query::expression::{Env, Variables};
 use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
@@ -27,7 +22,7 @@ use std::borrow::Cow;
 use std::ops::{Bound, ControlFlow};
 
 /// Maximum number of rows fetched in one batch.
-const LOOKUPS_MAX: u64 = 128;
+pub(super) const LOOKUPS_MAX: usize = 128;
 
 /// Maximum number of non-matching index entries that a scan reads in one batch.
 const SKIPPED_MAX: u32 = 1024;
@@ -48,62 +43,16 @@ pub(super) struct ScanContext<'w> {
     pub(super) after: &'w mut Option<Vec<u8>>,
     /// Whether to record the position even at the end of the range, for tailable cursors.
     pub(super) records_end: bool,
-    pub(super) part: RowSubset<'w>,
     /// Conditions on index keys that the scanned key ranges cannot express.
     pub(super) checks: Option<&'w KeyChecks>,
     /// Filter evaluated on index entries before fetching their rows.
     pub(super) key_filter: Option<&'w KeyFilter>,
-    /// The number of documents fetched through an index since the scan last yielded. The scan
-    /// yields when this count reaches `limit`.
+    /// The number of measurements that a time series scan has examined and not yet reported.
     pub(super) examined: u64,
-    pub(super) limit: u64,
 }
 
 /// A callback for each index entry. The flag is true if the entry passes the scan's key filters.
 type VisitScanned<'v, W> = dyn FnMut(&mut W, IndexEntry<'_>, bool) -> ControlFlow<()> + 'v;
-
-/// Filters a scan's documents by whether they are in the hidden insertion-order index.
-#[derive(Clone, Copy)]
-pub(super) enum RowSubset<'w> {
-    All,
-    Indexed(&'w InsertionOrderState),
-    Unindexed(&'w InsertionOrderState),
-    /// Documents whose insertion time comes after this timestamp in the scan direction.
-    After(&'w InsertionOrderState, Timestamp, Direction),
-}
-
-impl<'w> RowSubset<'w> {
-    /// Returns the documents that `leaf` scans. If the scan switched from insertion order to key
-    /// order, `left_at` is the last timestamp reached before the switch.
-    pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> RowSubset<'w> {
-        match leaf {
-            ScanLeaf::Rest { direction, insertion_order: arrivals } => {
-                left_at.map_or(RowSubset::All, |at| RowSubset::After(arrivals, at, *direction))
-            }
-            ScanLeaf::InsertionOrder(index_scan) => RowSubset::Indexed(&index_scan.insertion_order),
-            ScanLeaf::Unindexed { insertion_order, .. } => RowSubset::Unindexed(insertion_order),
-            ScanLeaf::Rows { .. }
-            | ScanLeaf::Lookups { .. }
-            | ScanLeaf::Index { .. }
-            | ScanLeaf::Merged { .. }
-            | ScanLeaf::Intersection(_)
-            | ScanLeaf::Series(_)
-            | ScanLeaf::FastCount => RowSubset::All,
-        }
-    }
-
-    fn has(self, Hit { row_key, row }: Hit<'_>) -> bool {
-        match self {
-            RowSubset::All => true,
-            RowSubset::Indexed(arrivals) => arrivals.is_indexed(row.inserted_at, row_key),
-            RowSubset::Unindexed(arrivals) => !arrivals.is_indexed(row.inserted_at, row_key),
-            RowSubset::After(arrivals, at, direction) => {
-                rank(row.inserted_at, direction) > rank(at, direction)
-                    && arrivals.is_indexed(row.inserted_at, row_key)
-            }
-        }
-    }
-}
 
 impl ScanContext<'_> {
     /// Scans a range of rows. Returns why it stopped, or `None` at the end of the range.
@@ -133,28 +82,6 @@ impl ScanContext<'_> {
         self.watch.examined(0, examined);
         walked?;
         outcome
-    }
-
-    /// Scans the documents that were missing from the insertion-order index when the query was
-    /// planned, because they predate that index.
-    pub(super) fn unindexed(
-        &mut self,
-        range: &Range,
-        direction: Direction,
-        show: &mut VisitHit<'_>,
-    ) -> Result<Option<Stopped>> {
-        let counts = self.view.counts(self.collection).map_err(local_failure)?;
-        let now = self.view.catalog().collection(self.collection);
-        let is_as_planned = match self.part {
-            RowSubset::Unindexed(planned) => {
-                now.and_then(|now| now.insertion_order.as_ref()) == Some(planned)
-            }
-            _ => false,
-        };
-        if counts.unindexed == 0 && is_as_planned {
-            return Ok(None);
-        }
-        self.rows(range, direction, show)
     }
 
     /// Passes each index entry in the ranges to `visit`, with a flag for whether it meets the key
@@ -202,12 +129,7 @@ impl ScanContext<'_> {
         direction: Direction,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // Entries of the hidden index that provides natural order do not count towards
-        // `keysExamined`.
-        let mut ahead = match index.spec.fields.is_empty() {
-            true => EntryBuffer::default(),
-            false => EntryBuffer::of_keys(),
-        };
+        let mut ahead = EntryBuffer::default();
         let mut at_once = self.lookups_at_once();
         let mut outcome = Ok(None);
         let mut entry_filter = self
@@ -228,7 +150,7 @@ impl ScanContext<'_> {
             }
             named.clear();
             outcome = walk.visit(&mut ahead, true, show);
-            at_once = at_once.saturating_mul(2).min(walk.left_at_once());
+            at_once = at_once.saturating_mul(2).min(LOOKUPS_MAX);
             match outcome {
                 Ok(None) => ControlFlow::Continue(()),
                 _ => ControlFlow::Break(()),
@@ -240,21 +162,30 @@ impl ScanContext<'_> {
         }
     }
 
-    /// Fetches rows by key, adding the number processed to `visited`.
+    /// Fetches documents by `_id`, adding the number of `_id`s processed to `visited`.
     pub(super) fn lookups(
         &mut self,
-        row_keys: &[Vec<u8>],
+        id_keys: &[Vec<u8>],
         visited: &mut usize,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        let mut chunks = row_keys.chunks(self.lookups_at_once()).peekable();
+        let view = self.view;
+        let collection = view.catalog().collection(self.collection);
+        let index = collection.and_then(|collection| collection.stored_id_index());
+        let mut chunks = id_keys.chunks(self.lookups_at_once()).peekable();
         while let Some(keys) = chunks.next() {
             let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
-            let (count, outcome) = self.look_up(&keys, show);
+            let (count, outcome) = match index {
+                Some(index) => self.look_up_ids(index, &keys, show)?,
+                None => {
+                    let (count, outcome) = self.look_up(&keys, show);
+                    self.watch.examined(count as u64, count as u64);
+                    (count, outcome?)
+                }
+            };
             *visited += count;
-            self.watch.examined(count as u64, count as u64);
-            if !matches!(outcome, Ok(None)) {
-                return outcome;
+            if outcome.is_some() {
+                return Ok(outcome);
             }
             if chunks.peek().is_some() && self.slice.is_over() {
                 return Ok(Some(Stopped::Yield));
@@ -263,12 +194,25 @@ impl ScanContext<'_> {
         Ok(None)
     }
 
-    pub(super) fn lookups_at_once(&self) -> usize {
-        (self.wanted.max(1) as usize).min(self.left_at_once())
+    /// Finds a batch of keys in the `_id` index, then fetches and visits their rows until stopped.
+    /// Returns the number of keys processed.
+    fn look_up_ids(
+        &mut self,
+        index: &Index,
+        id_keys: &[&[u8]],
+        show: &mut VisitHit<'_>,
+    ) -> Result<(usize, Option<Stopped>)> {
+        let record_ids = self.view.record_ids(index, id_keys).map_err(local_failure)?;
+        let row_keys: Vec<&[u8]> = record_ids.iter().flatten().map(|id| id.as_slice()).collect();
+        let (fetched, outcome) = self.look_up(&row_keys, show);
+        self.watch.examined(fetched as u64, fetched as u64);
+        // Resume at the first document that exists and was not visited.
+        let mut existing = record_ids.iter().enumerate().filter(|(_, id)| id.is_some());
+        Ok((existing.nth(fetched).map_or(id_keys.len(), |(next, _)| next), outcome?))
     }
 
-    pub(super) fn left_at_once(&self) -> usize {
-        self.limit.saturating_sub(self.examined).clamp(1, LOOKUPS_MAX) as usize
+    pub(super) fn lookups_at_once(&self) -> usize {
+        usize::try_from(self.wanted).unwrap_or(usize::MAX).clamp(1, LOOKUPS_MAX)
     }
 
     /// Fetches and visits the documents of the buffered index entries, and records the resume
@@ -281,14 +225,11 @@ impl ScanContext<'_> {
     ) -> Result<Option<Stopped>> {
         let keys: Vec<&[u8]> = ahead.rows.iter().map(|row| ahead.row_key(row)).collect();
         let (count, mut outcome) = self.look_up(&keys, show);
-        self.examined = self.examined.saturating_add(count as u64);
         let last = match outcome {
             Ok(None) => ahead.newest,
             _ => count.checked_sub(1).and_then(|last| ahead.rows.get(last)).copied(),
         };
-        if matches!(outcome, Ok(None))
-            && (self.examined >= self.limit || more_follow && self.slice.is_over())
-        {
+        if matches!(outcome, Ok(None)) && more_follow && self.slice.is_over() {
             outcome = Ok(Some(Stopped::Yield));
         }
         if let Some(last) = last.filter(|_| self.records_end || !matches!(outcome, Ok(None))) {
@@ -327,8 +268,7 @@ impl ScanContext<'_> {
     /// Passes a document from a collection scan to the consumer if it matches and is not a
     /// duplicate. The filter runs first, so that only matching documents need to be remembered.
     fn offer_row(&mut self, hit: Hit<'_>, show: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
-        let is_result =
-            self.part.has(hit) && self.matches(hit.row.doc)? && self.is_new(hit.row_key)?;
+        let is_result = self.matches(hit.row.doc)? && self.is_new(hit.row_key)?;
         self.emit_if(is_result, hit, show)
     }
 
@@ -339,8 +279,7 @@ impl ScanContext<'_> {
         hit: Hit<'_>,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        let is_result =
-            self.part.has(hit) && self.is_new(hit.row_key)? && self.matches(hit.row.doc)?;
+        let is_result = self.is_new(hit.row_key)? && self.matches(hit.row.doc)?;
         self.emit_if(is_result, hit, show)
     }
 
@@ -395,10 +334,9 @@ pub(super) struct EntryBuffer {
     /// The last index entry read, even if its document need not be fetched.
     newest: Option<Entry>,
     skipped: u32,
-    /// How much each entry adds to `keysExamined`: 0 or 1.
-    counted: u64,
 }
 
+/// The position in the buffer of an entry's key, which is followed by its row key.
 #[derive(Clone, Copy)]
 struct Entry {
     start: usize,
@@ -409,10 +347,6 @@ struct Entry {
 }
 
 impl EntryBuffer {
-    pub(super) fn of_keys() -> EntryBuffer {
-        EntryBuffer { counted: 1, ..EntryBuffer::default() }
-    }
-
     pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
@@ -429,9 +363,10 @@ impl EntryBuffer {
         self.bytes.truncate(kept);
         let start = self.bytes.len();
         self.bytes.extend_from_slice(entry.key);
-        let position = self.keys() + self.counted;
+        let position = self.keys() + 1;
+        let row_key = self.bytes.len();
+        self.bytes.extend_from_slice(entry.row_key);
         let end = self.bytes.len();
-        let row_key = end - entry.row_key.len();
         let entry = Entry { start, row_key, end, position };
         if is_wanted {
             self.rows.push(entry);
@@ -442,7 +377,7 @@ impl EntryBuffer {
     }
 
     fn entry(&self, entry: &Entry) -> &[u8] {
-        self.bytes.get(entry.start..entry.end).unwrap_or_default()
+        self.bytes.get(entry.start..entry.row_key).unwrap_or_default()
     }
 
     fn row_key(&self, entry: &Entry) -> &[u8] {

@@ -31,7 +31,7 @@ pub use submit::ends_command;
 pub use time_series::with_sorted_meta;
 pub use update::{UpdateStatement, Updated, update};
 
-use crate::concurrency::Lookup;
+use crate::concurrency::{IdLocation, Lookup};
 use crate::{
     CommitDeadline, Creation, IdentitySource, NewCollection, OpenTransaction, Sequencer, Watch,
 };
@@ -108,6 +108,14 @@ impl WriteContext<'_> {
         }
     }
 
+    /// Finds the row key for a key of the `_id` index, including the same writes as `look_up`.
+    fn locate(&self, collection: &Collection, id_key: &[u8]) -> Result<IdLocation> {
+        match self.transaction {
+            Some(transaction) => transaction.locate(collection, id_key),
+            None => self.sequencer.locate(collection, id_key),
+        }
+    }
+
     /// Returns the target collection if it exists. Fails for a view.
     fn collection(&self) -> Result<Option<Arc<Collection>>> {
         let catalog = self.catalog();
@@ -147,7 +155,7 @@ impl WriteContext<'_> {
         transaction: &OpenTransaction,
     ) -> Result<Arc<Collection>> {
         let (namespace, options) = (self.namespace.clone(), DocBuf::new());
-        let new = NewCollection { namespace, options, layout: Layout::ById };
+        let new = NewCollection { namespace, options, layout: Layout::ByRevision };
         match transaction.create(self.deadline, self.identities, &new).await? {
             Creation::Exists(existing) => Ok(existing),
             Creation::Created => {

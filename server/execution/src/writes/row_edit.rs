@@ -104,7 +104,7 @@ pub(super) async fn edit_one(
         let Some(collection) = writer.collection()? else { return Ok(None) };
         check(writer, editor, &collection)?;
         let attempt = match selection.only_row(&collection) {
-            Some(row_key) => edit_by_key(writer, &collection, row_key, editor).await?,
+            Some(id_key) => edit_by_key(writer, &collection, id_key, editor).await?,
             // Boxed to keep the future small for writes by `_id`.
             None => Box::pin(edit_first(writer, selection, editor)).await?,
         };
@@ -121,7 +121,7 @@ pub(super) async fn edit_one(
 async fn edit_by_key(
     writer: &WriteContext<'_>,
     collection: &Collection,
-    row_key: &[u8],
+    id_key: &[u8],
     editor: &dyn Editor,
 ) -> Result<Attempt> {
     // Check for interruption, since a command may contain thousands of statements.
@@ -129,10 +129,16 @@ async fn edit_by_key(
     writer.sequencer.wait_for_long_hold().await;
     writer.watch.planned(EXPRESS.into());
     collection.id_index().iter().for_each(|index| writer.watch.uses(index));
-    let found = writer.look_up(collection, row_key)?;
+    let located = writer.locate(collection, id_key)?;
+    let Some(row_key) = located.row_key else { return Ok(Attempt::Unmatched(located.depends_on)) };
+    let found = writer.look_up(collection, &row_key)?;
     let examined = u64::from(found.row.is_some());
     writer.watch.examined(examined, examined);
-    attempt(writer, collection, row_key.to_vec(), found, false, editor).await
+    let outcome = attempt(writer, collection, row_key.clone(), found, false, editor).await?;
+    // A transaction may have deleted the row meanwhile and inserted its `_id` as a new row.
+    let has_moved = matches!(outcome, Attempt::Unmatched(_))
+        && writer.locate(collection, id_key)?.row_key.is_some_and(|now| now != row_key);
+    Ok(if has_moved { Attempt::Replan } else { outcome })
 }
 
 async fn edit_first(

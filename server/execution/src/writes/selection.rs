@@ -9,7 +9,7 @@ use crate::{
     ChosenPlan, Hint, Hit, OwnedHit, PlanRequest, Scan, TimeSlice, Watch, choose_with, filter_for,
 };
 use quire_bson::{RawDoc, RawValue, ScratchBuffer};
-use quire_documents::{Collection, Layout, ReadView, id_row_key};
+use quire_documents::{Collection, ReadView, id_row_key};
 use quire_errors::Result;
 use quire_query::filter::{Filter, is_operator_document};
 use quire_query::interruption::checkpoint;
@@ -25,8 +25,8 @@ pub struct Selection {
     pub(super) filter: Arc<Filter>,
     pub(super) sort: SortPattern,
     hint: Option<Hint>,
-    /// The key of the only row that can match, if rows are keyed by `_id`.
-    row_key: Option<Vec<u8>>,
+    /// The encoded `_id` of the only document that can match.
+    id_key: Option<Vec<u8>>,
 }
 
 impl Selection {
@@ -47,7 +47,7 @@ impl Selection {
             filter: Arc::new(parsed),
             sort,
             // A hint must be validated, so it disables the `_id` fast path.
-            row_key: if hint.is_none() { pinned_row(filter, &constants.order) } else { None },
+            id_key: if hint.is_none() { pinned_row(filter, &constants.order) } else { None },
             hint,
         })
     }
@@ -63,13 +63,13 @@ impl Selection {
         }
     }
 
-    /// Returns the key of the only row that can match, if the filter is an `_id` equality.
+    /// Returns the `_id` index key of the only row that can match, if the filter is an `_id` equality.
     pub(super) fn only_row(&self, collection: &Collection) -> Option<&[u8]> {
-        if collection.layout == Layout::ById { self.row_key.as_deref() } else { None }
+        self.id_key.as_deref().filter(|_| collection.has_binary_id_keys())
     }
 }
 
-/// Returns the row key for an `_id` equality. Returns `None` if a collation could make other
+/// Returns the encoded `_id` of an `_id` equality. Returns `None` if a collation could make other
 /// strings compare equal.
 fn pinned_row(filter: RawDoc<'_>, order: &ValueOrder) -> Option<Vec<u8>> {
     let value = match filter.get("_id")? {

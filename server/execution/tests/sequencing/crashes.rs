@@ -9,7 +9,6 @@ use crate::history::{BatchHistory, BatchOutcome, BatchStep, CAPPED_MAX, Document
 use crate::natural_order::{equal_keys_come_in_natural_order, natural_order};
 use crate::node::{
     AwaitedBatch, CrashRemains, SequencingNode, block_on, block_on_unless, insert, poll, replace,
-    row_key,
 };
 use quire_bson::{Document, doc};
 use quire_consensus::ReplicaOptions;
@@ -349,7 +348,7 @@ impl NodeRun<'_> {
         let unique_holds = latest.rows.values().all(free);
         match seen {
             Some(seen) if self.rng.roll(3) == 0 => {
-                let change = RowChange::Delete { row_key: row_key(id), seen };
+                let change = crate::node::delete(seen);
                 self.submit("c", vec![change], vec![BatchStep::Delete(id)], true);
             }
             Some(seen) if self.rng.roll(4) > 0 => {

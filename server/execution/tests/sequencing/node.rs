@@ -2,7 +2,7 @@
 //! crash.
 
 use parking_lot::Mutex;
-use quire_bson::{DocBuf, Document, doc};
+use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_consensus::{Replica, ReplicaOptions};
 use quire_documents::{Collection, Direction, Documents, Effect, Layout, Namespace, Range};
 use quire_engine::{Engine, Faulty, FaultyEngine, MemoryEngine};
@@ -92,7 +92,6 @@ impl SequencingNode {
     }
 
     pub fn create(&self, name: &str, options: Document) {
-        let capped = options.contains_key("capped");
         let created = self.sequencer.change_catalog(|catalog| {
             let ids = catalog.next_ids();
             let create = Effect::CreateCollection {
@@ -100,7 +99,7 @@ impl SequencingNode {
                 namespace: Namespace::new("db", name).unwrap(),
                 uuid: [7; 16],
                 options: DocBuf::from(&options),
-                layout: if capped { Layout::ByRevision } else { Layout::ById },
+                layout: Layout::ByRevision,
                 id_index: ids.index,
             };
             Ok((vec![create], ()))
@@ -151,7 +150,8 @@ impl SequencingNode {
     }
 
     pub fn current(&self, name: &str, id: i32) -> Option<CurrentRow> {
-        self.sequencer.current(&self.collection(name), &row_key(id)).unwrap()
+        let found = self.sequencer.current_by_id(&self.collection(name), RawValue::Int32(id));
+        found.unwrap().map(|(_, row)| row)
     }
 
     pub fn sequence(
@@ -174,8 +174,12 @@ impl SequencingNode {
     }
 }
 
-pub fn row_key(id: i32) -> Vec<u8> {
-    quire_documents::id_row_key(quire_bson::RawValue::Int32(id))
+fn row_key(row: &CurrentRow) -> Vec<u8> {
+    row.inserted_at.0.to_be_bytes().to_vec()
+}
+
+pub fn delete(seen: CurrentRow) -> RowChange {
+    RowChange::Delete { row_key: row_key(&seen), seen }
 }
 
 pub fn insert(doc: &Document) -> RowChange {
@@ -183,7 +187,8 @@ pub fn insert(doc: &Document) -> RowChange {
 }
 
 pub fn replace(id: i32, seen: CurrentRow, doc: &Document) -> RowChange {
-    let (row_key, doc) = (row_key(id), Arc::new(DocBuf::from(doc)));
+    assert_eq!(doc.get_i32("_id").ok(), Some(id));
+    let (row_key, doc) = (row_key(&seen), Arc::new(DocBuf::from(doc)));
     RowChange::Replace { row_key, seen, doc, partial: Vec::new() }
 }
 

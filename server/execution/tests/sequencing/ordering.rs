@@ -254,7 +254,7 @@ fn full_disk_rejects_writes_until_space_is_freed() {
     assert!(matches!(rejected, BatchRejection::Error(e) if e.code() == Code::OutOfDiskSpace));
     assert!(node.current("c", 1).is_none(), "a rejected write must not be pending");
     let seen = node.current("c", 0).unwrap();
-    let delete = RowChange::Delete { row_key: crate::node::row_key(0), seen };
+    let delete = crate::node::delete(seen);
     assert_eq!(node.sequencer.set_disk_space(DiskSpaceLevel::None), DiskSpaceLevel::ForDeletions);
     assert!(node.sequence("c", vec![delete.clone()]).is_err());
     node.sequencer.set_disk_space(DiskSpaceLevel::ForDeletions);

@@ -1,13 +1,12 @@
 //! Tests of scans across time slice boundaries.
 
 use crate::natural_order::Unwatched;
-use crate::node::{SequencingNode, block_on, insert, replace, row_key};
+use crate::node::{SequencingNode, block_on, insert, replace};
 use quire_bson::{DocBuf, doc};
 use quire_documents::{Direction, Range};
 use quire_errors::{CommandError, Result};
 use quire_execution::{
-    EntryUse, Hit, PlanRequest, RowChange, Scan, ScanAccess, TimeSlice, choose, choose_with,
-    save_snapshot,
+    EntryUse, Hit, PlanRequest, Scan, ScanAccess, TimeSlice, choose, choose_with, save_snapshot,
 };
 use quire_query::filter::Filter;
 use quire_query::interruption::{Supervisor, supervised};
@@ -115,7 +114,7 @@ fn scan_is_interruptible_among_deleted_rows() {
     for first in (0..2000).step_by(100) {
         let delete = |id| {
             let seen = node.current("c", id).unwrap();
-            RowChange::Delete { row_key: row_key(id), seen }
+            crate::node::delete(seen)
         };
         node.write("c", (first..first + 100).map(delete).collect());
     }
@@ -131,7 +130,7 @@ fn scan_is_interruptible_among_deleted_rows() {
         pins_snapshot: false,
     };
     let view = node.documents.view();
-    for access in [ScanAccess::natural(&collection, Direction::Forward), by_index] {
+    for access in [ScanAccess::everything(Direction::Forward), by_index] {
         let filter = Arc::new(Filter::everything());
         let mut scan = Scan::new(&collection, access, filter, &Arc::default());
         let mut supervisor: Option<Arc<dyn Supervisor>> = Some(Arc::new(AlwaysInterrupt));

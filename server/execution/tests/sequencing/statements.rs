@@ -8,7 +8,7 @@ use quire_execution::writes::{
     CommitBacklog, DeleteStatement, Selection, UpdateStatement, WriteContext, delete,
     find_and_modify, find_and_remove, update,
 };
-use quire_execution::{CommitDeadline, IdentitySource, RowChange, Watch, rules_of};
+use quire_execution::{CommitDeadline, IdentitySource, Watch, rules_of};
 use quire_log::{Entry, EntryKind, FileFault, StateMachine};
 use quire_query::Constants;
 use quire_query::update::{Update, UpdateOptions};
@@ -150,7 +150,7 @@ fn no_match_waits_for_pending_write() {
                     let node = node();
                     let seen = node.current("c", 1).unwrap();
                     let change = match deleted {
-                        true => RowChange::Delete { row_key: crate::node::row_key(1), seen },
+                        true => crate::node::delete(seen),
                         false => replace(1, seen, &doc! {"_id": 1, "v": 2}),
                     };
                     let sequenced = node.sequence("c", vec![change]).unwrap();

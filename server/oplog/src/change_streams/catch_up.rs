@@ -12,7 +12,7 @@ use super::change::{ChangeKind, LoggedChange, append_namespace};
 use super::options::{CATCH_UP, PreImage, StreamOptions};
 use super::resume_token::ResumeToken;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_documents::{Direction, Namespace, Range, ReadView, id_document, id_row_key};
+use quire_documents::{Namespace, Range, ReadView, id_document, id_row_key};
 use quire_errors::Result;
 use quire_execution::local_failure;
 use quire_log::Timestamp;
@@ -103,8 +103,8 @@ impl CatchUpPosition {
     /// `change` affects. If so, the change must be reported from the log.
     pub(super) fn has_passed(&self, change: &LoggedChange<'_>) -> bool {
         let Some(changed) = change.kind.document_key() else { return true };
-        let key = row_key(&changed);
-        let is_within = |end: Option<&DocBuf>| end.is_some_and(|end| key <= row_key(end));
+        let key = id_key(&changed);
+        let is_within = |end: Option<&DocBuf>| end.is_some_and(|end| key <= id_key(end));
         let is_deleted = matches!(change.kind, ChangeKind::Delete(_));
         is_within(self.reported.as_ref()) || is_deleted && is_within(self.listed.as_ref())
     }
@@ -144,8 +144,8 @@ impl CatchUpStep<'_> {
     }
 
     fn scan_batch(&self, from: &CatchUpPosition) -> Result<CatchUpBatch> {
-        let lower = from.reported.as_ref().map(|id| Bound::Excluded(row_key(id)));
-        let upper = from.listed.as_ref().map(|id| Bound::Included(row_key(id)));
+        let lower = from.reported.as_ref().map(|id| Bound::Excluded(id_key(id)));
+        let upper = from.listed.as_ref().map(|id| Bound::Included(id_key(id)));
         let range = Range {
             lower: lower.unwrap_or(Bound::Unbounded),
             upper: upper.unwrap_or(Bound::Unbounded),
@@ -154,20 +154,19 @@ impl CatchUpStep<'_> {
         let (mut rows, mut bytes) = (0_usize, 0_usize);
         let collection = self.view.catalog().find(self.watched);
         if let Some(collection) = collection.filter(|found| !found.is_view()) {
-            let scanned =
-                self.view.scan_rows(collection.id, &range, Direction::Forward, &mut |_, row| {
-                    ids.push(row.doc.get("_id").unwrap_or(RawValue::Null));
-                    if row.revision.seconds() >= from.since.seconds() {
-                        changed.push((row.revision, DocBuf::from(row.doc)));
-                    }
-                    rows += 1;
-                    bytes = bytes.saturating_add(row.doc.as_bytes().len());
-                    if rows < STEP_ROWS && bytes < STEP_BYTES {
-                        return ControlFlow::Continue(());
-                    }
-                    last = Some(key_of(row.doc));
-                    ControlFlow::Break(())
-                });
+            let scanned = self.view.scan_by_id(collection, &range, &mut |_, row| {
+                ids.push(row.doc.get("_id").unwrap_or(RawValue::Null));
+                if row.revision.seconds() >= from.since.seconds() {
+                    changed.push((row.revision, DocBuf::from(row.doc)));
+                }
+                rows += 1;
+                bytes = bytes.saturating_add(row.doc.as_bytes().len());
+                if rows < STEP_ROWS && bytes < STEP_BYTES {
+                    return ControlFlow::Continue(());
+                }
+                last = Some(key_of(row.doc));
+                ControlFlow::Break(())
+            });
             scanned.map_err(local_failure)?;
         }
         Ok(CatchUpBatch { ids: ids.finish(), changed, last })
@@ -222,7 +221,7 @@ fn id_in(key: &DocBuf) -> RawValue<'_> {
     key.as_raw().get("_id").unwrap_or(RawValue::Null)
 }
 
-fn row_key(key: &DocBuf) -> Vec<u8> {
+fn id_key(key: &DocBuf) -> Vec<u8> {
     id_row_key(id_in(key))
 }
 

@@ -34,7 +34,6 @@ pub(super) enum ChangeKind<'a> {
     Replace(RawDoc<'a>),
     Update {
         collection: CollectionId,
-        row_key: &'a [u8],
         difference: RawDoc<'a>,
         row: &'a UpdatedRow,
     },
@@ -235,12 +234,9 @@ impl<'a> ChangeKind<'a> {
         Some(match effect {
             Effect::InsertRow { doc, .. } => ChangeKind::Insert(doc.as_raw()),
             Effect::ReplaceRow { doc, .. } => ChangeKind::Replace(doc.as_raw()),
-            Effect::UpdateRow { collection, row_key, difference, row, .. } => ChangeKind::Update {
-                collection: *collection,
-                row_key,
-                difference: difference.as_raw(),
-                row,
-            },
+            Effect::UpdateRow { collection, difference, row, .. } => {
+                ChangeKind::Update { collection: *collection, difference: difference.as_raw(), row }
+            }
             Effect::DeleteRow { id, .. } => {
                 ChangeKind::Delete(id.as_ref().map_or(RawDoc::EMPTY, DocBuf::as_raw))
             }

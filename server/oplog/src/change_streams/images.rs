@@ -59,7 +59,7 @@ impl EventImages {
             ),
             _ => EventImage::NotRequested,
         };
-        let ChangeKind::Update { collection, row_key, .. } = change.kind else {
+        let ChangeKind::Update { collection, .. } = change.kind else {
             return Ok(EventImages { before, after: EventImage::NotRequested });
         };
         let after = match options.post_image {
@@ -69,7 +69,13 @@ impl EventImages {
                 let mut take = |row: quire_documents::Row<'_>| {
                     found = EventImage::Found(DocBuf::from(row.doc));
                 };
-                view.get_row(collection, row_key, &mut take).map_err(local_failure)?;
+                // As in MongoDB, this also finds a document that was deleted and inserted again.
+                let key = change.kind.document_key();
+                let id = key.as_ref().and_then(|key| key.as_raw().get("_id"));
+                if let Some((collection, id)) = view.catalog().collection(collection).zip(id) {
+                    view.get_by_id(collection, &collection.id_key(id), &mut take)
+                        .map_err(local_failure)?;
+                }
                 found
             }
             PostImage::WhenAvailable => EventImage::found(retained(change.after())),

@@ -10,7 +10,7 @@ use super::resumption::Resumption;
 use super::scope::StreamScope;
 use super::watchers::WatchRegistration;
 use quire_bson::DocBuf;
-use quire_documents::{Collection, Layout, ReadView};
+use quire_documents::{Collection, ReadView};
 use quire_errors::{Code, Result};
 use quire_execution::wait::Signal;
 use quire_execution::{DocumentGenerator, local_failure};
@@ -120,7 +120,8 @@ impl ChangeStream {
             Ok(_) => history_lost(),
             Err(error) => error,
         };
-        let is_in_order = collection.is_none_or(|found| found.layout == Layout::ById);
+        let is_in_order =
+            collection.is_none_or(|found| found.has_binary_id_keys() && found.capped().is_none());
         if error.code() != Code::ChangeStreamHistoryLost || !is_in_order {
             return Err(error);
         }

@@ -181,7 +181,6 @@ fn operation<'a>(
         Effect::RecordStatements { .. }
         | Effect::StagePart(_)
         | Effect::PublishParts { .. }
-        | Effect::IndexInsertionOrder { .. }
         | Effect::CreateSnapshot { .. }
         | Effect::DropSnapshot { .. }
         | Effect::PreImage { .. } => return None,

@@ -85,7 +85,7 @@ pub(super) enum PlanTarget<'i> {
     Intersection(Vec<CandidatePlan<'i>>),
 }
 
-/// The primary key of a clustered collection, described as an index.
+/// The `_id` key of point lookups and of a clustered collection, described as an index.
 pub(super) static ROWS: LazyLock<IndexDescription> = LazyLock::new(|| IndexDescription {
     spec: Arc::new(IndexSpec::on_id()),
     multikey: 0,

@@ -33,7 +33,7 @@ pub(super) struct PlannerInput<'q> {
     sort_order: &'q ValueOrder,
     pub(super) indexes: &'q [IndexDescription],
     pub(super) clustered: bool,
-    pub(super) natural_by_id: bool,
+    id_lookups: bool,
     near_without_index: bool,
     wanted: Option<u64>,
     needed: Option<&'q NeededFields>,
@@ -114,20 +114,14 @@ impl<'q> PlannerInput<'q> {
         options: &PlanOptions<'q>,
     ) -> PlannerInput<'q> {
         let PlanOptions {
-            clustered,
-            natural_by_id,
-            wanted,
-            ignores_order,
-            numbers,
-            sort_order,
-            ..
+            clustered, id_lookups, wanted, ignores_order, numbers, sort_order, ..
         } = *options;
         PlannerInput {
             sort,
             sort_order,
             indexes,
             clustered,
-            natural_by_id: clustered && natural_by_id,
+            id_lookups,
             near_without_index: options.near_without_index,
             wanted,
             // A query that needs no fields, such as an unfiltered count, gains nothing from a
@@ -288,7 +282,7 @@ impl<'q> PlannerInput<'q> {
         index: &IndexDescription,
         is_or_branch: bool,
     ) -> Option<(usize, bool)> {
-        let ends_in_id = self.natural_by_id;
+        let ends_in_id = self.clustered;
         let manners = (0..=scan.equal_fields).map(|exploded_fields| ScanOrdering {
             ends_in_id,
             exploded_fields,
@@ -323,17 +317,25 @@ impl<'q> PlannerInput<'q> {
         covered::covered_fields(index, needed, self.clustered)
     }
 
-    /// Plans a scan of the collection itself, bounded by any `_id` predicates.
+    /// Plans point lookups by `_id` or a scan of the collection itself. In a clustered collection,
+    /// `_id` predicates bound the scan.
     fn collection(self, conditions: &PlannerPredicates<'_>) -> CandidatePlan<'q> {
-        if !self.clustered {
-            return CandidatePlan {
-                rank: PlanRank::Collection,
-                provides_sort: self.sort.is_empty(),
-                backwards: false,
-                target: PlanTarget::Rows { scan: scan::unbounded(&ROWS), by_id: false },
-            };
-        }
-        let scan = scan::of_index(conditions, &ROWS).unwrap_or_else(|| scan::unbounded(&ROWS));
+        let ids = self.id_lookups.then(|| scan::of_index(conditions, &ROWS)).flatten();
+        let is_points = |scan: &ScanBounds| {
+            scan.equal_fields > 0 && scan.bounds.iter().all(|ids| ids.is_points())
+        };
+        let scan = match ids {
+            Some(scan) if self.clustered || is_points(&scan) => scan,
+            None if self.clustered => scan::unbounded(&ROWS),
+            _ => {
+                return CandidatePlan {
+                    rank: PlanRank::Collection,
+                    provides_sort: self.sort.is_empty(),
+                    backwards: false,
+                    target: PlanTarget::Rows { scan: scan::unbounded(&ROWS), by_id: false },
+                };
+            }
+        };
         let direction = self.direction(&scan, &ROWS, ScanOrdering::default());
         let sorted = direction.is_some() && !self.sort.is_empty();
         let rank = match (scan.equal_fields, scan.has_range, sorted) {

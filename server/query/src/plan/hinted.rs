@@ -25,7 +25,7 @@ impl PlannerInput<'_> {
             }
             let order = self.direction(&scan::unbounded(&ROWS), &ROWS, ScanOrdering::default());
             let natural = matches!(self.sort, [(path, _)] if path == "$natural");
-            let by_rows = self.natural_by_id && order == Some(*backwards);
+            let by_rows = self.clustered && order == Some(*backwards);
             let provides_sort = self.sort.is_empty() || natural || by_rows;
             return Ok(QueryPlan::collection(*backwards, provides_sort));
         }
@@ -59,8 +59,7 @@ impl PlannerInput<'_> {
         let order = match at {
             Some(_) if conditions.near.is_none() => self.order(&scan, &index, false),
             _ => {
-                let manner =
-                    ScanOrdering { ends_in_id: self.natural_by_id, ..ScanOrdering::default() };
+                let manner = ScanOrdering { ends_in_id: self.clustered, ..ScanOrdering::default() };
                 self.direction(&scan, &index, manner).map(|backwards| (0, backwards))
             }
         };

@@ -2,8 +2,8 @@
 //!
 //! A plan specifies which keys to scan. The filter is rechecked on every document, so index bounds
 //! may be too wide but never too narrow. Candidate plans are ranked by fixed rules, and by counting
-//! keys where the rules cannot decide. Documents are stored in `_id` order by default, so
-//! predicates on `_id` need no separate index.
+//! keys where the rules cannot decide. Equalities on `_id` become point lookups. A clustered
+//! collection is stored in `_id` order, so it also serves as its own index for ranges and sorts.
 
 mod bounds;
 mod candidate_plan;
@@ -142,9 +142,8 @@ pub struct PlanOptions<'a> {
     /// True if rows are keyed by `_id`. Otherwise they are keyed by insertion order, and `_id_` is
     /// a secondary index.
     pub clustered: bool,
-    /// Whether the collection's natural order is `_id` order. If so, index entries with equal keys
-    /// are also ordered by `_id`.
-    pub natural_by_id: bool,
+    /// True if documents can be looked up by `_id` encoded without a collation.
+    pub id_lookups: bool,
     /// True if geospatial proximity queries may run without an index, as on time series
     /// collections.
     pub near_without_index: bool,

@@ -49,7 +49,7 @@ pub(super) fn options() -> PlanOptions<'static> {
         near_without_index: false,
         namespace: "test.c",
         clustered: true,
-        natural_by_id: true,
+        id_lookups: true,
         hint: None,
         min: None,
         max: None,
@@ -363,7 +363,7 @@ fn primary_key_provides_id_order_and_tiebreak() {
     check_sorted(doc! {"a": 1}, doc! {"_id": 1}, &a, "a_1: a: [1, 1], sorted");
     check_sorted(doc! {"a": {"$gt": 1}}, doc! {"a": 1, "_id": 1}, &a, "a_1: a: (1, inf.0], sorted");
     check_sorted(doc! {"a": {"$gt": 1}}, doc! {"a": 1, "_id": -1}, &a, "a_1: a: (1, inf.0]");
-    let unclustered = PlanOptions { clustered: false, ..options() };
+    let unclustered = PlanOptions { clustered: false, id_lookups: false, ..options() };
     assert_eq!(planned(&doc! {}, &doc! {"_id": 1}, &[], &unclustered), "rows");
     let by_id = [unique(doc! {"_id": 1})];
     assert_eq!(planned(&doc! {"_id": 1}, &doc! {}, &by_id, &unclustered), "_id_1: _id: [1, 1]");
@@ -372,9 +372,9 @@ fn primary_key_provides_id_order_and_tiebreak() {
 #[test]
 fn no_id_tiebreak_without_natural_id_order() {
     let a = [index(doc! {"a": 1})];
-    let natural = PlanOptions { natural_by_id: false, ..options() };
+    let natural = PlanOptions { clustered: false, ..options() };
     let planned = |filter, sort| planned(&filter, &sort, &a, &natural);
-    assert_eq!(planned(doc! {}, doc! {"_id": 1}), "rows by _id, sorted");
+    assert_eq!(planned(doc! {}, doc! {"_id": 1}), "rows");
     assert_eq!(planned(doc! {"a": 1}, doc! {"_id": 1}), "a_1: a: [1, 1]");
     assert_eq!(planned(doc! {"a": 1}, doc! {"a": 1}), "a_1: a: [1, 1], sorted");
     let hint = Hint::Natural { backwards: false };

@@ -8,7 +8,7 @@ use quire_access::{
     AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
 };
 use quire_bson::{Bson, RawValue, bson};
-use quire_documents::{Documents, id_row_key};
+use quire_documents::Documents;
 use quire_errors::Result;
 use quire_execution::local_failure;
 use std::collections::HashMap;
@@ -123,8 +123,8 @@ fn look_up<T>(
         return Ok(None);
     };
     let mut found = None;
-    let key = id_row_key(RawValue::String(id));
-    view.get_row(collection.id, &key, &mut |row| found = Some(read(row.doc)))
+    let key = collection.id_key(RawValue::String(id));
+    view.get_by_id(collection, &key, &mut |row| found = Some(read(row.doc)))
         .map_err(local_failure)?;
     found.transpose()
 }

@@ -4,10 +4,12 @@
 
 use super::{SessionChanges, SessionEntry, SessionUpkeep};
 use quire_bson::{DocBuf, RawValue, doc};
-use quire_documents::{Catalog, Collection, Effect, Layout, Namespace, SessionKey, id_row_key};
+use quire_documents::{Catalog, Collection, Effect, Layout, Namespace, SessionKey};
 use quire_errors::{CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
-use quire_execution::{BatchRejection, NewCollection, RowChange, create_collection, local_failure};
+use quire_execution::{
+    BatchRejection, CurrentRow, NewCollection, RowChange, create_collection, local_failure,
+};
 use quire_request::lsid::full_lsid;
 use std::sync::Arc;
 
@@ -42,7 +44,8 @@ pub(super) fn last_use(upkeep: &SessionUpkeep<'_>, key: &SessionKey) -> Result<O
         return Ok(None);
     };
     let mut found = None;
-    view.get_row(collection.id, &row_key(key), &mut |row| {
+    let id = collection.id_key(RawValue::Document(id_of(key).as_raw()));
+    view.get_by_id(collection, &id, &mut |row| {
         if let Some(RawValue::DateTime(millis)) = row.doc.get("lastUse") {
             found = Some(millis);
         }
@@ -51,9 +54,18 @@ pub(super) fn last_use(upkeep: &SessionUpkeep<'_>, key: &SessionKey) -> Result<O
     Ok(found)
 }
 
-fn row_key(key: &SessionKey) -> Vec<u8> {
-    let id = DocBuf::from(&full_lsid(key));
-    id_row_key(RawValue::Document(id.as_raw()))
+fn id_of(key: &SessionKey) -> DocBuf {
+    DocBuf::from(&full_lsid(key))
+}
+
+/// Returns the row key and the latest version of a session's document.
+fn current(
+    upkeep: &SessionUpkeep<'_>,
+    collection: &Collection,
+    key: &SessionKey,
+) -> Result<Option<(Vec<u8>, CurrentRow)>> {
+    let sequencer = &upkeep.groups.metadata().sequencer;
+    sequencer.current_by_id(collection, RawValue::Document(id_of(key).as_raw()))
 }
 
 /// Builds an upsert for each session that is not stored yet, or whose stored `lastUse` is out of
@@ -65,11 +77,12 @@ fn puts(
 ) -> Result<Vec<RowChange>> {
     let mut changes = Vec::with_capacity(used.len());
     for session in used {
-        let (row_key, doc) = (row_key(&session.key), Arc::new(session.document()));
-        let partial = Vec::new();
-        match upkeep.groups.metadata().sequencer.current(collection, &row_key)? {
-            Some(seen) if last_use_in(&seen.doc) >= Some(session.last_use_millis) => {}
-            Some(seen) => changes.push(RowChange::Replace { row_key, seen, doc, partial }),
+        let (doc, partial) = (Arc::new(session.document()), Vec::new());
+        match current(upkeep, collection, &session.key)? {
+            Some((_, seen)) if last_use_in(&seen.doc) >= Some(session.last_use_millis) => {}
+            Some((row_key, seen)) => {
+                changes.push(RowChange::Replace { row_key, seen, doc, partial })
+            }
             None => changes.push(RowChange::Insert { doc, partial }),
         }
     }
@@ -90,8 +103,7 @@ fn deletes(
 ) -> Result<Vec<RowChange>> {
     let mut changes = Vec::new();
     for key in ended {
-        let row_key = row_key(key);
-        if let Some(seen) = upkeep.groups.metadata().sequencer.current(collection, &row_key)? {
+        if let Some((row_key, seen)) = current(upkeep, collection, key)? {
             changes.push(RowChange::Delete { row_key, seen });
         }
     }
@@ -133,12 +145,12 @@ async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
             let new = NewCollection {
                 namespace: namespace.clone(),
                 options: DocBuf::new(),
-                layout: Layout::ById,
+                layout: Layout::ByRevision,
             };
             create_collection(&upkeep.groups.metadata().sequencer, upkeep.identities, &new).await?;
             continue;
         };
-        if collection.layout != Layout::ById {
+        if !collection.has_binary_id_keys() || collection.capped().is_some() {
             return Err(CommandError::invalid_options(format!(
                 "cannot store sessions: {namespace} exists with incompatible options; drop it \
                      so that it is recreated"

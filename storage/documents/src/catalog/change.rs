@@ -4,8 +4,8 @@
 //! Deterministic: an invalid change is rejected and has no effect.
 
 use super::{
-    Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses,
-    InsertionOrderState, Layout, TimeSeries,
+    Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses, Layout,
+    TimeSeries,
 };
 use crate::effect::Effect;
 use crate::layers::{KeyLayer, Layers};
@@ -28,11 +28,6 @@ pub enum CatalogError {
     Taken,
     #[error("invalid index specification")]
     Spec,
-    #[error(
-        "the index that keeps documents in insertion order already exists or does not apply to \
-         this collection"
-    )]
-    InsertionOrder,
     #[error("named snapshot not found")]
     NoSnapshot,
     /// The collection's metadata is too large. Only [`Catalog::check`] reports this error.
@@ -104,10 +99,6 @@ impl Catalog {
                 collection.options = options.clone();
                 Ok(())
             }),
-            Effect::IndexInsertionOrder { collection, since, unindexed, .. } => {
-                let insertion_order = InsertionOrderState { since: *since, unindexed: unindexed.clone() };
-                self.set_insertion_order(*collection, insertion_order)
-            }
             Effect::CreateIndex { collection, id, spec } => {
                 let spec = IndexSpec::parse(spec.clone()).map_err(|_| CatalogError::Spec)?;
                 self.edit(*collection, |collection| add_index(collection, *id, spec))?;
@@ -204,33 +195,11 @@ impl Catalog {
             options: options.clone(),
             layout: *layout,
             version: 1,
-            insertion_order: None,
             layers: Layers::new(),
             indexes: first.into_iter().map(Arc::new).collect(),
             derived: DerivedCache::default(),
             local_state: DerivedCache::default(),
         }));
-        Ok(())
-    }
-
-    /// Creates or updates the hidden index that lists a collection's rows in insertion order. The
-    /// collection version is unchanged, since existing query plans remain valid.
-    fn set_insertion_order(
-        &mut self,
-        id: CollectionId,
-        insertion_order: InsertionOrderState,
-    ) -> Result<(), CatalogError> {
-        let mut collection = self.collection(id).ok_or(CatalogError::NoCollection)?.clone();
-        let is_backfill = |before: &InsertionOrderState| {
-            before.since == insertion_order.since && before.unindexed.is_some()
-        };
-        if collection.layout != Layout::ById
-            || !collection.insertion_order.as_ref().is_none_or(is_backfill)
-        {
-            return Err(CatalogError::InsertionOrder);
-        }
-        Arc::make_mut(&mut collection).insertion_order = Some(insertion_order);
-        self.insert(collection);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! The catalog entry of a collection or view.
 
-use super::{DerivedCache, Index, IndexState, InsertionOrderState, TimeSeries};
+use super::{DerivedCache, Index, IndexState, TimeSeries};
 use crate::codec::MalformedRecord;
 use crate::layers::Layers;
 use crate::{CollectionId, IndexId, Namespace};
@@ -12,11 +12,11 @@ use std::sync::Arc;
 /// How the rows of a collection are keyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// Rows are keyed by the encoded `_id`, so they also serve as the `_id` index. A separate index
-    /// records insertion order if it differs from `_id` order.
+    /// Rows are keyed by the encoded `_id`, so they also serve as the `_id` index, and natural
+    /// order is `_id` order. Used for clustered collections.
     ById,
-    /// Rows are keyed by their insertion timestamp. Used for capped collections, time series, and
-    /// collections with a collation, where `_id`s with different bytes can be equal.
+    /// Rows are keyed by record id, which is their insertion timestamp, so natural order is
+    /// insertion order. Used for all other collections.
     ByRevision,
     View,
 }
@@ -56,9 +56,6 @@ pub struct Collection {
     pub layout: Layout,
     /// Incremented on every change that can invalidate a query plan.
     pub version: u64,
-    /// State of the hidden index that provides natural order, created when a row is first inserted
-    /// out of key order. Changing it does not increment `version`.
-    pub insertion_order: Option<InsertionOrderState>,
     /// The built-in index (on `_id`, or on the time field of a time series), then the others in
     /// creation order.
     pub indexes: Vec<Arc<Index>>,
@@ -146,6 +143,26 @@ impl Collection {
         self.indexes.first().filter(|index| index.is_on_id())
     }
 
+    /// Returns the `_id` index if it maps each `_id` to a record id, as it does unless the rows
+    /// themselves are keyed by `_id`.
+    pub fn stored_id_index(&self) -> Option<&Arc<Index>> {
+        self.id_index().filter(|index| index.is_maintained())
+    }
+
+    /// Returns whether there is an `_id` index without a collation, whose keys are those of
+    /// [`id_row_key`].
+    pub fn has_binary_id_keys(&self) -> bool {
+        self.id_index().is_some_and(|index| index.spec.order.collation().is_none())
+    }
+
+    /// Returns the key of `id` in the `_id` index.
+    pub fn id_key(&self, id: RawValue<'_>) -> Vec<u8> {
+        match self.id_index() {
+            Some(index) => id_row_key(index.spec.order.key(id).value()),
+            None => id_row_key(id),
+        }
+    }
+
     pub fn index(&self, id: IndexId) -> Option<&Arc<Index>> {
         self.indexes.iter().find(|index| index.id == id)
     }
@@ -173,7 +190,8 @@ impl Collection {
     }
 }
 
-/// Returns the row key for an `_id`, in a collection keyed by `_id`.
+/// Encodes an `_id` without a collation. The result is its key in the `_id` index, and the row key
+/// in a collection keyed by `_id`.
 pub fn id_row_key(id: RawValue<'_>) -> Vec<u8> {
     let mut key = Vec::with_capacity(16);
     quire_keys::encode_value(&mut key, id);

@@ -1,27 +1,23 @@
 //! The on-disk encoding of a collection's catalog entry.
 //!
-//! Format 2 adds the state of the hidden index that records insertion order. Format 3 adds the
-//! stacks of copy-on-write layers that named snapshots create. `len` is a varint, `text` and
-//! `bytes` are length-prefixed, and `doc` is BSON.
+//! Format 2 adds the stacks of copy-on-write layers that named snapshots create. `len` is a varint,
+//! `text` is length-prefixed, and `doc` is BSON.
 //!
 //! | field | encoding |
 //! |---|---|
-//! | format | u8: 1, 2 or 3 |
+//! | format | u8: 1 or 2 |
 //! | id, database, name, uuid | u32, `text`, `text`, 16 bytes |
 //! | layout, version | u8, u64 |
 //! | options | `doc` |
 //! | number of indexes | `len` |
 //! | each index: id, state, storage, multikey, specification | u32, u8, u8, u32, `doc` |
-//! | format 3: whether the format 2 fields are present | flag |
-//! | format 2: when the insertion-order index began, whether it lacks older rows | u64, flag |
-//! | if it does: the first and last key of those rows | `bytes`, `bytes` |
-//! | format 3: number of stacks; each: is an index, id, layer ids | `len`; flag, u32, `len` and u32s |
+//! | format 2: number of stacks; each: is an index, id, layer ids | `len`; flag, u32, `len` and u32s |
 //!
 //! A separate record holds the next free collection and index ids: a format byte and two u32.
 
 use super::{
-    Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses,
-    InsertionOrderState, Layout, NamedSnapshot, NextIds,
+    Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses, Layout,
+    NamedSnapshot, NextIds,
 };
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::layers::{KeyLayer, Layers};
@@ -30,17 +26,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const FORMAT: u8 = 1;
-const FORMAT_WITH_INSERTION_ORDER: u8 = 2;
-const FORMAT_WITH_LAYERS: u8 = 3;
+const FORMAT_WITH_LAYERS: u8 = 2;
 
 impl Collection {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = BinaryWriter::with_capacity(256);
-        out.u8(match &self.insertion_order {
-            _ if !self.layers.is_empty() => FORMAT_WITH_LAYERS,
-            Some(_) => FORMAT_WITH_INSERTION_ORDER,
-            None => FORMAT,
-        });
+        out.u8(if self.layers.is_empty() { FORMAT } else { FORMAT_WITH_LAYERS });
         out.collection(self.id);
         out.namespace(&self.namespace);
         out.raw(&self.uuid);
@@ -56,12 +47,6 @@ impl Collection {
             out.doc(&index.spec.document);
         }
         if !self.layers.is_empty() {
-            out.flag(self.insertion_order.is_some());
-        }
-        if let Some(arrivals) = &self.insertion_order {
-            write_insertion_order(&mut out, arrivals);
-        }
-        if !self.layers.is_empty() {
             write_layers(&mut out, &self.layers);
         }
         out.finish()
@@ -70,7 +55,7 @@ impl Collection {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Collection, MalformedRecord> {
         let mut input = BinaryReader::new(bytes);
         let format = input.u8()?;
-        if ![FORMAT, FORMAT_WITH_INSERTION_ORDER, FORMAT_WITH_LAYERS].contains(&format) {
+        if ![FORMAT, FORMAT_WITH_LAYERS].contains(&format) {
             return Err(MalformedRecord::Format(format));
         }
         let id = input.collection()?;
@@ -80,7 +65,6 @@ impl Collection {
             uuid: input.array()?,
             layout: Layout::from_tag(input.u8()?)?,
             version: input.u64()?,
-            insertion_order: None,
             layers: Layers::new(),
             options: input.doc()?,
             indexes: Vec::new(),
@@ -99,11 +83,7 @@ impl Collection {
             };
             collection.indexes.push(Arc::new(index));
         }
-        let has_layers = format == FORMAT_WITH_LAYERS;
-        if format == FORMAT_WITH_INSERTION_ORDER || has_layers && input.flag()? {
-            collection.insertion_order = Some(read_insertion_order(&mut input)?);
-        }
-        if has_layers {
+        if format == FORMAT_WITH_LAYERS {
             collection.layers = read_layers(&mut input)?;
         }
         input.end()?;
@@ -149,29 +129,6 @@ fn check_format(input: &mut BinaryReader<'_>) -> Result<(), MalformedRecord> {
         FORMAT => Ok(()),
         unknown => Err(MalformedRecord::Format(unknown)),
     }
-}
-
-fn write_insertion_order(
-    out: &mut BinaryWriter,
-    InsertionOrderState { since, unindexed }: &InsertionOrderState,
-) {
-    out.revision(*since);
-    out.flag(unindexed.is_some());
-    if let Some((first, last)) = unindexed {
-        out.bytes(first);
-        out.bytes(last);
-    }
-}
-
-fn read_insertion_order(
-    input: &mut BinaryReader<'_>,
-) -> Result<InsertionOrderState, MalformedRecord> {
-    let since = input.revision()?;
-    let unindexed = match input.flag()? {
-        true => Some((input.bytes()?.to_vec(), input.bytes()?.to_vec())),
-        false => None,
-    };
-    Ok(InsertionOrderState { since, unindexed })
 }
 
 fn write_layers(out: &mut BinaryWriter, layers: &Layers) {

@@ -47,15 +47,6 @@ fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, Malform
             check_database(name).map_err(|_| MalformedRecord::Namespace)?;
             Ok(Effect::DropDatabase { name: name.into() })
         }
-        tag::INDEX_INSERTION_ORDER => Ok(Effect::IndexInsertionOrder {
-            collection: input.collection()?,
-            since: input.revision()?,
-            earlier: read_rows(input)?,
-            unindexed: match input.flag()? {
-                true => Some((input.bytes()?.to_vec(), input.bytes()?.to_vec())),
-                false => None,
-            },
-        }),
         tag::CREATE_COLLECTION
         | tag::DROP_COLLECTION
         | tag::RENAME_COLLECTION

@@ -47,7 +47,6 @@ pub(super) mod tag {
     pub(in crate::effect) const NOOP: u8 = 14;
     pub(in crate::effect) const RECORD_STATEMENTS: u8 = 15;
     pub(in crate::effect) const REMOVE_SESSION: u8 = 16;
-    pub(in crate::effect) const INDEX_INSERTION_ORDER: u8 = 17;
     pub(in crate::effect) const UPDATE_ROW: u8 = 18;
     pub(in crate::effect) const PRE_IMAGE: u8 = 19;
     pub(in crate::effect) const DROP_DATABASE: u8 = 20;
@@ -119,11 +118,6 @@ impl Effect {
             | Effect::ModifyIndex { spec: doc, .. }
             | Effect::Noop { note: doc } => doc.as_bytes().len(),
             Effect::IndexRows { rows, .. } => rows_bytes(rows),
-            Effect::IndexInsertionOrder { earlier, unindexed, .. } => {
-                let keys =
-                    unindexed.as_ref().map_or(0, |(first, last)| 10 + first.len() + last.len());
-                rows_bytes(earlier) + keys
-            }
             Effect::RecordStatements { statements, .. } => {
                 SESSION_BYTES + statements.iter().map(Statements::encoded_bytes).sum::<usize>()
             }
@@ -170,15 +164,6 @@ fn write(out: &mut BinaryWriter, effect: &Effect) {
         Effect::PreImage { collection, doc } => {
             head(out, tag::PRE_IMAGE, *collection);
             out.raw(doc.as_bytes());
-        }
-        Effect::IndexInsertionOrder { collection, since, earlier, unindexed } => {
-            head(out, tag::INDEX_INSERTION_ORDER, *collection);
-            out.revision(*since);
-            write_rows(out, earlier);
-            write_optional(out, unindexed.as_ref(), |out, (first, last)| {
-                out.bytes(first);
-                out.bytes(last);
-            });
         }
         Effect::CreateCollection { id, namespace, uuid, options, layout, id_index } => {
             head(out, tag::CREATE_COLLECTION, *id);

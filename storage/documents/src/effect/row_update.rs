@@ -74,6 +74,12 @@ pub fn id_document(doc: RawDoc<'_>) -> Option<DocBuf> {
     Some(alone.finish())
 }
 
+/// Returns whether two documents have the same `_id`, byte for byte.
+pub fn has_same_id<'d>(first: RawDoc<'d>, second: RawDoc<'d>) -> bool {
+    let id = |doc: RawDoc<'d>| doc.iter().find(|element| element.has_key(b"_id"));
+    id(first) == id(second)
+}
+
 #[cfg(test)]
 mod tests {
     use super::{DiffOnlyThreshold, RowDifference};

@@ -100,11 +100,6 @@ fn row_effect() -> impl Strategy<Value = Effect> {
             index,
             rows
         }),
-        (collection(), revision(), rows(), proptest::option::of((bytes(), bytes()))).prop_map(
-            |(collection, since, earlier, unindexed)| {
-                Effect::IndexInsertionOrder { collection, since, earlier, unindexed }
-            }
-        ),
     ]
 }
 

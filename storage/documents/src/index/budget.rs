@@ -8,7 +8,8 @@
 //! All indexes of a collection share one budget per document, spent in catalog order. Writes and
 //! index builds both fail if a document exceeds it. New indexes come last and dropping one only
 //! frees budget, so a stored document's entries can always be regenerated and deleted within the
-//! budget. To keep that true, the cost of an already stored document must never be raised.
+//! budget. To keep that true, the cost of an already stored document must never be raised. The `_id`
+//! index has a budget of its own, because updates skip it.
 
 use super::{IndexKeys, KeyError, add_keys};
 use crate::{Index, IndexStorage};
@@ -19,8 +20,8 @@ use quire_collation::ValueOrder;
 /// can cost twice this, since it removes the old entries and adds new ones.
 pub const KEY_COST_MAX: usize = 64 << 20;
 
-/// Bytes that each index entry needs besides its key and document reference: index id, insertion
-/// timestamp and the storage engine's overhead.
+/// Bytes that each index entry needs besides its key and document reference: index id, type
+/// tags and the storage engine's overhead.
 const ENTRY_COST: usize = 20;
 
 /// Entries of this size or more cost double if a document has several in one index. The storage
@@ -121,11 +122,13 @@ pub struct KeyGenerator<'d> {
     doc: RawDoc<'d>,
     row_key_bytes: usize,
     budget: KeyBudget,
+    /// The cost of the key in the `_id` index.
+    id_cost: usize,
 }
 
 impl<'d> KeyGenerator<'d> {
     pub fn new(doc: RawDoc<'d>, row_key_bytes: usize) -> KeyGenerator<'d> {
-        KeyGenerator { doc, row_key_bytes, budget: KeyBudget::default() }
+        KeyGenerator { doc, row_key_bytes, budget: KeyBudget::default(), id_cost: 0 }
     }
 
     /// Makes key generation interruptible: it calls `may_continue` regularly, and fails permanently
@@ -146,6 +149,13 @@ impl<'d> KeyGenerator<'d> {
                 let id = self.doc.get("_id").unwrap_or(RawValue::Null);
                 keys.push(&mut KeyBudget::default(), |out| quire_keys::encode_value(out, id))?;
             }
+            IndexStorage::Entries if index.is_on_id() => {
+                let may_continue = self.budget.may_continue;
+                let mut own = KeyBudget { may_continue, ..KeyBudget::default() };
+                add_keys(&index.spec, self.doc, &mut keys, &mut own)?;
+                keys.sort();
+                self.id_cost = own.spent;
+            }
             IndexStorage::Entries => {
                 let is_first = self.budget.spent == 0;
                 let read = if is_first { self.doc.as_bytes().len() } else { 0 };
@@ -165,6 +175,6 @@ impl<'d> KeyGenerator<'d> {
     /// Returns the total cost of the index keys generated so far for this document, including
     /// failed attempts.
     pub fn cost(&self) -> usize {
-        self.budget.spent.min(KEY_COST_MAX)
+        self.budget.spent.min(KEY_COST_MAX).saturating_add(self.id_cost)
     }
 }

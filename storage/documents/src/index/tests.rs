@@ -1,4 +1,4 @@
-use super::{IndexKeys, KeyError, RowReference, keys_of, split_entry};
+use super::{IndexEntry, IndexKeys, KeyError, keys_of};
 use crate::{CollectionId, Index, IndexId, IndexSpec, IndexState, IndexStorage};
 use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
 use quire_keys::encode_field;
@@ -286,13 +286,22 @@ fn oversized_compound_keys_are_rejected_early() {
 }
 
 #[test]
-fn entry_splits_into_fields_and_reference() {
+fn entry_splits_into_fields_and_row_key() {
     let index = index(&doc! {"a": 1, "b": -1}, &doc! {});
     let fields = encoded(&index, &pair("x", 3));
     let entry = [fields.as_slice(), b"row"].concat();
-    assert_eq!(
-        split_entry(&index, &entry),
-        Some((fields.as_slice(), RowReference { inserted_at: None, row_key: b"row" }))
-    );
-    assert_eq!(split_entry(&index, &fields[..fields.len() - 1]), None);
+    let expected = IndexEntry { key: &entry, fields: &fields, row_key: b"row", types: b"t" };
+    assert_eq!(index.decode_entry(&entry, b"t"), Some(expected));
+    assert_eq!(index.decode_entry(&fields[..fields.len() - 1], b"t"), None);
+}
+
+#[test]
+fn id_entry_stores_record_id_in_value() {
+    let index = index(&doc! {"_id": 1}, &doc! {"name": "_id_"});
+    let (mut key, mut value) = (Vec::new(), Vec::new());
+    index.encode_entry_key(b"id", b"recordid", &mut key);
+    index.encode_entry_value(b"t", b"recordid", &mut value);
+    let expected = IndexEntry { key: b"id", fields: b"id", row_key: b"recordid", types: b"t" };
+    assert_eq!(index.decode_entry(&key[4..], &value), Some(expected));
+    assert_eq!(index.decode_entry(&key[4..], b"short"), None);
 }

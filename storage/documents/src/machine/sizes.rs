@@ -61,11 +61,7 @@ impl Documents {
             indexes.push(match index.storage {
                 IndexStorage::Rows => {
                     rows = rows.saturating_sub(keys);
-                    // The `_id` index's size includes the internal index that provides `$natural`
-                    // order.
-                    let extra = collection.insertion_order.is_some();
-                    let order = extra.then(|| entries(index));
-                    keys.saturating_add(order.unwrap_or(0))
+                    keys
                 }
                 IndexStorage::Entries => entries(index),
                 IndexStorage::NotStored => 0,

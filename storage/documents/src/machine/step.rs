@@ -136,8 +136,8 @@ impl<'a> Step<'a> {
                     }
                 }
             }
-            Effect::DeleteRow { collection, row_key, before, .. } => {
-                self.delete(*collection, row_key, *before)
+            Effect::DeleteRow { collection, row_key, id, before, .. } => {
+                self.delete(*collection, row_key, before.zip(id.as_ref()))
             }
             Effect::IndexRows { collection, index, rows } => {
                 self.index_rows(*collection, *index, rows)
@@ -160,7 +160,6 @@ impl<'a> Step<'a> {
             | Effect::DropCollection { .. }
             | Effect::RenameCollection { .. }
             | Effect::ModifyCollection { .. }
-            | Effect::IndexInsertionOrder { .. }
             | Effect::CreateIndex { .. }
             | Effect::IndexReady { .. }
             | Effect::DropIndex { .. }
@@ -239,9 +238,6 @@ impl<'a> Step<'a> {
             _ => None,
         };
         let dropped = dropped.and_then(|id| self.catalog.collection(id)).cloned();
-        let known = effect.collection().and_then(|id| self.catalog.collection(id));
-        let had_insertion_index =
-            known.is_some_and(|collection| collection.insertion_order.is_some());
         Arc::make_mut(&mut self.catalog).change(effect).map_err(catalog_mismatch)?;
         self.edited.extend(effect.collection());
         if let Some(dropped) = dropped {
@@ -250,11 +246,6 @@ impl<'a> Step<'a> {
         }
         if let Effect::CreateCollection { id, .. } = effect {
             self.count(*id, |_| {});
-        }
-        if let Effect::IndexInsertionOrder { collection, earlier, .. } = effect
-            && let Some(collection) = self.catalog.collection(*collection).cloned()
-        {
-            self.backfill_insertion_order(&collection, earlier, had_insertion_index);
         }
         if let Effect::DropIndex { index, .. } = effect {
             self.delete_range(KeySpace::Index, &Key::entries_of(index.0));
@@ -271,9 +262,6 @@ impl<'a> Step<'a> {
         }
         self.delete_range(KeySpace::Rows, &Key::rows_of(collection.id.0));
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
-            self.delete_range(KeySpace::Index, &Key::entries_of(index.id.0));
-        }
-        if let Some(index) = collection.insertion_order_index() {
             self.delete_range(KeySpace::Index, &Key::entries_of(index.id.0));
         }
     }
@@ -324,9 +312,7 @@ fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
 /// Returns whether a dropped collection has no stored keys and so needs no range tombstone, which
 /// would slow reads until compaction.
 fn has_no_keys(collection: &Collection, counts: Option<CollectionCounts>) -> bool {
-    counts.is_some_and(|counts| counts.documents == 0)
-        && collection.layers.is_empty()
-        && collection.insertion_order.is_none()
+    counts.is_some_and(|counts| counts.documents == 0) && collection.layers.is_empty()
 }
 
 /// Returns a newly inserted row, whose insertion time equals its last-write timestamp.

@@ -718,13 +718,13 @@ fn reopen_restores_state() {
 #[test]
 fn newer_or_foreign_store_is_left_untouched() {
     let newer = memory();
-    put(newer.as_ref(), KeySpace::Meta, &[0], &4_u32.to_le_bytes());
+    put(newer.as_ref(), KeySpace::Meta, &[0], &5_u32.to_le_bytes());
     let foreign = memory();
     put(foreign.as_ref(), KeySpace::Rows, b"key", b"value");
     for engine in [newer, foreign] {
         let before = KeySpace::ALL.map(|space| dump(engine.as_ref(), space));
         let error = Documents::open(Arc::clone(&engine) as _).map(|_| ()).unwrap_err();
-        assert!(matches!(error, OpenError::Newer { found: 4 } | OpenError::Foreign), "{error}");
+        assert!(matches!(error, OpenError::Newer { found: 5 } | OpenError::Foreign), "{error}");
         assert_eq!(KeySpace::ALL.map(|space| dump(engine.as_ref(), space)), before);
     }
 }

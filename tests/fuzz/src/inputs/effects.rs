@@ -47,13 +47,7 @@ pub fn effect(choices: &mut Choices<'_>) -> Effect {
             id: choices.one_in(2).then(|| document(choices)),
             before: before(choices),
         },
-        11 => Effect::IndexInsertionOrder {
-            collection,
-            since: revision,
-            earlier: rows(choices),
-            unindexed: choices.one_in(2).then(|| (row_key(choices), row_key(choices))),
-        },
-        12 => Effect::IndexRows { collection, index: index(choices), rows: rows(choices) },
+        11 | 12 => Effect::IndexRows { collection, index: index(choices), rows: rows(choices) },
         13 => session_effect(choices, revision),
         _ => catalog_effect(choices, collection),
     }

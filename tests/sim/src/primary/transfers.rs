@@ -172,9 +172,9 @@ impl Primary {
             let seen = outdated.as_ref().map(|seen| seen.as_ref().map(DocBuf::as_raw));
             Some(list_with(seen.unwrap_or(now), key, id))
         };
-        self.edit(open, &into.lists, list_key(key), list)?;
-        self.edit(open, &into.notes, note_key(id), |_| Some(note_of(id)))?;
-        self.edit(open, &into.notes, note_key(before), |_| None)
+        self.edit(open, &into.lists, &list_key(key), list)?;
+        self.edit(open, &into.notes, &note_key(id), |_| Some(note_of(id)))?;
+        self.edit(open, &into.notes, &note_key(before), |_| None)
     }
 
     fn move_money(&mut self, open: &mut OpenTransfer) -> Result<(), Delay> {
@@ -182,7 +182,7 @@ impl Primary {
         for (account, amount) in transfer_of(open.id) {
             let account_with =
                 |before: Option<RawDoc<'_>>| Some(account_with(before, account, amount));
-            self.edit(open, &into.accounts, account_key(account), account_with)?;
+            self.edit(open, &into.accounts, &account_key(account), account_with)?;
         }
         Ok(())
     }
@@ -191,12 +191,16 @@ impl Primary {
         &mut self,
         open: &mut OpenTransfer,
         collection: &Arc<Collection>,
-        row_key: Vec<u8>,
+        id_key: &[u8],
         edit: impl FnOnce(Option<RawDoc<'_>>) -> Option<DocBuf>,
     ) -> Result<(), Delay> {
         let transaction = &mut open.transaction;
-        let row = transaction.look_up(collection.id, &row_key)?.row;
-        let Some(change) = edited(row, row_key, edit) else { return Ok(()) };
+        let row_key = transaction.locate(collection, id_key)?.row_key;
+        let row = match &row_key {
+            Some(row_key) => transaction.look_up(collection.id, row_key)?.row,
+            None => None,
+        };
+        let Some(change) = edited(row_key.zip(row), edit) else { return Ok(()) };
         let verdicts = transaction.write(collection, vec![change])?;
         if !matches!(verdicts.as_slice(), [ChangeVerdict::Accepted]) {
             return Err(Delay::Conflict);
@@ -225,16 +229,16 @@ impl Primary {
         Ok(TransferStep::Committing(ticket, open.seen))
     }
 
-    /// Restarts the transaction on a fresh snapshot. Returns the row at `row_key` in the old
+    /// Restarts the transaction on a fresh snapshot. Returns the row with the given `_id` in the old
     /// snapshot.
     fn restart(
         &mut self,
         open: &mut OpenTransfer,
         collection: &Collection,
-        row_key: &[u8],
+        id_key: &[u8],
     ) -> Result<Option<DocBuf>, Delay> {
         let (then, mut seen) = (open.transaction.view()?, None);
-        let read = then.get_row(collection.id, row_key, &mut |row| seen = Some(row.doc.into()));
+        let read = then.get_by_id(collection, id_key, &mut |row| seen = Some(row.doc.into()));
         read.map_err(|_| Delay::Busy)?;
         self.end(open);
         let state = UncommittedState::over(&self.documents.view()).map_err(|_| Delay::Busy)?;

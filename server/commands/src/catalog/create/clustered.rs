@@ -1,7 +1,7 @@
 //! The `clusteredIndex` option of `create`.
 //!
-//! Ordinary collections are already stored in `_id` order. A clustered collection additionally has
-//! no separate `_id` index and can expire documents by `_id`.
+//! A clustered collection is stored in `_id` order, has no separate `_id` index and can expire
+//! documents by `_id`.
 
 use super::options::{CappedOptions, invalid};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};

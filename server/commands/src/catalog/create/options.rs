@@ -24,7 +24,6 @@ pub struct CreateOptions {
     /// The normalised collection options, as `listCollections` returns them.
     pub normalised: DocBuf,
     pub view: Option<ViewDefinition>,
-    capped: bool,
     pub is_series: bool,
     pub order: ValueOrder,
 }
@@ -108,18 +107,14 @@ impl CreateOptions {
             return Err(unsupported("clustered collections with a collation"));
         }
         let is_series = series.is_some();
-        Ok(CreateOptions { normalised: b.finish(), view, capped, is_series, order: collation })
+        Ok(CreateOptions { normalised: b.finish(), view, is_series, order: collation })
     }
 
     pub fn layout(&self) -> Layout {
-        // A collection cannot use the bytes of `_id` as its storage key if a collation makes
-        // different byte strings compare equal, or if it is a time series, where `_id` need not be
-        // unique.
-        let is_by_revision = self.capped || self.is_series || self.order.collation().is_some();
-        match (&self.view, is_by_revision) {
+        match (&self.view, self.normalised.as_raw().get("clusteredIndex")) {
             (Some(_), _) => Layout::View,
-            (None, true) => Layout::ByRevision,
-            (None, false) => Layout::ById,
+            (None, Some(_)) => Layout::ById,
+            (None, None) => Layout::ByRevision,
         }
     }
 }

@@ -112,8 +112,6 @@ fn execution_stats_count_examined_keys_and_documents() {
     assert_eq!(stage.get_str("stage").unwrap(), "COLLSCAN");
     assert_eq!(stage.get_i32("docsExamined").unwrap(), 6);
     assert_eq!(reply.get_document("command").unwrap().get_str("$db").unwrap(), "db");
-    // Documents are stored in `_id` order, so a scan by `_id` counts each one as both a key
-    // examined and a document examined.
     let command = doc! {"find": "c", "filter": {"_id": {"$gt": 2}}};
     assert_eq!(
         examined_counts(&rig, &command),
@@ -431,7 +429,7 @@ fn count_and_distinct_avoid_fetches() {
         (group(doc! {}), (0, 0)),
         // Null also matches missing fields, and numeric comparisons exclude other types.
         (doc! {"count": "c", "query": {"k": null}}, (0, 0)),
-        (doc! {"count": "c", "query": {"k": 1, "_id": {"$ne": 1}}}, (3, 0)),
+        (doc! {"count": "c", "query": {"k": 1, "_id": {"$ne": 1}}}, (3, 3)),
         (doc! {"count": "c", "query": {"k": 1, "other": null}}, (3, 3)),
         (doc! {"distinct": "c", "key": "k"}, (6, 0)),
         (doc! {"distinct": "c", "key": "k", "query": {"k": {"$gt": 0}}}, (3, 0)),
@@ -485,11 +483,9 @@ fn covered_query_reads_only_index() {
     let sum = doc! {"$group": {"_id": "$a", "sum": {"$sum": "$b.c"}}};
     for (command, keys, expected) in [
         (find(a(), doc! {"a": 1, "_id": 0}), 4, &covered[..]),
-        // A projection of `_id` is covered, because every index entry contains the document's
-        // `_id`.
-        (find(a(), doc! {"_id": 1}), 4, &covered),
+        (find(doc! {"_id": {"$gt": 7}}, doc! {"_id": 1}), 4, &covered),
         (find(a(), doc! {"a": 1, "b.c": 1, "_id": 0}), 4, &["PROJECTION_DEFAULT", "IXSCAN"]),
-        (find(doc! {"a": 1, "b.c": {"$mod": [2, 0]}}, doc! {"_id": 1}), 4, &covered),
+        (find(doc! {"a": 1, "b.c": {"$mod": [2, 0]}}, doc! {"a": 1, "_id": 0}), 4, &covered),
         (pipeline(vec![doc! {"$match": {"a": 1}}, sum.clone()]), 4, &covered),
         // A sum does not depend on document order, so the planner may use an index scan.
         (pipeline(vec![sum.clone()]), 12, &covered),
@@ -501,10 +497,22 @@ fn covered_query_reads_only_index() {
     }
     let shown = winner(&rig, find(a(), doc! {"a": 1, "_id": 0}));
     assert_eq!(shown.get_document("transformBy").unwrap(), &doc! {"a": 1, "_id": 0});
-    for projection in [doc! {"d": 1}, doc! {"b": 1}, doc! {"a": 0}, doc! {}] {
+    for projection in [doc! {"_id": 1}, doc! {"d": 1}, doc! {"b": 1}, doc! {"a": 0}, doc! {}] {
         let (_, read, _) = examined_counts(&rig, &find(a(), projection.clone()));
         assert_eq!(read, 4, "{projection}");
     }
+}
+
+#[test]
+fn index_of_clustered_collection_covers_id() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"create": "c", "clusteredIndex": {"key": {"_id": 1}, "unique": true}});
+    let documents = (0..12).map(|n| doc! {"_id": n, "a": n % 3});
+    rig.ok("db", doc! {"insert": "c", "documents": documents.collect::<Vec<_>>()});
+    rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}]});
+    let find = doc! {"find": "c", "filter": {"a": 1}, "projection": {"_id": 1}};
+    let (keys, read, _) = examined_counts(&rig, &find);
+    assert_eq!((keys, read), (4, 0));
 }
 
 #[test]

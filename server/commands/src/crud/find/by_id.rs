@@ -1,11 +1,10 @@
 //! Fast path for `find` by `_id`, the most common read.
 //!
-//! It skips query planning and cursor creation: it parses the request in one pass, does one point
-//! lookup and copies the document into the reply.
+//! It skips query planning and cursor creation: it parses the request in one pass, looks up the
+//! `_id` and copies the document into the reply.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_context::Context;
-use quire_documents::{Layout, id_row_key};
 use quire_errors::Result;
 use quire_execution::{EXPRESS, Watch, local_failure};
 use quire_query::filter::is_operator_document;
@@ -27,18 +26,16 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
     let RawValue::String(name) = context.target() else { return None };
     let view = context.group().documents.live();
     let collection = view.catalog().find_by_name(context.database(), name)?;
-    if collection.layout != Layout::ById {
-        return None;
-    }
+    let index = collection.id_index()?;
     if let Err(refused) = context.require_on(&collection.namespace, &[PrivilegeAction::Find]) {
         return Some(Err(refused));
     }
-    collection.id_index().iter().for_each(|index| context.operation.uses(index));
+    context.operation.uses(index);
     let mut found = Ok(false);
     let reply = Reply::with(|reply| {
         reply.append_with("cursor", |cursor| {
             cursor.append_array("firstBatch", |batch| {
-                found = view.get_row(collection.id, &id_row_key(id), &mut |row| {
+                found = view.get_by_id(collection, &collection.id_key(id), &mut |row| {
                     batch.reserve(row.doc.as_bytes().len() + REPLY_TRAILER_BYTES);
                     batch.push_doc(row.doc);
                 });

@@ -39,7 +39,7 @@ fn limit_applies_across_batches() {
 #[test]
 fn cursor_sees_only_changes_after_its_position() {
     let rig = numbered(4);
-    let id = open(&rig, doc! {"find": "c", "batchSize": 2});
+    let id = open(&rig, doc! {"find": "c", "sort": {"_id": 1}, "batchSize": 2});
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": 4}, "limit": 1}]});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 0}, {"_id": 7}]});
     let (rest, _) = batch(&rig.ok("db", doc! {"getMore": id, "collection": "c"}));

@@ -7,7 +7,7 @@ use super::VERBATIM;
 use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX, validate};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, compare, doc};
 use quire_context::Context;
-use quire_documents::{Collection, Direction, Effect, Namespace, Range, id_row_key};
+use quire_documents::{Collection, Effect, Namespace, Range};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{
@@ -123,7 +123,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         else {
             return Ok(None);
         };
-        let Some(row) = group.sequencer.current(collection, &id_row_key(id))? else {
+        let Some((_, row)) = group.sequencer.current_by_id(collection, id)? else {
             return Ok(None);
         };
         let damaged = || {
@@ -147,30 +147,24 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
     /// entry for an unknown bucket would then be unsafe.
     pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
         let view = self.context.server.groups().replicated().documents.view();
-        let first_row =
-            |collection: &Collection, lower: Bound<Vec<u8>>| -> Result<Option<DocBuf>> {
-                let mut first = None;
-                let range = Range { lower, ..Range::ALL };
-                view.scan_rows(collection.id, &range, Direction::Forward, &mut |_, row| {
-                    first = Some(DocBuf::from(row.doc));
-                    ControlFlow::Break(())
-                })
-                .map_err(local_failure)?;
-                Ok(first)
-            };
         let uuid = RawValue::Binary { subtype: 4, bytes: &self.series };
         let mut prefix = DocBuilder::new();
         prefix.append("series", uuid);
-        let lower = Bound::Included(id_row_key(RawValue::Document(prefix.finish().as_raw())));
-        let record = match view.catalog().find(&self.namespace) {
-            Some(records) => first_row(records, lower)?,
-            None => None,
-        };
+        let mut record = None;
+        if let Some(records) = view.catalog().find(&self.namespace) {
+            let first = records.id_key(RawValue::Document(prefix.finish().as_raw()));
+            let range = Range { lower: Bound::Included(first), ..Range::ALL };
+            view.scan_by_id(records, &range, &mut |_, row| {
+                record = Some(DocBuf::from(row.doc));
+                ControlFlow::Break(())
+            })
+            .map_err(local_failure)?;
+        }
         let owner = record
             .as_ref()
             .and_then(|record| record.as_raw().get("_id")?.as_document()?.get("series"));
         if owner.is_some_and(|owner| compare(owner, uuid).is_eq())
-            || first_row(series, Bound::Unbounded)?.is_none()
+            || view.counts(series.id).map_err(local_failure)?.documents == 0
         {
             return Ok(());
         }

@@ -129,3 +129,76 @@ fn record_ids_are_increasing_and_stable() {
     rig.ok("db", doc! {"update": "c", "updates": [update]});
     assert_eq!(numbers(&rig), before);
 }
+
+#[test]
+fn multi_update_follows_insertion_order() {
+    let rig = fruit();
+    let index = doc! {"key": {"n": 1}, "name": "n_1", "unique": true};
+    rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
+    // Each document takes the value that the one inserted before it has just released.
+    let update = doc! {"q": {}, "u": {"$inc": {"n": -1}}, "multi": true};
+    let reply = rig.ok("db", doc! {"update": "c", "updates": [update]});
+    assert_eq!(reply.get_i32("nModified").unwrap(), 5, "{reply}");
+}
+
+#[test]
+fn sort_ties_follow_insertion_order() {
+    let rig = fruit();
+    for expected in FRUIT {
+        let reply = rig.ok("db", doc! {"findAndModify": "c", "sort": {"kind": 1}, "remove": true});
+        assert_eq!(reply.get_document("value").unwrap().get_str("_id").unwrap(), expected);
+    }
+}
+
+#[test]
+fn scans_by_id_resume_across_batches() {
+    let rig = fruit();
+    let listed = doc! {"_id": {"$in": ["apple", "banana", "cherry", "date", "elder", "pear", "z"]}};
+    for (filter, direction, expected) in [
+        (listed.clone(), 1, vec!["apple", "cherry", "pear"]),
+        (listed, -1, vec!["pear", "cherry", "apple"]),
+        (doc! {"_id": {"$gt": "apple"}}, 1, vec!["cherry", "fig", "pear", "quince"]),
+        (doc! {"_id": {"$lte": "pear"}}, -1, vec!["pear", "fig", "cherry", "apple"]),
+    ] {
+        let find = doc! {"find": "c", "filter": filter, "sort": {"_id": direction}, "batchSize": 1};
+        let mut reply = rig.ok("db", find);
+        let mut found = batch(&reply, "firstBatch");
+        let cursor =
+            |reply: &Document| reply.get_document("cursor").unwrap().get_i64("id").unwrap();
+        while cursor(&reply) != 0 {
+            reply =
+                rig.ok("db", doc! {"getMore": cursor(&reply), "collection": "c", "batchSize": 2});
+            found.extend(batch(&reply, "nextBatch"));
+        }
+        let found: Vec<&str> = found.iter().map(|doc| doc.get_str("_id").unwrap()).collect();
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn id_index_follows_change_of_id_type() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
+    let replace = doc! {"q": {"_id": 1}, "u": {"_id": 1.0, "a": 1}};
+    rig.ok("db", doc! {"update": "c", "updates": [replace]});
+    let stored = batch(&rig.ok("db", doc! {"find": "c"}), "firstBatch");
+    let covered = doc! {"find": "c", "projection": {"_id": 1}, "hint": "_id_"};
+    assert_eq!(batch(&rig.ok("db", covered), "firstBatch")[0].get("_id"), stored[0].get("_id"));
+    assert!(rig.ok("db", doc! {"validate": "c"}).get_bool("valid").unwrap());
+}
+
+#[test]
+fn distinct_scan_of_id_resumes_at_adjacent_key() {
+    let rig = Rig::new();
+    let id = |n: u8| {
+        Bson::ObjectId(quire_bson::ObjectId::from_bytes([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, n]))
+    };
+    let documents: Vec<Document> = (0..4).map(|n| doc! {"_id": id(n)}).collect();
+    rig.ok("db", doc! {"insert": "c", "documents": documents.clone()});
+    let pipeline = vec![doc! {"$sort": {"_id": 1}}, doc! {"$group": {"_id": "$_id"}}];
+    let reply =
+        rig.ok("db", doc! {"aggregate": "c", "pipeline": pipeline, "cursor": {"batchSize": 1}});
+    let cursor = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
+    let more = rig.ok("db", doc! {"getMore": cursor, "collection": "c"});
+    assert_eq!(batch(&reply, "firstBatch").len() + batch(&more, "nextBatch").len(), 4);
+}

@@ -1,6 +1,6 @@
 //! Tests of transaction locking and commit at the concurrency control level.
 
-use super::{NOW, Primary, insert, key, names, replace};
+use super::{NOW, Primary, delete, insert, key, names, record_id, replace};
 use crate::concurrency::{
     BatchMode, BatchRejection, CurrentRow, EntrySizes, Lookup, RowChange, Transaction,
     TransactionId,
@@ -90,13 +90,21 @@ impl Primary {
 }
 
 fn row_in(transaction: &mut Transaction, name: &str, id: i32) -> Option<CurrentRow> {
-    let collection = transaction.catalog().find_by_name("db", name).unwrap().id;
-    transaction.look_up(collection, &key(id)).unwrap().row
+    let collection = transaction.catalog().find_by_name("db", name).unwrap().clone();
+    let row_key = transaction.locate(&collection, &key(id)).unwrap().row_key?;
+    transaction.look_up(collection.id, &row_key).unwrap().row
 }
 
 fn update(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
     let doc = std::sync::Arc::new(DocBuf::from(&doc));
-    RowChange::Update { row_key: key(id), seen, doc, partial: Vec::new(), replaced_paths: None }
+    assert_eq!(doc.as_raw().to_document().get_i32("_id").ok(), Some(id));
+    RowChange::Update {
+        row_key: record_id(&seen),
+        seen,
+        doc,
+        partial: Vec::new(),
+        replaced_paths: None,
+    }
 }
 
 fn code<T>(outcome: Result<T, BatchRejection>) -> Code {
@@ -164,7 +172,7 @@ fn lookups_and_scans_see_own_writes() {
         }
     }
     let seen = row_in(&mut transaction, "a", 1).unwrap();
-    let gone = RowChange::Delete { row_key: key(1), seen };
+    let gone = delete(seen);
     assert_eq!(primary.write_in(&mut transaction, "a", gone).unwrap(), "accepted");
     assert!(row_in(&mut transaction, "a", 1).is_none());
     assert_eq!(numbers(&mut transaction), [-199]);
@@ -238,7 +246,8 @@ fn split_transaction_is_pending_until_last_entry() {
         primary.apply_one(*time, part);
         assert_eq!(primary.doc("a", 1), Some(after.clone()), "writers must see the pending commit");
         let (view, collection) = (primary.documents.view(), primary.collection("a").id);
-        let old = Lookup::applied(&view, *time, collection, &key(1)).unwrap().row.unwrap();
+        let row_key = record_id(&primary.row("a", 1).unwrap());
+        let old = Lookup::applied(&view, *time, collection, &row_key).unwrap().row.unwrap();
         assert_eq!(old.doc.as_raw().to_document(), doc! { "_id": 1, "n": 0 });
     }
     // The next writer sees all the changes of the committed transaction.
@@ -308,7 +317,7 @@ fn transaction_reuses_released_unique_values() {
     let mut transaction = primary.begin();
     let remove = |transaction: &mut Transaction, id: i32| {
         let seen = row_in(transaction, "b", id).unwrap();
-        RowChange::Delete { row_key: key(id), seen }
+        delete(seen)
     };
     for round in 0..3 {
         let gone = remove(&mut transaction, 1);
@@ -386,7 +395,7 @@ fn created_collection_gets_reserved_ids() {
         namespace: Namespace::new("db", "made").unwrap(),
         uuid: [9; 16],
         options: DocBuf::new(),
-        layout: Layout::ById,
+        layout: Layout::ByRevision,
         id_index: ids.index,
     };
     transaction.create(vec![made]).unwrap();
@@ -493,4 +502,25 @@ fn commit_is_recorded_like_retryable_write() {
     };
     assert_eq!(*revision, entry.timestamp);
     assert!(matches!(statements[0].result, StatementResult::Committed));
+}
+
+#[test]
+fn insert_waits_for_transaction_that_deleted_its_id() {
+    let mut primary = Primary::new();
+    primary.write(BatchMode::Ordered, vec![("a", vec![insert(doc! { "_id": 1, "n": 0 })])]);
+    primary.apply();
+    let mut transaction = primary.begin();
+    let seen = row_in(&mut transaction, "a", 1).unwrap();
+    primary.write_in(&mut transaction, "a", delete(seen)).unwrap();
+    let other =
+        primary.admit(BatchMode::Ordered, None, vec![("a", vec![insert(doc! { "_id": 1 })])]);
+    assert!(matches!(other, Err(BatchRejection::Locked { .. })), "{other:?}");
+    assert!(row_in(&mut transaction, "a", 1).is_none());
+    let again = primary.write_in(&mut transaction, "a", insert(doc! { "_id": 1, "n": 1 }));
+    assert_eq!(again.unwrap(), "accepted");
+    assert_eq!(primary.set_in(&mut transaction, 1, 2).unwrap(), "accepted");
+    primary.commit(&mut transaction).unwrap();
+    assert_eq!(primary.doc("a", 1), Some(doc! { "_id": 1, "n": 2 }));
+    primary.apply();
+    assert_eq!(primary.doc("a", 1), Some(doc! { "_id": 1, "n": 2 }));
 }

@@ -68,7 +68,7 @@ impl ConcurrencyControl {
                 if !self.may_write(read, id, collection, change)? {
                     return Err(conflict().into());
                 }
-                self.locks.add(id, (collection.id, contested_row(change)), &change.held);
+                self.locks.add(id, (collection.id, contested_row(change)), change.locked_values());
             }
             transaction.locked += 1;
         }
@@ -84,7 +84,6 @@ impl ConcurrencyControl {
         collection: &Collection,
         change: &PreparedChange,
     ) -> Result<bool> {
-        let row_key = change.row_key.as_deref();
         if let Some(row_key) = contested_row(change) {
             let lock_holder = self.locks.row(collection.id, row_key);
             let is_own = lock_holder == Some(id)
@@ -103,7 +102,7 @@ impl ConcurrencyControl {
             let Some(index) = collection.index(*index) else { continue };
             // The unique key was unused in the transaction's snapshot. A row that has it now is a
             // conflict, unless this transaction wrote that row.
-            let holder = self.value_holder(read, collection, row_key, index, value)?;
+            let holder = self.value_holder(read, collection, change, index, value)?;
             if holder.is_some_and(|holder| self.locks.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
             }
@@ -188,7 +187,7 @@ impl ConcurrencyControl {
         let mut draft = Draft::new(changes.len(), now_millis);
         draft.effects.extend(transaction.created.iter().cloned());
         if let Err(rejection) = self.draft_changes(read, transaction, changes, &mut draft) {
-            self.withdraw(draft.effects.iter());
+            self.withdraw();
             return Err(rejection);
         }
         let mut effects = draft.effects;
@@ -219,11 +218,12 @@ impl ConcurrencyControl {
                 check_same(read.catalog(), &collection)?;
             }
             self.resolve_provisional(&collection, &mut change, &real_revisions);
+            let is_new_record = change.row_key.is_none();
             let verdict = self.admit_one(read, &collection, change, draft)?;
             if !matches!(verdict, ChangeVerdict::Accepted) {
                 return Err(conflict().into());
             }
-            if collection.layout == Layout::ByRevision {
+            if is_new_record {
                 real_revisions.insert(revision.0.to_be_bytes(), self.last);
             }
         }

@@ -44,7 +44,7 @@ impl JoinStrategyChooser {
         !self.has_no_order
     }
 
-    /// Rules out merge joins, because the foreign documents are not stored in `_id` order or come
+    /// Rules out merge joins, because the foreign documents are not read in `_id` order or come
     /// from a view.
     pub(super) fn disable_merge(&mut self) {
         self.has_no_order = true;

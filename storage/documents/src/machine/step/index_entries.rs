@@ -1,15 +1,13 @@
-//! Maintains index entries while log entries are applied, including the internal index that
-//! provides `$natural` (insertion) order.
+//! Maintains index entries while log entries are applied.
 
 use super::{Step, mismatch};
-use crate::catalog::{Collection, Index};
+use crate::catalog::Index;
 use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
 use crate::row::Row;
-use crate::row_reference::RowReference;
 use crate::{CollectionId, IndexId};
 use quire_engine::EngineError;
-use quire_keys::{Key, KeySpace};
+use quire_keys::KeySpace;
 use quire_log::Timestamp;
 use std::sync::Arc;
 
@@ -36,8 +34,7 @@ impl Step<'_> {
             if let Some(row) = row.filter(|row| row.revision == *expected) {
                 let mut generator = KeyGenerator::new(row.doc, row_key.len());
                 let keys = self.new_keys(index, &mut generator, &[index.id])?;
-                let reference = collection.reference(row.inserted_at, row_key);
-                self.put_entries(index.id, &keys, reference, |_| true);
+                self.put_entries(index, &keys, row_key, |_| true);
             }
         }
         Ok(())
@@ -70,79 +67,24 @@ impl Step<'_> {
         }
     }
 
-    /// Adds existing rows to the internal index that provides `$natural` order, and updates the
-    /// count of rows still missing from it.
-    pub(super) fn backfill_insertion_order(
-        &mut self,
-        collection: &Collection,
-        rows: &[(Vec<u8>, Timestamp)],
-        had_insertion_index: bool,
-    ) {
-        for (row_key, inserted_at) in rows {
-            self.put_insertion_entry(collection, *inserted_at, row_key);
-        }
-        let is_complete =
-            collection.insertion_order.as_ref().is_none_or(|state| state.unindexed.is_none());
-        self.count(collection.id, |counts| {
-            let before = if had_insertion_index { counts.unindexed } else { counts.documents };
-            let left = before.saturating_sub(rows.len() as u64);
-            counts.unindexed = if is_complete { 0 } else { left };
-        });
-    }
-
-    /// Adds a row to the internal index that provides `$natural` order, if the collection has one.
-    pub(super) fn put_insertion_entry(
-        &mut self,
-        collection: &Collection,
-        inserted_at: Timestamp,
-        row_key: &[u8],
-    ) {
-        if let Some((index, reference)) = collection.insertion_order_entry(inserted_at, row_key) {
-            self.put_entry(index, &[], &[], reference);
-        }
-    }
-
-    /// Removes a row from the internal index that provides `$natural` order. If the row has no
-    /// entry there yet, decrements the collection's count of unindexed rows instead.
-    pub(super) fn delete_insertion_entry(
-        &mut self,
-        collection: &Collection,
-        inserted_at: Timestamp,
-        row_key: &[u8],
-    ) {
-        match collection.insertion_order_entry(inserted_at, row_key) {
-            Some((index, reference)) => self.delete_entry(index, &[], reference),
-            None if collection.insertion_order.is_some() => {
-                self.count(collection.id, |counts| {
-                    counts.unindexed = counts.unindexed.saturating_sub(1);
-                });
-            }
-            None => {}
-        }
-    }
-
     /// Writes index entries for the keys that `is_wanted` accepts.
     pub(super) fn put_entries(
         &mut self,
-        index: IndexId,
+        index: &Index,
         keys: &IndexKeys,
-        reference: RowReference<'_>,
+        row_key: &[u8],
         is_wanted: impl Fn(&[u8]) -> bool,
     ) {
-        for key in keys.iter().filter(|key| is_wanted(key)) {
-            self.put_entry(index, key, keys.types(), reference);
+        for fields in keys.iter().filter(|key| is_wanted(key)) {
+            let key = |out: &mut Vec<u8>| index.encode_entry_key(fields, row_key, out);
+            let value = |out: &mut Vec<u8>| index.encode_entry_value(keys.types(), row_key, out);
+            self.batch.put_with(space(KeySpace::Index), key, value);
         }
     }
 
-    fn put_entry(&mut self, index: IndexId, key: &[u8], types: &[u8], reference: RowReference<'_>) {
-        let key = |out: &mut Vec<u8>| encode_entry(index, key, reference, out);
-        let value = |out: &mut Vec<u8>| out.extend_from_slice(types);
-        self.batch.put_with(space(KeySpace::Index), key, value);
-    }
-
-    pub(super) fn delete_entry(&mut self, index: IndexId, key: &[u8], reference: RowReference<'_>) {
+    pub(super) fn delete_entry(&mut self, index: &Index, fields: &[u8], row_key: &[u8]) {
         self.key.clear();
-        encode_entry(index, key, reference, &mut self.key);
+        index.encode_entry_key(fields, row_key, &mut self.key);
         self.batch.delete(space(KeySpace::Index), &self.key);
     }
 }
@@ -152,9 +94,4 @@ impl Step<'_> {
 /// it, or the index build has not reached it.
 pub(super) fn stored_keys(index: &Index, generator: &mut KeyGenerator<'_>) -> IndexKeys {
     generator.keys(index).unwrap_or_default()
-}
-
-fn encode_entry(index: IndexId, key: &[u8], reference: RowReference<'_>, out: &mut Vec<u8>) {
-    Key::Index { index: index.0, entry: key }.encode_into(out);
-    reference.encode_into(out);
 }

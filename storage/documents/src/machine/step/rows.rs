@@ -3,7 +3,7 @@
 use super::index_entries::stored_keys;
 use super::{Step, mismatch};
 use crate::catalog::{Collection, IndexState};
-use crate::effect::PriorRow;
+use crate::effect::{PriorRow, has_same_id};
 use crate::engine_keys::space;
 use crate::index::KeyGenerator;
 use crate::row::Row;
@@ -62,10 +62,8 @@ impl Step<'_> {
         let mut generator = KeyGenerator::new(row.doc, row_key.len());
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
             let keys = self.new_keys(index, &mut generator, partial)?;
-            let reference = collection.reference(row.inserted_at, &row_key);
-            self.put_entries(index.id, &keys, reference, |_| true);
+            self.put_entries(index, &keys, &row_key, |_| true);
         }
-        self.put_insertion_entry(&collection, row.inserted_at, &row_key);
         self.put_row(id, &row_key, row);
         Ok(())
     }
@@ -80,7 +78,8 @@ impl Step<'_> {
         before: Option<PriorRow>,
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
-        if let Some(PriorRow { bytes, inserted_at }) = before.filter(|_| !has_entries(&collection))
+        if let Some(PriorRow { bytes, inserted_at }) =
+            before.filter(|_| !has_secondary_entries(&collection))
         {
             self.subtract_count(id, bytes)?;
             self.count(id, |counts| counts.add(new.doc.as_bytes().len()));
@@ -133,12 +132,14 @@ impl Step<'_> {
         self.count(collection.id, |counts| counts.add(row.doc.as_bytes().len()));
         let mut before = KeyGenerator::new(old.doc, row_key.len());
         let mut after = KeyGenerator::new(row.doc, row_key.len());
-        let reference = collection.reference(row.inserted_at, row_key);
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
+            if index.is_on_id() && has_same_id(old.doc, row.doc) {
+                continue;
+            }
             let old_keys = stored_keys(index, &mut before);
             let new_keys = self.new_keys(index, &mut after, partial)?;
             for key in old_keys.iter().filter(|key| !new_keys.contains(key)) {
-                self.delete_entry(index.id, key, reference);
+                self.delete_entry(index, key, row_key);
             }
             // If the index is partial or still being built, a key of the old document may have no
             // index entry.
@@ -147,43 +148,38 @@ impl Step<'_> {
             // they change, even if its key stays equal.
             let can_reuse = complete && old_keys.types() == new_keys.types();
             let is_changed = |key: &[u8]| !(can_reuse && old_keys.contains(key));
-            self.put_entries(index.id, &new_keys, reference, is_changed);
+            self.put_entries(index, &new_keys, row_key, is_changed);
         }
         Ok(())
     }
 
+    /// Deletes a row and its index entries. `logged` holds the row's metadata and `_id`.
     pub(super) fn delete(
         &mut self,
         id: CollectionId,
         row_key: &[u8],
-        before: Option<PriorRow>,
+        logged: Option<(PriorRow, &DocBuf)>,
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
-        if let Some(PriorRow { bytes, inserted_at }) = before.filter(|_| !has_entries(&collection))
-        {
-            self.subtract_count(id, bytes)?;
-            self.delete_insertion_entry(&collection, inserted_at, row_key);
-            self.delete_row(id, row_key);
-            return Ok(());
-        }
-        let current_row = self.current_row(id, row_key)?;
-        let old = required_row(&collection, row_key, current_row.as_deref())?;
-        self.subtract_count(id, old.doc.as_bytes().len())?;
-        let reference = collection.reference(old.inserted_at, row_key);
-        let mut generator = KeyGenerator::new(old.doc, row_key.len());
+        let current_row;
+        let (bytes, indexed) = match logged.filter(|_| !has_secondary_entries(&collection)) {
+            Some((before, id_document)) => (before.bytes, id_document.as_raw()),
+            None => {
+                current_row = self.current_row(id, row_key)?;
+                let old = required_row(&collection, row_key, current_row.as_deref())?;
+                (old.doc.as_bytes().len(), old.doc)
+            }
+        };
+        self.subtract_count(id, bytes)?;
+        let mut generator = KeyGenerator::new(indexed, row_key.len());
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
             for key in stored_keys(index, &mut generator).iter() {
-                self.delete_entry(index.id, key, reference);
+                self.delete_entry(index, key, row_key);
             }
         }
-        self.delete_insertion_entry(&collection, old.inserted_at, row_key);
-        self.delete_row(id, row_key);
-        Ok(())
-    }
-
-    fn delete_row(&mut self, id: CollectionId, row_key: &[u8]) {
         self.key(Key::Row { collection: id.0, row_key });
         self.batch.delete(space(KeySpace::Rows), &self.key);
+        Ok(())
     }
 
     fn put_row(&mut self, id: CollectionId, row_key: &[u8], row: Row<'_>) {
@@ -231,7 +227,7 @@ fn row_mismatch(collection: &Collection, row_key: &[u8], why: &str) -> EngineErr
     mismatch(format!("row {} of {} {why}", crate::row::abbreviated(row_key), collection.namespace))
 }
 
-/// Returns whether the collection has index entries that depend on a row's contents.
-fn has_entries(collection: &Collection) -> bool {
-    collection.indexes.iter().any(|index| index.is_maintained())
+/// Returns whether the collection has index entries that depend on more than a row's `_id`.
+fn has_secondary_entries(collection: &Collection) -> bool {
+    collection.indexes.iter().any(|index| index.is_maintained() && !index.is_on_id())
 }
