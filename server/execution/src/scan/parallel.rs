@@ -397,7 +397,6 @@ impl Scan {
             leaf: 0,
             range: 0,
             after: Some(morsel.after.clone()),
-            natural_scan: Default::default(),
             merge: None,
             seen: None,
             skipped: None,
