@@ -35,6 +35,7 @@ mod security;
 mod settings;
 mod shutdown;
 mod single_node;
+mod slow_disk;
 mod spilling;
 mod statistics;
 mod time;

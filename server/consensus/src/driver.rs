@@ -14,10 +14,11 @@ use crate::replica::{Observer, ReplicaContext};
 use crate::timers::ReplicaTimers;
 use crate::work_meter::{ObservedStep, WorkMeter};
 use parking_lot::{Condvar, Mutex};
-use quire_log::{LogIndex, StateMachine};
+use quire_log::{LogIndex, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, SendError, Sender};
 use std::time::{Duration, Instant};
 
 /// Delay before retrying after a failed apply or a full disk.
@@ -105,6 +106,8 @@ pub(crate) struct ReplicaShared {
     /// True if the replica thread has set a timer to send the commit index to the followers.
     /// Modified only while the proposal queue is locked.
     has_commit_timer: AtomicBool,
+    /// The prefetch thread's queue. `None` during startup and shutdown.
+    pub(crate) prefetches: Mutex<Option<Sender<PrefetchJob>>>,
 }
 
 /// A proposal that has been given its position in the log order. [`Submitted::commit`] may sync the
@@ -185,6 +188,7 @@ impl ReplicaShared {
             wants_retry: AtomicBool::new(false),
             has_unsent_commit: AtomicBool::new(false),
             has_commit_timer: AtomicBool::new(false),
+            prefetches: Mutex::new(None),
         }
     }
 
@@ -331,7 +335,7 @@ impl ReplicaShared {
         mut before: ReadyOutcome,
     ) -> bool {
         let mut failed = Vec::new();
-        let ready = loop {
+        let mut ready = loop {
             let guard = AbortOnPanic;
             let mut ready = member.process_ready(self.transport.as_ref());
             std::mem::forget(guard);
@@ -355,11 +359,35 @@ impl ReplicaShared {
             self.is_alone.store(member.view().is_alone(), Ordering::Relaxed);
         }
         drop(member);
+        let prefetch = ready.prefetch.take();
         let more = self.deliver(ready, writable, rejection);
         for (queued, cause) in failed {
             queued.waiter.answer(Err(ProposalLost { cause }));
         }
-        more
+        prefetch.is_some_and(|job| self.prefetch(job)) || more
+    }
+
+    /// Passes a job to the prefetch thread, or runs it here if that thread is not running. Returns
+    /// whether the job has finished.
+    fn prefetch(&self, job: PrefetchJob) -> bool {
+        let sent = match &*self.prefetches.lock() {
+            Some(prefetches) => prefetches.send(job),
+            None => Err(SendError(job)),
+        };
+        let Err(SendError(job)) = sent else { return false };
+        job();
+        self.with_member(Member::prefetched);
+        true
+    }
+
+    /// Main loop of the prefetch thread. Runs until the replica is closed.
+    pub(crate) fn run_prefetches(&self, jobs: Receiver<PrefetchJob>) {
+        for job in jobs {
+            let guard = AbortOnPanic;
+            job();
+            std::mem::forget(guard);
+            self.call_and_wake(Member::prefetched);
+        }
     }
 
     fn deliver(&self, ready: ReadyOutcome, writable: bool, rejection: LostCause) -> bool {
@@ -409,6 +437,7 @@ impl ReplicaShared {
     /// Permanently rejects new proposals and wakes the threads so that they exit.
     pub(crate) fn close(&self, cause: LostCause) {
         self.queue.lock().closed.get_or_insert(cause);
+        *self.prefetches.lock() = None;
         self.work.notify_all();
         self.keepalive_wakeup.notify_all();
     }

@@ -55,7 +55,7 @@ use lost_entries::LostEntries;
 use outbox::MemberOutbox;
 use progress::AppliedProgress;
 use proposals::Proposals;
-use quire_log::{Gap, LogIndex, LogStore, StateMachine, Term};
+use quire_log::{Gap, LogIndex, LogStore, PrefetchJob, StateMachine, Term};
 use resync::Resync;
 use snapshot_receiver::SnapshotReceiver;
 use snapshot_sender::SnapshotSender;
@@ -115,6 +115,8 @@ pub struct ReadyOutcome {
     pub progressed: bool,
     /// True if the caller should handle `lost` and then call `process_ready` again immediately.
     pub more: bool,
+    /// A job that the caller must run, on any thread, and then report to [`Member::prefetched`].
+    pub prefetch: Option<PrefetchJob>,
 }
 
 impl ReadyOutcome {
@@ -129,6 +131,7 @@ impl ReadyOutcome {
             self.answers = std::mem::take(&mut earlier.answers);
         }
         self.lost = self.lost.take().or(earlier.lost.take());
+        self.prefetch = self.prefetch.take().or(earlier.prefetch.take());
         self.changed |= earlier.changed;
         self.progressed |= earlier.progressed;
     }

@@ -130,6 +130,9 @@ impl Replica {
         let shared = Arc::new(ReplicaShared::new(member, machine.clone(), options, context));
         shared.replay();
         let mut threads = vec![start_thread("replica", &shared, ReplicaShared::run)?];
+        let (prefetches, jobs) = std::sync::mpsc::channel();
+        threads.push(start_thread("prefetch", &shared, |shared| shared.run_prefetches(jobs))?);
+        *shared.prefetches.lock() = Some(prefetches);
         if start == StartMode::ReplicaSetMember {
             threads.push(start_thread("heartbeats", &shared, ReplicaShared::keep_alive)?);
         }
@@ -471,6 +474,11 @@ fn elect_single_node(member: &mut Member) -> Result<(), RecoveryError> {
         let ready = member.process_ready(&NoPeers);
         if let Some(failure) = member.take_failure() {
             return Err(failure);
+        }
+        if let Some(job) = ready.prefetch {
+            job();
+            member.prefetched();
+            continue;
         }
         if !ready.more && member.is_writable() {
             return Ok(());

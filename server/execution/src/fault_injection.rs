@@ -5,7 +5,8 @@
 
 use quire_failpoints::FailPoints;
 use quire_log::{
-    AppliedPosition, Completeness, Entry, EntryKind, Fatal, LogIndex, SnapshotExport, StateMachine,
+    AppliedPosition, Completeness, Entry, EntryKind, Fatal, LogIndex, PrefetchJob, SnapshotExport,
+    StateMachine,
 };
 use std::sync::Arc;
 
@@ -51,6 +52,10 @@ impl StateMachine for FailPointStateMachine {
 
     fn weight(&self, entries: &[Entry]) -> usize {
         self.machine.weight(entries)
+    }
+
+    fn prefetch(&self, entries: &[Entry]) -> Option<PrefetchJob> {
+        self.machine.prefetch(entries)
     }
 
     fn staged_bytes(&self) -> usize {

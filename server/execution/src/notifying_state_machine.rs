@@ -4,7 +4,8 @@ use crate::SnapshotHistory;
 use crate::wait::Signal;
 use quire_documents::Documents;
 use quire_log::{
-    AppliedPosition, Completeness, Entry, Fatal, LogIndex, SnapshotExport, StateMachine,
+    AppliedPosition, Completeness, Entry, Fatal, LogIndex, PrefetchJob, SnapshotExport,
+    StateMachine,
 };
 use std::sync::Arc;
 
@@ -67,6 +68,10 @@ impl StateMachine for NotifyingStateMachine {
 
     fn weight(&self, entries: &[Entry]) -> usize {
         self.documents.weight(entries)
+    }
+
+    fn prefetch(&self, entries: &[Entry]) -> Option<PrefetchJob> {
+        self.documents.prefetch(entries)
     }
 
     fn staged_bytes(&self) -> usize {

@@ -5,6 +5,7 @@
 //! entries to Raft.
 
 mod catalog_changes;
+mod cold_reads;
 mod commit_wait;
 mod long_hold;
 mod rejection;
@@ -229,7 +230,7 @@ impl Sequencer {
             BatchOptions { is_delayable: false, .. } => ProposalPace::MoreFollows,
             BatchOptions { .. } => ProposalPace::Delayed,
         };
-        self.propose_batch(batch, gate.flatten(), pace)
+        self.propose_from_cache(&live, batch, gate.flatten(), pace)
     }
 
     fn propose_batch(

@@ -54,7 +54,7 @@ pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResul
 pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};
 
-pub use quire_engine::{Direction, EngineError, EngineStats};
+pub use quire_engine::{Direction, EngineError, EngineStats, cache_only};
 pub use quire_keys::{
     BlockSummary, FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, MeasurementKey, PathSummary, Range,
     encode_field,

@@ -11,6 +11,7 @@
 //! a second per few hundred megabytes. Reads and heartbeats continue during that time, up to a time
 //! limit derived from [`StateMachine::weight`].
 
+mod prefetch;
 mod proposed;
 mod sizes;
 mod step;
@@ -37,7 +38,7 @@ use quire_engine::{Batch, Durability, Engine, EngineError, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::{
     AppliedPosition, Bytes, Completeness, Entry, EntryKind, Fatal, FatalKind, LogIndex,
-    SnapshotExport, StateMachine, Timestamp,
+    PrefetchJob, SnapshotExport, StateMachine, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -558,6 +559,10 @@ impl StateMachine for Documents {
         // entries.
         let more = if staged > 0 && entries.iter().any(publishes) { staged } else { 0 };
         payload_bytes(entries).saturating_add(more)
+    }
+
+    fn prefetch(&self, entries: &[Entry]) -> Option<PrefetchJob> {
+        self.prefetch_job(entries)
     }
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {

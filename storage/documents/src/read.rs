@@ -18,7 +18,9 @@ use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
 use crate::open::read_applied;
 use crate::row::{Row, abbreviated};
-use quire_engine::{Direction, EngineError, EntryVisitor, KeyRange, Read, ScanProgressVisitor};
+use quire_engine::{
+    Direction, EngineError, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor,
+};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::AppliedPosition;
 use std::ops::{Bound, ControlFlow};
@@ -58,6 +60,16 @@ impl ReadView {
 
     pub fn applied(&self) -> Result<AppliedPosition, EngineError> {
         read_applied(self.reader.as_ref())
+    }
+
+    /// Returns the engine's prefetcher while reads miss the cache and wait for a slow disk.
+    pub fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.reader.prefetcher()
+    }
+
+    /// Loads the data that `reads` needs in parallel; see [`quire_engine::prefetch`].
+    pub fn prefetch(&self, reads: impl Fn()) {
+        quire_engine::prefetch(self.reader(), reads);
     }
 
     pub fn get_row(

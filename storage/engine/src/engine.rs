@@ -3,7 +3,7 @@
 //! Scans use internal iteration (the engine calls a visitor), so no iterator borrows from a
 //! snapshot and an idle reader pins no iterator resources.
 
-use crate::{Batch, EngineResult};
+use crate::{Batch, EngineResult, Prefetcher};
 use std::cell::Cell;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -135,6 +135,12 @@ pub trait Read: Send + Sync {
             }
         }
         Ok(())
+    }
+
+    /// Returns the engine's prefetcher while reads miss the cache and wait for a slow disk. A reader
+    /// that wraps another one forwards this call.
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        None
     }
 
     fn get(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {

@@ -7,7 +7,7 @@
 
 use crate::{
     Batch, Direction, Durability, Engine, EngineError, EngineResult, EngineStats, EntryVisitor,
-    KeyRange, Read, Space,
+    KeyRange, Prefetcher, Read, Space,
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -177,6 +177,10 @@ impl<T: Read + ?Sized, S: FaultSource> Read for Faulty<T, S> {
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
         self.read()?.get_many(space, keys, visit)
+    }
+
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.inner.prefetcher()
     }
 
     fn scan(

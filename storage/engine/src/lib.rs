@@ -5,6 +5,7 @@
 //! spaces; callers hold an `Arc<dyn Engine>`.
 
 mod batch;
+mod cold_reads;
 #[cfg(test)]
 mod conformance;
 mod engine;
@@ -18,6 +19,9 @@ mod power_cut;
 mod rocks;
 
 pub use batch::{Batch, BatchOperation};
+pub use cold_reads::{
+    CacheMiss, DiskScheduler, Prefetcher, cache_only, check_may_wait, get_each, prefetch,
+};
 pub use engine::{
     Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange, LARGE_VALUE_BYTES, Read,
     ScanProgressVisitor, Space,

@@ -5,8 +5,8 @@
 
 use crate::memory::in_range;
 use crate::{
-    Batch, BatchOperation, Direction, EngineResult, EntryVisitor, KeyRange, Read,
-    ScanProgressVisitor, Space,
+    Batch, BatchOperation, Direction, EngineResult, EntryVisitor, KeyRange, Prefetcher, Read,
+    ScanProgressVisitor, Space, get_each,
 };
 use rpds::RedBlackTreeMapSync;
 use std::collections::BTreeMap;
@@ -146,12 +146,11 @@ impl Read for Overlay {
         if !self.changes.contains_key(&space) {
             return self.base.get_many(space, keys, visit);
         }
-        for (position, key) in keys.iter().enumerate() {
-            if !self.get_with(space, key, &mut |value| visit(position, Some(value)))? {
-                visit(position, None);
-            }
-        }
-        Ok(())
+        get_each(self, space, keys, visit)
+    }
+
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.base.prefetcher()
     }
 
     fn scan(

@@ -17,7 +17,9 @@ mod store;
 pub use bytes::Bytes;
 pub use entry::{Entry, EntryKind, HardState, LogIndex, Term, Timestamp};
 pub use gap::Gap;
-pub use machine::{AppliedPosition, Completeness, Fatal, FatalKind, SnapshotExport, StateMachine};
+pub use machine::{
+    AppliedPosition, Completeness, Fatal, FatalKind, PrefetchJob, SnapshotExport, StateMachine,
+};
 pub use segments::{
     DiskFiles, FileDamage, FileEffect, FileFault, FileInterceptor, InterceptedFiles,
     MemorySegments, SEGMENT_BYTES, SegmentFile, SegmentFiles, SegmentLog, VOLATILE_SEGMENT_BYTES,

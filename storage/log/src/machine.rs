@@ -61,6 +61,9 @@ pub trait SnapshotExport: Send {
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, Fatal>;
 }
 
+/// Loads data from disk into a cache. It blocks, changes no state, and may run on any thread.
+pub type PrefetchJob = Box<dyn FnOnce() + Send>;
+
 /// The replicated state machine. Applying entries and installing snapshots must happen on a single
 /// thread.
 pub trait StateMachine: Send + Sync {
@@ -86,6 +89,11 @@ pub trait StateMachine: Send + Sync {
     /// applies them all, so even a small entry can be expensive.
     fn staged_bytes(&self) -> usize {
         0
+    }
+
+    /// If applying the next `entries` would wait for a slow disk, returns a job to run first.
+    fn prefetch(&self, _: &[Entry]) -> Option<PrefetchJob> {
+        None
     }
 
     /// Applies entries in order, each atomically. On error, a prefix may have been applied. Fails

@@ -4,11 +4,13 @@
 //! entry that fails to apply is never skipped: it is retried on every tick, while the member keeps
 //! voting and replicating. If the cause is corruption, the member resynchronises instead (see
 //! `resync`).
+//!
+//! A batch that would wait for a slow disk is set aside until another thread has loaded its data.
 
 use super::failure_count::FailureCount;
 use crate::Role;
 use crate::core::{Core, ELECTION_TICKS};
-use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, StateMachine};
+use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
 
 /// Size limit of committed entries held in memory until they are applied.
@@ -40,10 +42,23 @@ pub(super) struct Applier {
 struct Backlog {
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// The batch of entries that failed to apply. It is retried unchanged, because part of it may
-    /// have taken effect.
+    /// The batch of entries that failed to apply or waits for a prefetch. It is retried unchanged,
+    /// because part of it may have taken effect.
     failed: Vec<Entry>,
+    prefetch: Prefetch,
     uncompacted: u64,
+}
+
+/// The state of the prefetch for the next batch. A batch is prefetched at most once, so that it is
+/// applied even if the cache does not keep its data.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Prefetch {
+    #[default]
+    NotStarted,
+    Running {
+        ticks: usize,
+    },
+    Finished,
 }
 
 impl Applier {
@@ -72,7 +87,28 @@ impl Applier {
 
     /// Returns whether there are entries to apply or a failed batch to retry.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
-        !self.backlog.failed.is_empty() || core.committed() > machine.applied().index
+        !matches!(self.backlog.prefetch, Prefetch::Running { .. })
+            && (!self.backlog.failed.is_empty() || core.committed() > machine.applied().index)
+    }
+
+    /// If applying `step` would wait for a slow disk, takes it and returns the job that loads its
+    /// data. Nothing is applied until [`Applier::prefetched`] is called.
+    pub(super) fn defer_if_cold(
+        &mut self,
+        step: &mut Vec<Entry>,
+        machine: &dyn StateMachine,
+    ) -> Option<PrefetchJob> {
+        if self.backlog.prefetch != Prefetch::NotStarted {
+            return None;
+        }
+        let job = machine.prefetch(step)?;
+        self.backlog.failed = std::mem::take(step);
+        self.backlog.prefetch = Prefetch::Running { ticks: 0 };
+        Some(job)
+    }
+
+    pub(super) fn prefetched(&mut self) {
+        self.backlog.prefetch = Prefetch::Finished;
     }
 
     /// Returns the entries to apply as one batch; none if no entry is due.
@@ -112,6 +148,7 @@ impl Applier {
     /// Records that a batch of entries was applied. Returns whether the log is due for compaction.
     pub(super) fn succeeded(&mut self, step: &[Entry]) -> bool {
         self.stop_retrying();
+        self.backlog.prefetch = Prefetch::NotStarted;
         let effects = step.iter().filter(|entry| entry.kind == EntryKind::Effects);
         self.applied_effects += effects.count() as u64;
         self.backlog.uncompacted += step.len() as u64;
@@ -142,6 +179,9 @@ impl Applier {
 
     pub(super) fn tick(&mut self) {
         self.failing_ticks = if self.is_failing() { self.failing_ticks + 1 } else { 0 };
+        if let Prefetch::Running { ticks } = &mut self.backlog.prefetch {
+            *ticks += 1;
+        }
     }
 
     pub(super) fn is_failing(&self) -> bool {
@@ -150,6 +190,7 @@ impl Applier {
 
     pub(super) fn is_stalled(&self) -> bool {
         self.failing_ticks > STALLED_AFTER
+            || matches!(self.backlog.prefetch, Prefetch::Running { ticks } if ticks > STALLED_AFTER)
     }
 
     pub(super) fn applied_effects(&self) -> u64 {

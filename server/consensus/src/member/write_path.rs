@@ -167,11 +167,17 @@ impl Member {
             }
             let step =
                 self.applier.next_step(&*self.log, &*self.machine, &self.core, self.wall_seconds);
-            let step = match step {
+            let mut step = match step {
                 Ok(step) => step,
                 Err(fatal) => return self.apply_failed(Vec::new(), fatal, settled),
             };
             let Some(last) = step.last().map(|entry| entry.index) else { break };
+            if !self.arbiters.includes_self()
+                && let Some(job) = self.applier.defer_if_cold(&mut step, &*self.machine)
+            {
+                settled.prefetch = Some(job);
+                break;
+            }
             let weight = self.machine.weight(&step);
             bytes = bytes.saturating_add(weight);
             entries = entries.saturating_add(step.len());
@@ -195,6 +201,11 @@ impl Member {
             self.progress.report(leader, applied.index, transport);
         }
         self.proposals.answer_applied(applied, self.core.term(), settled);
+    }
+
+    /// Resumes applying entries, after the job in [`ReadyOutcome::prefetch`] has run.
+    pub fn prefetched(&mut self) {
+        self.applier.prefetched();
     }
 
     fn apply_step(&mut self, step: &[Entry]) -> Result<(), Fatal> {

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeMetrics};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::block_in_place;
@@ -47,7 +47,7 @@ const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 const TICKS_IDLE: u32 = 100;
 
 /// Maximum number of threads held by unfinished computations, including those waiting for a CPU.
-/// The Tokio runtime allows twice as many blocking threads.
+/// The Tokio runtime allows more blocking threads than this.
 const HELD_MAX: usize = 256;
 
 /// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
@@ -81,6 +81,8 @@ impl Drop for Queued {
 struct Computation {
     /// The timer tick at which the computation started or was last granted a CPU.
     since: u32,
+    /// The timer ticks spent waiting for the disk since `since`.
+    waited: u32,
     /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
     /// the compute pool.
     cpu_permit: Option<ComputePermit>,
@@ -89,7 +91,7 @@ struct Computation {
 
 thread_local! {
     static COMPUTATION: RefCell<Computation> =
-        const { RefCell::new(Computation { since: 0, cpu_permit: None, thread_slot: None }) };
+        const { RefCell::new(Computation { since: 0, waited: 0, cpu_permit: None, thread_slot: None }) };
 }
 
 impl ComputeThreads {
@@ -119,7 +121,7 @@ impl ComputeThreads {
         let cpu_permit = block_in_place(|| wait(self.permit(), check))?;
         COMPUTATION.with_borrow_mut(|own| {
             own.cpu_permit = Some(cpu_permit);
-            own.since = self.ticker.now();
+            (own.since, own.waited) = (self.ticker.now(), 0);
         });
         Ok(())
     }
@@ -174,7 +176,7 @@ fn wait(
 impl ComputePool for ComputeThreads {
     fn on_start(&self) {
         self.ticker.keep_running();
-        COMPUTATION.with_borrow_mut(|own| own.since = self.ticker.now());
+        COMPUTATION.with_borrow_mut(|own| (own.since, own.waited) = (self.ticker.now(), 0));
     }
 
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
@@ -193,7 +195,7 @@ impl ComputePool for ComputeThreads {
             }
             return Ok(true);
         }
-        if ticks < TICKS_SERVING {
+        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < TICKS_SERVING {
             return Ok(true);
         }
         if !self.holds_thread() {
@@ -263,6 +265,17 @@ fn leave_runtime() {
     block_in_place(|| {
         let _ = served.recv();
     });
+}
+
+/// Releases the CPU permit of this thread's computation, if it has one, and runs `wait`. The
+/// computation acquires a new permit at a later interruption check.
+pub(crate) fn without_cpu(wait: impl FnOnce()) {
+    drop(COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take()));
+    let started = Instant::now();
+    wait();
+    // The wait does not count as computing, so a short request needs no permit after it.
+    let ticks = started.elapsed().div_duration_f32(TICK).round() as u32;
+    COMPUTATION.with_borrow_mut(|own| own.waited = own.waited.saturating_add(ticks));
 }
 
 /// Runs the closure, under `block_in_place` if its input is large, so that it does not delay other

@@ -68,6 +68,7 @@ pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("worker")
+        .max_blocking_threads(crate::runtime::disk_waits::BLOCKING_THREADS_MAX)
         .thread_stack_size(crate::runtime::compute_threads::STACK_BYTES)
         .build()
         .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;

@@ -1,6 +1,8 @@
 //! Opens the RocksDB instance that holds the data, on disk or in memory.
 
-use quire_engine::{Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOptions};
+use quire_engine::{
+    DiskScheduler, Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOptions,
+};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,6 +12,7 @@ const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 pub(crate) fn open(
     directory: Option<&Path>,
     cache_bytes: Option<u64>,
+    disk_scheduler: Arc<dyn DiskScheduler>,
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
@@ -22,6 +25,8 @@ pub(crate) fn open(
     options.large_value_spaces = &["rows"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
+    } else {
+        options.disk_scheduler = Some(disk_scheduler);
     }
     if let Some(bytes) = cache_bytes {
         options = options.with_memory(usize::try_from(bytes).unwrap_or(usize::MAX));

@@ -1,7 +1,8 @@
 //! The `quireDisk` fail point: delays or fails writes to the data store and to the log.
 //!
 //! The fault-injecting wrappers are installed only when test commands are enabled. A failed write
-//! has no effect. Reads and the preallocation of log segments are never affected.
+//! has no effect. The preallocation of log segments is never affected, and
+//! `runtime::disk_waits` delays reads.
 
 use quire_engine::{Engine, EngineCall, EngineError, FailedCallEffect, FaultSource, Faulty};
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
@@ -36,8 +37,8 @@ impl FailingDisk {
 
     /// Evaluates the fail point. A delay blocks the writing thread, as a slow disk would.
     fn before_write(&self, target: DiskTarget) -> io::Result<()> {
-        match self.0.quire_disk.enter_if(|disk| disk.affects_write(target)).map(|disk| disk.fault) {
-            None => Ok(()),
+        match self.0.quire_disk.enter_if(|disk| disk.affects(target)).map(|disk| disk.fault) {
+            None | Some(DiskFault::Hang) => Ok(()),
             Some(DiskFault::Delay(delay)) => {
                 std::thread::sleep(delay);
                 Ok(())

@@ -5,6 +5,7 @@
 
 use crate::process::exit::FatalError;
 use crate::process::random;
+use crate::runtime::disk_waits::DiskWaits;
 use crate::storage::data_directory::DataDirectory;
 use crate::storage::data_store;
 use crate::storage::failing_disk::FailingDisk;
@@ -45,7 +46,7 @@ impl Stores {
             StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
         };
         let path = directory.as_ref().map(DataDirectory::path);
-        let data = data_store::open(path, storage.cache_bytes)
+        let data = data_store::open(path, storage.cache_bytes, Arc::new(DiskWaits::new(points)))
             .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
         let data = FailingDisk::wrap_engine(data, points);
         let log = open_log(path, start_mode, points)?;

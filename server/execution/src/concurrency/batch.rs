@@ -59,7 +59,7 @@ pub enum BatchMode {
 
 /// Changes to one collection, prepared as far as possible before taking the lock that orders
 /// writes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct PreparedWrites<'a> {
     pub(super) collection: &'a Collection,
     pub(super) changes: Vec<PreparedChange>,
@@ -77,7 +77,7 @@ pub struct WriteBatch<'a, 'c> {
 }
 
 /// Session record logged with a batch of retryable writes, used to answer retries.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct StatementRecord {
     pub session: SessionKey,
     pub txn_number: i64,
@@ -173,6 +173,7 @@ impl<'a> PreparedWrites<'a> {
         let rules = rules_of(collection)?;
         let count = changes.len();
         let mut changes = unique::prepare(collection, &rules, changes, left_out_from)?;
+        read.prefetch(|| changes.iter().for_each(|change| change.read_inputs(read, collection)));
         unique::check_keys_absent(read, read_at, collection, &mut changes)?;
         Ok(PreparedWrites { collection, deferred: count - changes.len(), changes })
     }

@@ -206,6 +206,15 @@ impl Transaction {
         })
     }
 
+    /// Loads the stored data that the commit validates against, if the disk is slow.
+    pub fn prefetch_for_commit(&self, live: &ReadView) {
+        live.prefetch(|| {
+            for UncommittedChange { collection, change, .. } in &self.changes {
+                change.read_inputs(live, collection);
+            }
+        });
+    }
+
     /// Returns the collection id of each change that is not locked yet.
     pub fn unlocked_collections(&self) -> impl Iterator<Item = CollectionId> {
         self.changes.iter().skip(self.locked).map(|change| change.collection.id)
@@ -262,7 +271,14 @@ impl Transaction {
         let collection = &collection.clone();
         let (rules, count) = (rules_of(collection)?, changes.len());
         let mut verdicts = Vec::with_capacity(count);
-        for change in unique::prepare(collection, &rules, changes, self.left_out_from)? {
+        let changes = unique::prepare(collection, &rules, changes, self.left_out_from)?;
+        if count > 1 {
+            let view = self.state.view();
+            view.prefetch(|| {
+                changes.iter().for_each(|change| change.read_inputs(&view, collection))
+            });
+        }
+        for change in changes {
             let verdict = self.write_one(collection, change)?;
             let holds = matches!(verdict, ChangeVerdict::Accepted);
             verdicts.push(verdict);

@@ -150,6 +150,19 @@ impl PreparedChange {
         if self.puts_row() { &self.held } else { &self.released }
     }
 
+    /// Reads the stored data that validating this change reads, for prefetching. Ignores the results.
+    pub(super) fn read_inputs(&self, view: &ReadView, collection: &Collection) {
+        let row_key = self.row_key.as_deref();
+        if let Some(row_key) = row_key {
+            let _ = view.get_row(collection.id, row_key, &mut |_| ());
+        }
+        for (id, value) in self.new_values() {
+            if let Some(index) = collection.index(*id) {
+                let _ = view.find_row_with_key(index, value, row_key);
+            }
+        }
+    }
+
     fn key_generator<'d>(&self, doc: &'d DocBuf) -> KeyGenerator<'d> {
         let row_key_bytes = self.row_key.as_ref().map_or(size_of::<Timestamp>(), Vec::len);
         KeyGenerator::new(doc.as_raw(), row_key_bytes).interruptible(|| checkpoint().is_ok())

@@ -3,6 +3,7 @@
 //! Writers wait for a transaction that has locked their rows. A catalog change waits for all
 //! transactions that write to the collection, and blocks new ones meanwhile.
 
+use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
 use super::{ProposalPace, Sequenced, Sequencer, State};
 use crate::concurrency::{BatchRejection, Transaction, TransactionId};
@@ -57,6 +58,12 @@ impl Sequencer {
 
     /// Acquires write locks for the transaction's changes since the last call.
     pub(crate) fn acquire_locks(&self, transaction: &mut Transaction) -> Result<(), LockRejection> {
+        // An attempt that fails keeps the locks that it has acquired, and the next one continues.
+        try_from_cache(&self.documents.live(), || self.try_acquire_locks(transaction))
+            .unwrap_or_else(|| self.try_acquire_locks(transaction))
+    }
+
+    fn try_acquire_locks(&self, transaction: &mut Transaction) -> Result<(), LockRejection> {
         let mut state = self.lock_for_writes()?;
         let id = transaction.id();
         let is_closed = |collection: CollectionId| {
@@ -83,6 +90,7 @@ impl Sequencer {
         &self,
         transaction: &mut Transaction,
     ) -> Result<Sequenced, BatchRejection> {
+        transaction.prefetch_for_commit(&self.documents.live());
         let long_hold;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;

@@ -1,13 +1,13 @@
-//! The `quireDisk` fail point: makes this node's disk writes slow or fail. Specific to Quire.
+//! The `quireDisk` fail point: makes this node's disk slow or fail. Specific to Quire.
 //!
 //!
 //! | field of `data` | meaning |
 //! |---|---|
-//! | `target` | `log`: the replicated log; `data`: the store that entries are applied to |
-//! | `action` | `delay`: each write takes `delayMS` longer; `fail`: I/O error; `full`: disk full, so writers wait for space |
-//! | `nth` | affect only every n-th write since the fail point was set |
+//! | `target` | `log`: the replicated log; `data`: the store that entries are applied to; `reads`: that store's cache misses |
+//! | `action` | `delay`: each operation takes `delayMS` longer; `fail`: I/O error; `full`: disk full, so writers wait for space; `hang`: reads wait until the fail point is disabled |
+//! | `nth` | affect only every n-th operation since the fail point was set |
 //!
-//! Each affected write or flush counts as one hit. A failed log stays failed until restart; other
+//! Each affected operation counts as one hit. A failed log stays failed until restart; other
 //! faults end when the fail point is disabled.
 
 use crate::fields::PointFields;
@@ -23,38 +23,47 @@ pub struct Disk {
     pub fault: DiskFault,
     target: DiskTarget,
     nth: u64,
-    writes: AtomicU64,
+    operations: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskTarget {
     Log,
     Data,
+    Reads,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
     Delay(Duration),
+    Hang,
     Fail,
     Full,
 }
 
-const TARGETS: &[(&str, DiskTarget)] = &[("log", DiskTarget::Log), ("data", DiskTarget::Data)];
+const TARGETS: &[(&str, DiskTarget)] =
+    &[("log", DiskTarget::Log), ("data", DiskTarget::Data), ("reads", DiskTarget::Reads)];
 
 #[derive(Clone, Copy)]
 enum Action {
     Delay,
+    Hang,
     Fail,
     Full,
 }
 
-const ACTIONS: &[(&str, Action)] =
-    &[("delay", Action::Delay), ("fail", Action::Fail), ("full", Action::Full)];
+const ACTIONS: &[(&str, Action)] = &[
+    ("delay", Action::Delay),
+    ("hang", Action::Hang),
+    ("fail", Action::Fail),
+    ("full", Action::Full),
+];
 
 impl FailPointData for Disk {
     fn read(fields: &mut PointFields<'_>) -> Result<Disk> {
         let delay = fields.millis("delayMS")?;
         let fault = match (fields.required_choice("action", ACTIONS)?, delay) {
+            (Action::Hang, None) => DiskFault::Hang,
             (Action::Fail, None) => DiskFault::Fail,
             (Action::Full, None) => DiskFault::Full,
             (Action::Delay, Some(delay)) => DiskFault::Delay(delay),
@@ -71,16 +80,27 @@ impl FailPointData for Disk {
             Some(_) => return Err(CommandError::bad_value("'nth' must be positive")),
         };
         let target = fields.required_choice("target", TARGETS)?;
-        Ok(Disk { fault, target, nth, writes: AtomicU64::new(0) })
+        let is_supported = match fault {
+            DiskFault::Delay(_) => true,
+            DiskFault::Hang => target == DiskTarget::Reads,
+            DiskFault::Fail | DiskFault::Full => target != DiskTarget::Reads,
+        };
+        if !is_supported {
+            return Err(CommandError::bad_value(
+                "the target 'reads' supports the actions 'delay' and 'hang'; other targets support \
+                 'delay', 'fail' and 'full'",
+            ));
+        }
+        Ok(Disk { fault, target, nth, operations: AtomicU64::new(0) })
     }
 }
 
 impl Disk {
-    pub fn affects_write(&self, target: DiskTarget) -> bool {
+    pub fn affects(&self, target: DiskTarget) -> bool {
         if self.target != target {
             return false;
         }
-        let before = self.writes.fetch_add(1, Ordering::Relaxed);
+        let before = self.operations.fetch_add(1, Ordering::Relaxed);
         before.wrapping_add(1).is_multiple_of(self.nth)
     }
 }
@@ -100,11 +120,11 @@ mod tests {
     #[test]
     fn fault_affects_every_nth_write_of_target() {
         let disk = read(doc! { "target": "data", "action": "full", "nth": 3 }).unwrap();
-        assert!(!disk.affects_write(DiskTarget::Log));
-        let affected = [(); 7].map(|()| disk.affects_write(DiskTarget::Data));
+        assert!(!disk.affects(DiskTarget::Log));
+        let affected = [(); 7].map(|()| disk.affects(DiskTarget::Data));
         assert_eq!(affected, [false, false, true, false, false, true, false]);
         let always = read(doc! { "target": "log", "action": "delay", "delayMS": 1 }).unwrap();
-        assert!([(); 3].iter().all(|()| always.affects_write(DiskTarget::Log)));
+        assert!([(); 3].iter().all(|()| always.affects(DiskTarget::Log)));
     }
 
     #[test]
@@ -115,6 +135,8 @@ mod tests {
             doc! { "target": "log", "action": "delay" },
             doc! { "target": "log", "action": "fail", "delayMS": 1 },
             doc! { "target": "log", "action": "fail", "nth": 0 },
+            doc! { "target": "reads", "action": "fail" },
+            doc! { "target": "log", "action": "hang" },
             doc! { "target": "tape", "action": "fail" },
         ] {
             assert!(read(data.clone()).is_none(), "{data}");

@@ -3,7 +3,9 @@
 use super::encoding::{ColumnBlock, DecodedBlockCache, first_key};
 use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block};
 use crate::layers::KeyLayer;
-use quire_engine::{Direction, Engine, EngineResult, EntryVisitor, KeyRange, Read, Space};
+use quire_engine::{
+    Direction, Engine, EngineResult, EntryVisitor, KeyRange, Prefetcher, Read, Space, prefetch,
+};
 use std::ops::{Bound, ControlFlow, RangeBounds};
 use std::sync::Arc;
 
@@ -171,6 +173,10 @@ impl ColumnBlockReader {
 }
 
 impl Read for ColumnBlockReader {
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.stored.reader().prefetcher()
+    }
+
     fn get_with(
         &self,
         space: Space,
@@ -201,6 +207,7 @@ impl Read for ColumnBlockReader {
         if keys.iter().all(|key| block_layer(&self.block_layers, space, key).is_none()) {
             return self.stored.reader().get_many(space, keys, visit);
         }
+        prefetch(self, || keys.iter().for_each(|key| drop(self.get_with(space, key, &mut |_| ()))));
         // Keys requested together are often in the same block.
         let mut last: Option<Arc<ColumnBlock>> = None;
         for (position, key) in keys.iter().enumerate() {

@@ -3,7 +3,8 @@
 use super::merge_scan::{LayerCursor, merge};
 use super::{KeyLayer, LayerMap, TOMBSTONE};
 use quire_engine::{
-    Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space,
+    Direction, EngineResult, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor, Space,
+    get_each,
 };
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -55,12 +56,11 @@ impl Read for LayeredReader {
         if keys.iter().all(|key| self.layers.find(space, key).is_none()) {
             return self.below.get_many(space, keys, visit);
         }
-        for (position, key) in keys.iter().enumerate() {
-            if !self.get_with(space, key, &mut |value| visit(position, Some(value)))? {
-                visit(position, None);
-            }
-        }
-        Ok(())
+        get_each(self, space, keys, visit)
+    }
+
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.below.prefetcher()
     }
 
     fn scan(

@@ -9,6 +9,7 @@ mod rows;
 mod sessions;
 mod staging;
 
+pub(super) use rows::read_rows;
 pub(super) use sessions::EntryOrigin;
 
 use crate::CollectionId;

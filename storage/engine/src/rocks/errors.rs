@@ -16,6 +16,11 @@ pub(super) fn skipped_too_many(error: &Error) -> bool {
     error.kind() == ErrorKind::Incomplete && error.as_ref().contains("keys skipped")
 }
 
+/// Returns true if a cache-only read stopped because it needs the disk.
+pub(super) fn is_cache_miss(error: &Error) -> bool {
+    error.kind() == ErrorKind::Incomplete && !skipped_too_many(error)
+}
+
 fn classify(kind: ErrorKind, text: String) -> EngineError {
     if text.contains("No space left on device") || text.contains("Disk quota exceeded") {
         return EngineError::NoSpace(text);

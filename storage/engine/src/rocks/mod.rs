@@ -9,6 +9,7 @@
 //! (`atomic_flush`). Never flush a single key space.
 
 mod blob_files;
+mod disk;
 mod empty_ranges;
 mod errors;
 mod instance;
@@ -56,7 +57,8 @@ struct Store {
     cache: Cache,
     pages: scan_cache::ScanCache,
     empty: EmptyRanges,
-    live_reads: ReadOptions,
+    disk: disk::DiskMonitor,
+    live_reads: read::LookupOptions,
     durable_reads: ReadOptions,
     unsynced_writes: WriteOptions,
     /// Serialises manual compactions, verifications and changes to blob garbage collection.
@@ -84,11 +86,12 @@ impl RocksEngine {
         unsynced_writes.disable_wal(true);
         let store = Store {
             db: RocksInstance::over(db, options.spaces),
+            disk: disk::DiskMonitor::new(options.disk_scheduler.clone()),
             options,
             cache,
             pages,
             empty: EmptyRanges::default(),
-            live_reads: ReadOptions::default(),
+            live_reads: read::LookupOptions::new(ReadOptions::default),
             durable_reads,
             unsynced_writes,
             maintenance: Mutex::new(BlobCollection::new()),

@@ -6,11 +6,13 @@
 //!
 //! The drawback is that the shared iterator runs past the end of a range to the next live key,
 //! possibly over many tombstones. If it skips too many, or if a range is long, the scan reads the
-//! rest of that range with a dedicated iterator.
+//! rest of that range with a dedicated iterator. The same happens when it misses the block cache.
 
 use super::Store;
-use super::errors::{skipped_too_many, to_engine_error};
+use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
+use super::read::cache_only_options;
 use super::tombstone_scan::SKIPPED_MAX;
+use crate::cold_reads::{CacheMiss, Prefetcher, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::{Bound, RangeBounds};
@@ -18,6 +20,9 @@ use std::ops::{Bound, RangeBounds};
 /// After the shared iterator has read this many entries of one range, a dedicated iterator reads
 /// the rest of that range.
 const SHORT_RANGE: usize = 256;
+
+/// On a slow disk, the first entries of up to this many ranges are loaded in parallel.
+const PREFETCHED_MAX: usize = 128;
 
 /// Callback that scans one range with a dedicated iterator.
 pub(super) type SingleRangeScanner<'s> =
@@ -59,13 +64,23 @@ impl Store {
             Bound::Unbounded => {}
         }
         reads.set_max_skippable_internal_keys(SKIPPED_MAX);
-        let mut entries = self.db.raw_iterator_cf_opt(family, reads);
+        let mut entries = self.db.raw_iterator_cf_opt(family, cache_only_options(reads));
         let mut last_key = Vec::new();
-        for range in ranges {
+        let mut prefetched_to = 0;
+        for (position, &range) in ranges.iter().enumerate() {
             match walk(&mut entries, (range, direction), &mut last_key, visit)? {
                 RangeEnd::Passed => {}
                 RangeEnd::Last => return Ok(()),
                 RangeEnd::Within(count) => {
+                    if count < SHORT_RANGE && position >= prefetched_to && self.disk.is_slow() {
+                        prefetched_to = position + PREFETCHED_MAX;
+                        let miss =
+                            |it: &&KeyRange<'_>| CacheMiss::of_range(space, **it, direction, false);
+                        let ahead = ranges.iter().skip(position).take(PREFETCHED_MAX);
+                        let misses: Vec<CacheMiss> = ahead.map(miss).collect();
+                        check_may_wait(&misses)?;
+                        self.load(&misses);
+                    }
                     let last = (count > 0).then_some(last_key.as_slice());
                     let mut has_stopped = false;
                     scan_single(remaining_range(*range, last, direction), &mut |key, value| {
@@ -106,7 +121,9 @@ fn walk(
             // An iterator also becomes invalid on error, so check its status.
             return match entries.status() {
                 Ok(()) => Ok(RangeEnd::Last),
-                Err(error) if skipped_too_many(&error) => Ok(RangeEnd::Within(count)),
+                Err(error) if skipped_too_many(&error) || is_cache_miss(&error) => {
+                    Ok(RangeEnd::Within(count))
+                }
                 Err(error) => Err(to_engine_error(error)),
             };
         };
@@ -152,7 +169,7 @@ fn seek(
 }
 
 /// Returns the part of `range` after the last visited key, or all of it if no key was visited.
-fn remaining_range<'r>(
+pub(super) fn remaining_range<'r>(
     range: KeyRange<'r>,
     last: Option<&'r [u8]>,
     direction: Direction,

@@ -1,8 +1,9 @@
 //! Caller-configurable RocksDB options. Fixed settings are in `tuning`.
 
-use crate::{EngineError, EngineResult};
+use crate::{DiskScheduler, EngineError, EngineResult};
 use rocksdb::Env;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Bounds of the total memtable size. Larger memtables reduce flush and compaction work, but
 /// lengthen log replay after a crash (about 100 MB/s).
@@ -39,6 +40,8 @@ pub struct RocksOptions {
     pub background_jobs: i32,
     /// If set, all files are kept in memory instead of on disk.
     pub memory_files: Option<MemoryFileSystem>,
+    /// Runs the reads that wait for a slow disk. If `None`, every read simply blocks its thread.
+    pub disk_scheduler: Option<Arc<dyn DiskScheduler>>,
 }
 
 impl RocksOptions {
@@ -56,6 +59,7 @@ impl RocksOptions {
             open_files_max: 1000,
             background_jobs: background_jobs(),
             memory_files: None,
+            disk_scheduler: None,
         }
     }
 

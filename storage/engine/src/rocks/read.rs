@@ -2,14 +2,17 @@
 //!
 //! Both use the same functions with different read options; snapshot reads may also be served from
 //! the scan cache. Values are passed to the caller without copying.
+//!
+//! Every read first tries the block cache alone. `disk` decides how to wait after a miss.
 
-use super::errors::to_engine_error;
+use super::errors::{is_cache_miss, to_engine_error};
 use super::multi_range_scan::SingleRangeScanner;
 use super::scan_cache::{PageLookup, PageLookupResult};
 use super::{RocksEngine, Store};
+use crate::cold_reads::{CacheMiss, Prefetcher, cache_only, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
-use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
-use std::sync::Arc;
+use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, ReadTier, SnapshotWithThreadMode};
+use std::sync::{Arc, OnceLock};
 
 /// Keys per `MultiGet` call: enough for RocksDB to read blocks in parallel, few enough that the
 /// pinned blocks are a small part of the cache.
@@ -17,9 +20,27 @@ const MULTI_GET_BATCH_SIZE: usize = 128;
 
 pub(super) type RocksSnapshot<'a> = SnapshotWithThreadMode<'a, DB>;
 
+/// The options for point lookups in one state of the store.
+pub(super) struct LookupOptions {
+    cache_only: ReadOptions,
+    with_disk: ReadOptions,
+}
+
+impl LookupOptions {
+    pub(super) fn new(options: impl Fn() -> ReadOptions) -> LookupOptions {
+        LookupOptions { cache_only: cache_only_options(options()), with_disk: options() }
+    }
+}
+
+pub(super) fn cache_only_options(mut reads: ReadOptions) -> ReadOptions {
+    reads.set_read_tier(ReadTier::BlockCache);
+    reads
+}
+
 struct SnapshotHandle<'a> {
     snapshot: RocksSnapshot<'a>,
-    reads: ReadOptions,
+    /// Created on first use, because many snapshots are only scanned.
+    reads: OnceLock<LookupOptions>,
 }
 
 self_cell::self_cell!(
@@ -33,11 +54,9 @@ self_cell::self_cell!(
 
 impl Snapshot {
     pub(super) fn take(store: Arc<Store>) -> Snapshot {
-        Snapshot::new(store, |store| {
-            let snapshot = store.db.snapshot();
-            let mut reads = ReadOptions::default();
-            reads.set_snapshot(&snapshot);
-            SnapshotHandle { snapshot, reads }
+        Snapshot::new(store, |store| SnapshotHandle {
+            snapshot: store.db.snapshot(),
+            reads: OnceLock::new(),
         })
     }
 
@@ -48,6 +67,10 @@ impl Snapshot {
         reads
     }
 
+    fn lookup_options(&self) -> &LookupOptions {
+        self.borrow_dependent().reads.get_or_init(|| LookupOptions::new(|| self.scan_options()))
+    }
+
     /// Looks up keys in the scan cache and queries RocksDB only for the misses.
     fn get_many_with_pages(
         &self,
@@ -56,9 +79,7 @@ impl Snapshot {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        let (store, SnapshotHandle { snapshot, reads }) =
-            (self.borrow_owner(), self.borrow_dependent());
-        let family = store.family(space)?;
+        let (store, reads) = (self.borrow_owner(), self.lookup_options());
         for (keys, first) in
             keys.chunks(MULTI_GET_BATCH_SIZE).zip((0..).step_by(MULTI_GET_BATCH_SIZE))
         {
@@ -67,16 +88,18 @@ impl Snapshot {
             let unknown =
                 keys.iter().zip(&answers).filter(|(_, it)| matches!(it, PageLookupResult::Unknown));
             let missed: Vec<&[u8]> = unknown.map(|(key, _)| *key).collect();
-            let mut stored = store.multi_get(family, &missed, reads).into_iter();
+            let mut stored = store.look_up_batch(reads, space, &missed)?.into_iter();
             for (answer, position) in answers.into_iter().zip(first..) {
                 if let PageLookupResult::Known(value) = answer {
                     visit(position, value);
                 } else if let Some(value) = stored.next() {
-                    visit(position, value.map_err(to_engine_error)?.as_deref());
+                    visit(position, value.as_deref());
                 }
             }
             lookup.record_misses(&missed, &|range, direction, visit| {
-                store.scan(snapshot, space, range, direction, visit)
+                // Building a page is optional, so it does not wait for a slow disk.
+                let snapshot = &self.borrow_dependent().snapshot;
+                cache_only(|| store.scan(snapshot, space, range, direction, visit)).0
             });
         }
         Ok(())
@@ -86,33 +109,85 @@ impl Snapshot {
 impl Store {
     fn get_with(
         &self,
-        reads: &ReadOptions,
+        reads: &LookupOptions,
         space: Space,
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        let stored = self.db.get_pinned_cf_opt(self.family(space)?, key, reads);
-        let Some(value) = stored.map_err(to_engine_error)? else { return Ok(false) };
+        let Some(value) = self.look_up(reads, space, key)? else { return Ok(false) };
         visit(&value);
         Ok(true)
     }
 
     fn get_many(
         &self,
-        reads: &ReadOptions,
+        reads: &LookupOptions,
         space: Space,
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        let family = self.family(space)?;
+        self.family(space)?;
         let mut position = 0;
         for keys in keys.chunks(MULTI_GET_BATCH_SIZE) {
-            for value in self.multi_get(family, keys, reads) {
-                visit(position, value.map_err(to_engine_error)?.as_deref());
+            for value in self.look_up_batch(reads, space, keys)? {
+                visit(position, value.as_deref());
                 position += 1;
             }
         }
         Ok(())
+    }
+
+    fn look_up(
+        &self,
+        reads: &LookupOptions,
+        space: Space,
+        key: &[u8],
+    ) -> EngineResult<Option<DBPinnableSlice<'_>>> {
+        let family = self.family(space)?;
+        let cached = self.db.get_pinned_cf_opt(family, key, &reads.cache_only);
+        if !cached.as_ref().is_err_and(is_cache_miss) {
+            return cached.map_err(to_engine_error);
+        }
+        let read =
+            || self.disk.measure(|| self.db.get_pinned_cf_opt(family, key, &reads.with_disk));
+        if !self.disk.is_slow() {
+            return read().map_err(to_engine_error);
+        }
+        check_may_wait(&[CacheMiss::Key(space, key.to_vec())])?;
+        self.disk.wait(read).map_err(to_engine_error)
+    }
+
+    /// Returns the values of `keys`, in order. Several keys need the options of a snapshot.
+    ///
+    /// RocksDB's `MultiGet` reads data blocks from disk even with cache-only options, so it can
+    /// neither detect nor avoid a wait. One key of each batch is looked up alone, as a sample.
+    fn look_up_batch(
+        &self,
+        reads: &LookupOptions,
+        space: Space,
+        keys: &[&[u8]],
+    ) -> EngineResult<Vec<Option<DBPinnableSlice<'_>>>> {
+        let Some((last, others)) = keys.split_last() else { return Ok(Vec::new()) };
+        if !self.disk.needs_prefetching() {
+            let sample = self.look_up(reads, space, last)?;
+            if !self.disk.needs_prefetching() {
+                let found = self.multi_get(self.family(space)?, others, &reads.with_disk);
+                let mut values = Vec::with_capacity(keys.len());
+                for value in found {
+                    values.push(value.map_err(to_engine_error)?);
+                }
+                values.push(sample);
+                return Ok(values);
+            }
+        }
+        let (cached, misses): (Vec<_>, _) =
+            cache_only(|| keys.iter().map(|key| self.look_up(reads, space, key).ok()).collect());
+        check_may_wait(&misses)?;
+        self.load(&misses);
+        let values = cached.into_iter().zip(keys);
+        values
+            .map(|(cached, key)| cached.map_or_else(|| self.look_up(reads, space, key), Ok))
+            .collect()
     }
 
     /// Runs a `MultiGet` and returns the values in request order. Keys are sorted here because
@@ -164,8 +239,8 @@ impl Read for RocksEngine {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        // Use a snapshot, so that all chunks of the lookup see the same state.
-        if keys.len() > MULTI_GET_BATCH_SIZE {
+        // Use a snapshot, so that all parts of the lookup see the same state.
+        if keys.len() > 1 {
             return Snapshot::take(Arc::clone(&self.store)).get_many(space, keys, visit);
         }
         self.store.get_many(&self.store.live_reads, space, keys, visit)
@@ -197,6 +272,10 @@ impl Read for RocksEngine {
     ) -> EngineResult<()> {
         self.store.scan(&self.store.db.snapshot(), space, range, direction, visit)
     }
+
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.store.prefetcher()
+    }
 }
 
 impl Read for Snapshot {
@@ -206,7 +285,11 @@ impl Read for Snapshot {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        self.borrow_owner().get_with(&self.borrow_dependent().reads, space, key, visit)
+        self.borrow_owner().get_with(self.lookup_options(), space, key, visit)
+    }
+
+    fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.borrow_owner().prefetcher()
     }
 
     fn get_many(
@@ -215,12 +298,11 @@ impl Read for Snapshot {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        let (store, SnapshotHandle { snapshot, reads }) =
-            (self.borrow_owner(), self.borrow_dependent());
-        let now = snapshot.sequence_number();
+        let store = self.borrow_owner();
+        let now = self.borrow_dependent().snapshot.sequence_number();
         match keys.first().and_then(|key| store.pages.lookup(space, key, now)) {
             Some(lookup) => self.get_many_with_pages(&lookup, space, keys, visit),
-            None => store.get_many(reads, space, keys, visit),
+            None => store.get_many(self.lookup_options(), space, keys, visit),
         }
     }
 

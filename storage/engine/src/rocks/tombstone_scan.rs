@@ -4,14 +4,18 @@
 //! tombstone until a compaction removes it, so each scan would be slower than the last. An iterator
 //! therefore gives up after a few tombstones. The scan then reads only the parts of its range that
 //! `empty_ranges` does not know to be empty, and records the runs that it finds there.
+//!
+//! An iterator also gives up when it misses the block cache, so that the scan can wait for the disk.
 
 #[cfg(test)]
 mod tests;
 
 use super::Store;
 use super::empty_ranges::KeyInterval;
-use super::errors::{skipped_too_many, to_engine_error};
-use super::read::{RocksSnapshot, successor};
+use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
+use super::multi_range_scan::remaining_range;
+use super::read::{RocksSnapshot, cache_only_options, successor};
+use crate::cold_reads::{CacheMiss, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::Bound;
@@ -33,6 +37,8 @@ enum PassEnd {
     Exhausted,
     /// The iterator reached its limit of skipped entries.
     Interrupted,
+    /// A cache-only iterator needs the disk.
+    Missed,
 }
 
 impl Store {
@@ -49,10 +55,13 @@ impl Store {
         }
         let scan = (space, direction);
         let mut pass = |range: KeyRange<'_>, limit| {
-            let mut reads = ReadOptions::default();
-            reads.set_snapshot(snapshot);
-            reads.set_max_skippable_internal_keys(limit);
-            visit_all(self.iterator(reads, scan, range)?, direction, visit)
+            let options = || {
+                let mut reads = ReadOptions::default();
+                reads.set_snapshot(snapshot);
+                reads.set_max_skippable_internal_keys(limit);
+                reads
+            };
+            self.pass(options, scan, range, visit)
         };
         // Only copies of a whole key space have no upper bound.
         let Some(to) = upper_key(range) else { return pass(range, NO_LIMIT).map(|_| ()) };
@@ -71,7 +80,7 @@ impl Store {
                 // Close the hole that a key left between two empty ranges.
                 PassEnd::Exhausted if last.is_none() && !rest.is_empty() => self.probe(scan, &part),
                 PassEnd::Exhausted => {}
-                PassEnd::Interrupted => {
+                PassEnd::Interrupted | PassEnd::Missed => {
                     last.iter().for_each(|last| part.start_after(last, direction));
                     self.probe(scan, &part);
                     limit = limit.saturating_mul(LIMIT_GROWTH);
@@ -84,11 +93,58 @@ impl Store {
         }
     }
 
+    /// Like [`visit_all`], but continues with a new iterator after each cache miss, so it never
+    /// returns [`PassEnd::Missed`]. The options must name a snapshot.
+    fn pass(
+        &self,
+        options: impl Fn() -> ReadOptions,
+        scan @ (space, direction): (Space, Direction),
+        range: KeyRange<'_>,
+        visit: &mut EntryVisitor<'_>,
+    ) -> EngineResult<(PassEnd, Option<Vec<u8>>)> {
+        let mut entries = self.iterator(cache_only_options(options()), scan, range)?;
+        let (mut last, mut has_loaded) = (None, false);
+        loop {
+            let (end, reached) = visit_all(entries, direction, visit)?;
+            let has_advanced = reached.is_some();
+            last = reached.or(last);
+            if end != PassEnd::Missed {
+                return Ok((end, last));
+            }
+            let rest = remaining_range(range, last.as_deref(), direction);
+            if rest.is_empty() {
+                return Ok((PassEnd::Exhausted, last));
+            }
+            let with_disk = || self.disk.measure(|| self.iterator(options(), scan, rest));
+            if !self.disk.is_slow() {
+                entries = with_disk()?;
+                continue;
+            }
+            let miss = CacheMiss::of_range(space, rest, direction, has_advanced);
+            check_may_wait(std::slice::from_ref(&miss))?;
+            entries = if has_loaded && !has_advanced {
+                // The cache did not keep the loaded data, so read the rest directly.
+                self.disk.wait(with_disk)?
+            } else {
+                // Only load the data during the wait, because the visitor needs a CPU.
+                self.disk.wait(|| self.load_one(options(), &miss));
+                self.iterator(cache_only_options(options()), scan, rest)?
+            };
+            has_loaded = true;
+        }
+    }
+
     /// Finds the first live key of `keys` in the current state, and records the range before it as
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
+        let may_block = self.disk.needs_prefetching();
+        let miss = || [CacheMiss::of_range(scan.0, keys.as_range(), scan.1, false)];
+        if may_block && check_may_wait(&miss()).is_err() {
+            return;
+        }
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let entries = self.iterator(ReadOptions::default(), scan, keys.as_range());
+        let seek = || self.iterator(ReadOptions::default(), scan, keys.as_range());
+        let entries = if may_block { self.disk.wait(seek) } else { seek() };
         let entries = entries.ok().filter(|entries| entries.status().is_ok());
         // The iterator's state is no newer than this.
         let since = self.db.latest_sequence_number();
@@ -96,7 +152,7 @@ impl Store {
     }
 
     /// Returns an iterator that is positioned at the first entry of `range`, in scan order.
-    fn iterator(
+    pub(super) fn iterator(
         &self,
         mut reads: ReadOptions,
         (space, direction): (Space, Direction),
@@ -140,6 +196,7 @@ fn visit_all(
     match entries.status() {
         Ok(()) => Ok((PassEnd::Exhausted, last)),
         Err(error) if skipped_too_many(&error) => Ok((PassEnd::Interrupted, last)),
+        Err(error) if is_cache_miss(&error) => Ok((PassEnd::Missed, last)),
         Err(error) => Err(to_engine_error(error)),
     }
 }

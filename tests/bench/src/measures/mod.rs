@@ -11,6 +11,7 @@ mod idle_streams;
 mod long_runs;
 mod memory;
 mod named_snapshots;
+mod slow_disk;
 mod start;
 mod test_servers;
 mod time_series;
@@ -33,6 +34,7 @@ pub(crate) static ALL: &[&Measure] = &[
     &named_snapshots::NAMED_SNAPSHOT_TIMES,
     &growth::SIZE_GROWTH,
     &disk::DISK_PER_DOCUMENT,
+    &slow_disk::SLOW_DISK,
     &time_series::DISK_PER_MEASUREMENT,
 ];
 

@@ -3,11 +3,11 @@
 use super::index_entries::stored_keys;
 use super::{Step, mismatch};
 use crate::catalog::{Collection, IndexState};
-use crate::effect::{PriorRow, has_same_id};
+use crate::effect::{Effect, PriorRow, UpdatedRow, has_same_id};
 use crate::engine_keys::space;
 use crate::index::KeyGenerator;
 use crate::row::Row;
-use crate::{CollectionId, IndexId};
+use crate::{CollectionId, IndexId, ReadView};
 use quire_bson::{DocBuf, difference};
 use quire_engine::{Batch, BatchOperation, EngineError};
 use quire_keys::{Key, KeySpace};
@@ -211,6 +211,27 @@ impl Step<'_> {
             ))),
             current_row => Ok(current_row),
         }
+    }
+}
+
+/// Reads the stored rows that applying `effect` reads, for prefetching. Ignores the results.
+pub(in crate::machine) fn read_rows(view: &ReadView, effect: &Effect) {
+    let Some(collection) = effect.collection().and_then(|id| view.catalog().collection(id)) else {
+        return;
+    };
+    let read = |row_key: &[u8]| drop(view.get_row(collection.id, row_key, &mut |_| ()));
+    match effect {
+        Effect::UpdateRow { row_key, row: UpdatedRow::Patched { .. }, .. }
+        | Effect::ReplaceRow { row_key, before: None, .. }
+        | Effect::DeleteRow { row_key, before: None, .. } => read(row_key),
+        Effect::UpdateRow { row_key, .. }
+        | Effect::ReplaceRow { row_key, .. }
+        | Effect::DeleteRow { row_key, .. }
+            if has_secondary_entries(collection) =>
+        {
+            read(row_key);
+        }
+        _ => {}
     }
 }
 

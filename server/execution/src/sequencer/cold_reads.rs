@@ -1,0 +1,50 @@
+//! Keeps reads that wait for a slow disk out of the sequencer's lock.
+//!
+//! Writers prefetch the data that validation reads. If validation still misses the cache, as when
+//! it evicts the oldest rows of a capped collection, the writer releases the lock, loads the data
+//! and tries again.
+
+use super::{CommitGate, ProposalPace, Sequenced, Sequencer};
+use crate::concurrency::{BatchRejection, WriteBatch};
+use quire_documents::{ReadView, cache_only};
+
+/// After this many attempts a writer reads under the lock, so that it finishes even if the cache
+/// does not keep its data.
+const CACHE_ONLY_ATTEMPTS: usize = 4;
+
+/// Runs `attempt` without letting it wait for the disk, and repeats it after loading its cache
+/// misses. A failed attempt must have no effect. Returns `None` if the disk is fast or every attempt
+/// missed the cache; the caller must then run the operation normally.
+pub(super) fn try_from_cache<T, E>(
+    live: &ReadView,
+    mut attempt: impl FnMut() -> Result<T, E>,
+) -> Option<Result<T, E>> {
+    for _ in 0..CACHE_ONLY_ATTEMPTS {
+        let prefetcher = live.prefetcher()?;
+        let (result, misses) = cache_only(&mut attempt);
+        if result.is_ok() || misses.is_empty() {
+            return Some(result);
+        }
+        prefetcher.load(&misses);
+    }
+    None
+}
+
+impl Sequencer {
+    /// Validates and proposes a batch, without waiting for a slow disk under the lock.
+    pub(super) fn propose_from_cache(
+        &self,
+        live: &ReadView,
+        batch: WriteBatch<'_, '_>,
+        gate: Option<&dyn CommitGate>,
+        pace: ProposalPace,
+    ) -> Result<Sequenced, BatchRejection> {
+        // Validation consumes the changes, so each attempt needs a copy.
+        let attempt = || {
+            let (mut writes, record) = (batch.writes.to_vec(), batch.record.clone());
+            let copy = WriteBatch { writes: &mut writes, mode: batch.mode, record };
+            self.propose_batch(copy, gate, pace)
+        };
+        try_from_cache(live, attempt).unwrap_or_else(|| self.propose_batch(batch, gate, pace))
+    }
+}

@@ -1,0 +1,42 @@
+//! Finds the cold reads that applying log entries would wait for, so that another thread can do
+//! them first, in parallel.
+
+use super::Documents;
+use super::step::read_rows;
+use crate::ReadView;
+use crate::effect::{Effect, Effects};
+use quire_engine::cache_only;
+use quire_log::{Entry, EntryKind, PrefetchJob};
+
+impl Documents {
+    /// Returns a job that loads the stored data that `entries` change, or `None` if applying them
+    /// will not wait for a slow disk.
+    pub(super) fn prefetch_job(&self, entries: &[Entry]) -> Option<PrefetchJob> {
+        self.engine.prefetcher()?;
+        // An entry that cannot be decoded is reported when it is applied.
+        let effects: Vec<Effect> = entries
+            .iter()
+            .filter(|entry| entry.kind == EntryKind::Effects)
+            .filter_map(|entry| Effects::decode(&entry.payload).ok())
+            .flat_map(|content| content.effects)
+            .collect();
+        let view = self.live();
+        let ((), misses) = cache_only(|| read_inputs(&view, &effects));
+        if misses.is_empty() {
+            return None;
+        }
+        Some(Box::new(move || view.prefetch(|| read_inputs(&view, &effects))))
+    }
+}
+
+/// Reads the rows and session records that applying `effects` reads, and ignores the results.
+fn read_inputs(view: &ReadView, effects: &[Effect]) {
+    for effect in effects {
+        if let Effect::RecordStatements { session, .. } | Effect::RemoveSession { session, .. } =
+            effect
+        {
+            let _ = view.session_header(session);
+        }
+        read_rows(view, effect);
+    }
+}

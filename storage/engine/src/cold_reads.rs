@@ -1,0 +1,132 @@
+//! Cold reads: reads that miss the engine's caches and wait for a slow disk.
+//!
+//! The engine runs such a read inside its [`DiskScheduler`], so that it delays no other client.
+//! Two further tools work through any stack of readers:
+//!
+//! - [`cache_only`] makes cold reads fail instead of waiting, for callers that hold a lock.
+//! - [`prefetch`] runs reads in that mode and loads all their misses in parallel.
+//!
+//! While the disk is fast, a cache miss is an ordinary read and neither has any effect. See
+//! `docs/src/design/0011-disk-waits.md`.
+
+use crate::{Direction, EngineError, EngineResult, KeyRange, Read, Space};
+use std::cell::RefCell;
+use std::ops::Bound;
+
+/// Limit on the rounds of one prefetch. A read reveals one miss per round, and a read through
+/// copy-on-write layers can miss once per layer.
+const PREFETCH_ROUNDS: usize = 3;
+
+/// The process's hooks around reads from disk.
+pub trait DiskScheduler: Send + Sync {
+    /// Calls `read` exactly once, on this thread. It is expected to block on the disk.
+    fn wait(&self, read: &mut dyn FnMut());
+
+    /// Called after each cache miss, before the disk is read. Tests use it to slow the disk down.
+    fn before_read(&self) {}
+}
+
+/// Loads data into an engine's cache.
+pub trait Prefetcher {
+    /// Reads the data in parallel and waits for it. Errors are left for the real read to report.
+    fn load(&self, misses: &[CacheMiss]);
+}
+
+/// A read that the cache could not answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CacheMiss {
+    Key(Space, Vec<u8>),
+    Range {
+        space: Space,
+        bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
+        direction: Direction,
+        /// True if the scan has already returned entries, so it is likely to read further blocks.
+        is_sequential: bool,
+    },
+}
+
+impl CacheMiss {
+    /// Returns the key of a point lookup.
+    pub fn key(&self) -> Option<&[u8]> {
+        match self {
+            CacheMiss::Key(_, key) => Some(key),
+            CacheMiss::Range { .. } => None,
+        }
+    }
+
+    pub fn of_range(
+        space: Space,
+        range: KeyRange<'_>,
+        direction: Direction,
+        is_sequential: bool,
+    ) -> CacheMiss {
+        let bounds = (range.lower.map(<[u8]>::to_vec), range.upper.map(<[u8]>::to_vec));
+        CacheMiss::Range { space, bounds, direction, is_sequential }
+    }
+}
+
+thread_local! {
+    /// The misses of the innermost [`cache_only`] call on this thread.
+    static MISSES: RefCell<Option<Vec<CacheMiss>>> = const { RefCell::new(None) };
+}
+
+/// Restores the enclosing [`cache_only`] scope when dropped.
+struct OuterScope(Option<Vec<CacheMiss>>);
+
+impl Drop for OuterScope {
+    fn drop(&mut self) {
+        MISSES.set(self.0.take());
+    }
+}
+
+/// Runs `reads` so that each read that would wait for a slow disk fails instead. Returns the result
+/// and the reads that failed for this reason.
+pub fn cache_only<T>(reads: impl FnOnce() -> T) -> (T, Vec<CacheMiss>) {
+    let _outer = OuterScope(MISSES.replace(Some(Vec::new())));
+    let result = reads();
+    (result, MISSES.take().unwrap_or_default())
+}
+
+/// Called by an engine before it waits for `misses`. Inside [`cache_only`], records them and fails
+/// if there are any.
+pub fn check_may_wait(misses: &[CacheMiss]) -> EngineResult<()> {
+    MISSES.with_borrow_mut(|scope| match scope {
+        Some(recorded) if !misses.is_empty() => {
+            recorded.extend_from_slice(misses);
+            Err(EngineError::Io("a cache-only read missed the cache".to_owned()))
+        }
+        _ => Ok(()),
+    })
+}
+
+/// Loads the data that `reads` needs in parallel, if the disk under `reader` is slow. `reads` may
+/// run several times or not at all, and must continue after a failed read.
+pub fn prefetch(reader: &dyn Read, reads: impl Fn()) {
+    let Some(prefetcher) = reader.prefetcher() else { return };
+    if MISSES.with_borrow(Option::is_some) {
+        return;
+    }
+    for _ in 0..PREFETCH_ROUNDS {
+        let ((), misses) = cache_only(&reads);
+        if misses.is_empty() {
+            return;
+        }
+        prefetcher.load(&misses);
+    }
+}
+
+/// Implements [`Read::get_many`] with one lookup per key, after prefetching all of them.
+pub fn get_each(
+    reader: &dyn Read,
+    space: Space,
+    keys: &[&[u8]],
+    visit: &mut dyn FnMut(usize, Option<&[u8]>),
+) -> EngineResult<()> {
+    prefetch(reader, || keys.iter().for_each(|key| drop(reader.get_with(space, key, &mut |_| ()))));
+    for (position, key) in keys.iter().enumerate() {
+        if !reader.get_with(space, key, &mut |value| visit(position, Some(value)))? {
+            visit(position, None);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,212 @@
+//! Reads after a block cache miss: measures the disk's latency, and loads misses in parallel.
+//!
+//! A miss that the operating system's page cache serves costs less than a thread handoff, so misses
+//! are treated as waits only while recent ones were slow.
+
+use super::Store;
+use super::errors::is_cache_miss;
+use super::read::cache_only_options;
+use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher};
+use crate::{Direction, KeyRange};
+use rocksdb::ReadOptions;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The disk is slow if the average miss takes this long: several times a thread handoff.
+const SLOW_MICROS: u64 = 200;
+
+/// Longer reads count as this long, so that the average recovers quickly from an outlier.
+const SAMPLE_MICROS_MAX: u64 = 4_000;
+
+/// The weight of a new sample in the moving average is one over this number.
+const AVERAGE_OVER: u64 = 8;
+
+/// Prefetching costs extra lookups, so it stops this long after the last miss.
+const PREFETCH_FOR: Duration = Duration::from_secs(5);
+
+/// How much a sequential scan loads per wait.
+const READAHEAD_BYTES: usize = 256 << 10;
+
+/// The number of reads in the first round of a parallel load.
+const FIRST_ROUND_READS: usize = 16;
+
+/// Limits on the helper threads of one parallel load, and of the whole store.
+const LOAD_THREADS_MAX: usize = 64;
+const STORE_THREADS_MAX: usize = 256;
+
+/// Tracks the latency of cache misses. Without a scheduler, the disk never counts as slow.
+pub(super) struct DiskMonitor {
+    scheduler: Option<Arc<dyn DiskScheduler>>,
+    average_micros: AtomicU64,
+    opened: Instant,
+    /// When the last miss ended, in microseconds since `opened`.
+    last_miss_micros: AtomicU64,
+    waiting: AtomicUsize,
+    helper_threads: AtomicUsize,
+}
+
+fn micros(duration: Duration) -> u64 {
+    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+impl DiskMonitor {
+    pub(super) fn new(scheduler: Option<Arc<dyn DiskScheduler>>) -> DiskMonitor {
+        DiskMonitor {
+            scheduler,
+            average_micros: AtomicU64::new(0),
+            opened: Instant::now(),
+            last_miss_micros: AtomicU64::new(0),
+            waiting: AtomicUsize::new(0),
+            helper_threads: AtomicUsize::new(0),
+        }
+    }
+
+    pub(super) fn is_slow(&self) -> bool {
+        self.average_micros.load(Relaxed) >= SLOW_MICROS
+    }
+
+    /// Returns whether the disk is slow and reads currently miss the cache.
+    pub(super) fn needs_prefetching(&self) -> bool {
+        let idle =
+            || micros(self.opened.elapsed()).saturating_sub(self.last_miss_micros.load(Relaxed));
+        self.is_slow() && (self.waiting.load(Relaxed) > 0 || idle() < micros(PREFETCH_FOR))
+    }
+
+    /// Runs one read that has missed the cache, and records its duration.
+    pub(super) fn measure<T>(&self, read: impl FnOnce() -> T) -> T {
+        let Some(scheduler) = &self.scheduler else { return read() };
+        let started = Instant::now();
+        scheduler.before_read();
+        let result = read();
+        let ended = Instant::now();
+        let sample = micros(ended - started).min(SAMPLE_MICROS_MAX);
+        // Concurrent updates may lose a sample, which does no harm.
+        let average = self.average_micros.load(Relaxed);
+        self.average_micros.store((average * (AVERAGE_OVER - 1) + sample) / AVERAGE_OVER, Relaxed);
+        self.last_miss_micros.store(micros(ended - self.opened), Relaxed);
+        result
+    }
+
+    /// Runs reads that are expected to block, inside the scheduler.
+    pub(super) fn wait<T>(&self, mut read: impl FnMut() -> T) -> T {
+        let mut result = None;
+        if let Some(scheduler) = &self.scheduler {
+            self.waiting.fetch_add(1, Relaxed);
+            scheduler.wait(&mut || result = Some(read()));
+            self.waiting.fetch_sub(1, Relaxed);
+        }
+        result.unwrap_or_else(read)
+    }
+
+    /// Calls `read` for each item, on this thread and as many helper threads as are available.
+    /// Starting a thread takes a fraction of a slow read, so the threads are not pooled.
+    fn in_parallel<T: Sync>(&self, items: &[T], read: impl Fn(&T) + Sync) {
+        let next = AtomicUsize::new(0);
+        let work = || {
+            while let Some(item) = items.get(next.fetch_add(1, Relaxed)) {
+                read(item);
+            }
+        };
+        let mut reserved = 0;
+        thread::scope(|scope| {
+            while reserved + 1 < items.len().min(LOAD_THREADS_MAX)
+                && next.load(Relaxed) < items.len()
+            {
+                reserved += 1;
+                let helper = thread::Builder::new().name("disk-read".to_owned());
+                if self.helper_threads.fetch_add(1, Relaxed) >= STORE_THREADS_MAX
+                    || helper.spawn_scoped(scope, work).is_err()
+                {
+                    break;
+                }
+            }
+            work();
+        });
+        self.helper_threads.fetch_sub(reserved, Relaxed);
+    }
+}
+
+impl Store {
+    /// Loads the misses into the block cache. The caller must be inside [`DiskMonitor::wait`].
+    ///
+    /// Neighbouring keys often share a block, and RocksDB does not merge concurrent reads of one
+    /// block. A first round therefore loads an evenly spaced sample, and a second one the misses
+    /// that remain.
+    pub(super) fn load_in_parallel(&self, misses: &[CacheMiss]) {
+        let load = |miss: &&CacheMiss| self.load_one(ReadOptions::default(), miss);
+        let mut cold: Vec<&CacheMiss> = misses.iter().filter(|it| !self.is_cached(it)).collect();
+        if cold.len() > FIRST_ROUND_READS {
+            cold.sort_by_key(|miss| miss.key());
+            let stride = cold.len().div_ceil(FIRST_ROUND_READS);
+            let sample: Vec<&CacheMiss> = cold.iter().copied().step_by(stride).collect();
+            self.disk.in_parallel(&sample, load);
+            cold.retain(|miss| !self.is_cached(miss));
+        }
+        self.disk.in_parallel(&cold, load);
+    }
+
+    fn is_cached(&self, miss: &CacheMiss) -> bool {
+        !self
+            .touch(cache_only_options(ReadOptions::default()), miss, 0)
+            .is_err_and(|error| is_cache_miss(&error))
+    }
+
+    /// Loads one miss into the block cache. Errors are left for the real read to report.
+    pub(super) fn load_one(&self, mut reads: ReadOptions, miss: &CacheMiss) {
+        let bytes = match miss {
+            // RocksDB has no readahead for backward scans.
+            CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
+                reads.set_readahead_size(READAHEAD_BYTES);
+                READAHEAD_BYTES
+            }
+            CacheMiss::Range { .. } | CacheMiss::Key(..) => 0,
+        };
+        let _ = self.disk.measure(|| self.touch(reads, miss, bytes));
+    }
+
+    /// Reads a key, or the first entry of a range and about `bytes` more, and discards the data.
+    fn touch(
+        &self,
+        reads: ReadOptions,
+        miss: &CacheMiss,
+        mut bytes: usize,
+    ) -> Result<(), rocksdb::Error> {
+        let (CacheMiss::Key(space, _) | CacheMiss::Range { space, .. }) = miss;
+        let Ok(family) = self.family(*space) else { return Ok(()) };
+        match miss {
+            CacheMiss::Key(_, key) => self.db.get_pinned_cf_opt(family, key, &reads).map(drop),
+            CacheMiss::Range { bounds: (lower, upper), direction, .. } => {
+                let (lower, upper) = (lower.as_ref(), upper.as_ref());
+                let range =
+                    KeyRange { lower: lower.map(Vec::as_slice), upper: upper.map(Vec::as_slice) };
+                let Ok(mut entries) = self.iterator(reads, (*space, *direction), range) else {
+                    return Ok(());
+                };
+                while let Some((key, value)) = entries.item()
+                    && let Some(left) = bytes.checked_sub(key.len() + value.len() + 1)
+                {
+                    bytes = left;
+                    entries.next();
+                }
+                entries.status()
+            }
+        }
+    }
+
+    pub(super) fn prefetcher(&self) -> Option<&dyn Prefetcher> {
+        self.disk.needs_prefetching().then_some(self)
+    }
+}
+
+impl Prefetcher for Store {
+    fn load(&self, misses: &[CacheMiss]) {
+        if !misses.iter().all(|miss| self.is_cached(miss)) {
+            self.disk.wait(|| self.load_in_parallel(misses));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

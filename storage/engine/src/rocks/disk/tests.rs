@@ -1,0 +1,183 @@
+//! Tests of reads that miss the block cache, on a fast and on a slow disk.
+
+use super::{SAMPLE_MICROS_MAX, SLOW_MICROS};
+use crate::{
+    Batch, Direction, DiskScheduler, Durability, Engine, KeyRange, Overlay, Read, RocksEngine,
+    RocksOptions, Space, cache_only,
+};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+const ROWS: Space = Space(0);
+const KEYS: u32 = 4_000;
+/// Keys this far apart are in different blocks.
+const APART: usize = 40;
+
+/// A slow disk that counts its calls. No read finishes before `together` reads have started.
+#[derive(Default)]
+struct SlowDisk {
+    waits: AtomicUsize,
+    reads: AtomicUsize,
+    together: AtomicUsize,
+}
+
+impl DiskScheduler for SlowDisk {
+    fn wait(&self, read: &mut dyn FnMut()) {
+        self.waits.fetch_add(1, SeqCst);
+        read();
+    }
+
+    fn before_read(&self) {
+        self.reads.fetch_add(1, SeqCst);
+        let started = Instant::now();
+        loop {
+            std::thread::sleep(Duration::from_micros(2 * SLOW_MICROS));
+            if self.reads.load(SeqCst) >= self.together.load(SeqCst) {
+                return;
+            }
+            assert!(started.elapsed() < Duration::from_secs(60), "the reads were not parallel");
+        }
+    }
+}
+
+fn key(number: u32) -> [u8; 8] {
+    u64::from(number).to_be_bytes()
+}
+
+/// Every tenth value is empty, which must not be mistaken for a miss.
+fn value(number: u32) -> Vec<u8> {
+    number.to_be_bytes().repeat(if number % 10 == 5 { 0 } else { 250 })
+}
+
+/// Returns a reopened store, whose cache is empty.
+fn cold_engine(disk: Option<&Arc<SlowDisk>>) -> (RocksEngine, TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = RocksOptions::data(directory.path().join("data"), &["rows"]);
+    let mut batch = Batch::new();
+    (0..KEYS).for_each(|number| batch.put(ROWS, &key(number), &value(number)));
+    RocksEngine::open(options.clone()).unwrap().write(&batch, Durability::Synced).unwrap();
+    options.disk_scheduler = disk.map(|disk| disk.clone() as Arc<dyn DiskScheduler>);
+    let engine = RocksEngine::open(options).unwrap();
+    if disk.is_some() {
+        engine.store.disk.average_micros.store(SAMPLE_MICROS_MAX, SeqCst);
+        engine.store.disk.waiting.store(1, SeqCst);
+    }
+    (engine, directory)
+}
+
+fn check_get_many(reader: &dyn Read, numbers: impl Iterator<Item = u32>) {
+    let numbers: Vec<u32> = numbers.collect();
+    let keys: Vec<[u8; 8]> = numbers.iter().copied().map(key).collect();
+    let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
+    let mut found = Vec::new();
+    reader.get_many(ROWS, &keys, &mut |_, value| found.push(value.map(<[u8]>::to_vec))).unwrap();
+    let expected: Vec<_> = numbers.iter().map(|n| (*n < KEYS).then(|| value(*n))).collect();
+    assert!(found == expected);
+}
+
+#[test]
+fn partly_cached_reads_return_all_data() {
+    for disk in [None, Some(Arc::default())] {
+        for direction in [Direction::Forward, Direction::Backward] {
+            let (engine, _directory) = cold_engine(disk.as_ref());
+            for number in (0..KEYS).step_by(300) {
+                assert_eq!(engine.get(ROWS, &key(number)).unwrap(), Some(value(number)));
+            }
+            check_get_many(&engine, (0..KEYS + 500).step_by(75).rev());
+            let mut seen = Vec::new();
+            let mut visit = |key: &[u8], value: &[u8]| {
+                seen.push((key.to_vec(), value.to_vec()));
+                // The scan must not see this write, although it continues with a new iterator.
+                let mut batch = Batch::new();
+                batch.delete(ROWS, &self::key(KEYS / 2));
+                engine.write(&batch, Durability::Unsynced).unwrap();
+                ControlFlow::Continue(())
+            };
+            engine.scan(ROWS, KeyRange::ALL, direction, &mut visit).unwrap();
+            if direction == Direction::Backward {
+                seen.reverse();
+            }
+            assert!(seen.into_iter().eq((0..KEYS).map(|n| (key(n).to_vec(), value(n)))));
+        }
+    }
+}
+
+#[test]
+fn only_misses_on_slow_disk_wait() {
+    let disk = Arc::new(SlowDisk::default());
+    let (engine, _directory) = cold_engine(Some(&disk));
+    engine.store.disk.average_micros.store(0, SeqCst);
+    engine.get(ROWS, &key(0)).unwrap();
+    assert_eq!((disk.waits.load(SeqCst), disk.reads.load(SeqCst)), (0, 1));
+    (1..20).for_each(|n| drop(engine.get(ROWS, &key(n * 100)).unwrap()));
+    let waits = disk.waits.load(SeqCst);
+    assert!(waits >= 10, "the engine must notice that the disk is slow: {waits}");
+    check_get_many(&engine, (0..20).map(|n| n * 100));
+    assert_eq!((disk.waits.load(SeqCst), disk.reads.load(SeqCst)), (waits, 20));
+}
+
+#[test]
+fn batched_lookups_are_parallel() {
+    let spread = || (0..KEYS).step_by(APART).take(16);
+    let readers: [&dyn Fn(&RocksEngine); 3] = [
+        &|engine| check_get_many(engine, spread()),
+        &|engine| {
+            let mut overlay = Overlay::over(engine.snapshot());
+            let mut batch = Batch::new();
+            batch.put(ROWS, b"other", b"");
+            overlay.write(&batch).unwrap();
+            check_get_many(&overlay, spread());
+        },
+        &|engine| {
+            let bounds: Vec<_> = spread().map(|n| (key(n), key(n + 1))).collect();
+            let ranges: Vec<_> = bounds.iter().map(|(a, b)| KeyRange::between(a, b)).collect();
+            let mut count = 0;
+            let mut visit = |_: &[u8], _: &[u8]| {
+                count += 1;
+                ControlFlow::Continue(())
+            };
+            let mut go_on = |_: &[u8]| ControlFlow::Continue(());
+            engine.scan_ranges(ROWS, &ranges, Direction::Forward, &mut visit, &mut go_on).unwrap();
+            assert_eq!(count, 16);
+        },
+    ];
+    for read in readers {
+        let disk = Arc::new(SlowDisk { together: 16.into(), ..SlowDisk::default() });
+        let (engine, _directory) = cold_engine(Some(&disk));
+        read(&engine);
+        assert_eq!((disk.waits.load(SeqCst), disk.reads.load(SeqCst)), (1, 16));
+    }
+}
+
+#[test]
+fn neighbouring_keys_share_reads() {
+    let disk = Arc::new(SlowDisk::default());
+    let (engine, _directory) = cold_engine(Some(&disk));
+    check_get_many(&engine, 0..128);
+    assert!((1..=24).contains(&disk.reads.load(SeqCst)), "{:?}", disk.reads);
+}
+
+#[test]
+fn cold_scan_reads_ahead() {
+    let disk = Arc::new(SlowDisk::default());
+    let (engine, _directory) = cold_engine(Some(&disk));
+    let mut visit = |_: &[u8], _: &[u8]| ControlFlow::Continue(());
+    engine.scan(ROWS, KeyRange::ALL, Direction::Forward, &mut visit).unwrap();
+    // The data has over 200 blocks.
+    assert!((10..=20).contains(&disk.reads.load(SeqCst)), "{:?}", disk.reads);
+}
+
+#[test]
+fn cache_only_read_fails_until_prefetched() {
+    let disk = Arc::new(SlowDisk::default());
+    let (engine, _directory) = cold_engine(Some(&disk));
+    let (result, misses) = cache_only(|| engine.get(ROWS, &key(7)));
+    assert!(result.is_err());
+    assert_eq!((misses.len(), disk.reads.load(SeqCst)), (1, 0));
+    crate::Prefetcher::load(&*engine.store, &misses);
+    let (result, misses) = cache_only(|| engine.get(ROWS, &key(7)));
+    assert_eq!((result.unwrap(), misses), (Some(value(7)), Vec::new()));
+}
