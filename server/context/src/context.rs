@@ -178,6 +178,7 @@ impl<'a> Context<'a> {
             inner_stages: 0,
             origin: StageOrigin::default(),
             random: self.server.query_randomness().for_command(self.server.host().as_ref()),
+            is_seeded: self.server.query_randomness().is_seeded(),
             uses_randomness: Some(Arc::default()),
             defers_constant_errors: false,
             order,

@@ -65,6 +65,7 @@ const RECORD_ID_FIELD: &str = "$recordId";
 const RECORD_ID: &str = "recordId";
 
 const INDEX_KEY: &str = "indexKey";
+const TEXT_SCORE: &str = "textScore";
 
 /// Results that an idle cursor spilled to disk.
 struct SpilledResults {
@@ -206,7 +207,7 @@ impl Input for SourceStep<'_> {
                 let has_metadata =
                     self.record_id || self.index_key.is_some() || metadata_filter.is_some();
                 let mut slot = ScratchBuffer::default();
-                let mut show = |hit: Hit<'_>| {
+                let mut show = |hit: Hit<'_>, score: Option<f64>| {
                     *self.found += 1;
                     let doc = hit.row.doc;
                     if !has_metadata {
@@ -219,13 +220,17 @@ impl Input for SourceStep<'_> {
                         if let Some(fields) = self.index_key {
                             meta.append_with(INDEX_KEY, |key| append_keys(doc, fields, key));
                         }
+                        if let Some(score) = score {
+                            meta.append_f64(TEXT_SCORE, score);
+                            return Ok(());
+                        }
                         metadata_filter
                             .as_ref()
                             .map_or(Ok(()), |filter| filter.append_metadata(doc, meta))
                     })?;
                     output.push(PipelineRow { doc, meta })
                 };
-                scan.run(view, watch, self.slice, self.wanted, &mut show)
+                scan.run_scored(view, watch, self.slice, self.wanted, &mut show)
             }
             DocumentSource::Nearest(nearest) => {
                 let before = nearest.found();

@@ -12,6 +12,7 @@ mod intersection;
 mod morsels;
 mod multi_range;
 mod parallel;
+mod random_seeks;
 mod ranges;
 mod seek_policy;
 mod series;
@@ -19,6 +20,7 @@ mod skip;
 mod sort_merge;
 mod step;
 mod target;
+mod text_scores;
 
 pub use access::ScanAccess;
 pub use count_distinct::EntryUse;
@@ -41,12 +43,15 @@ use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::expression::Variables;
 use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
+use quire_query::plan::KeyCutoff;
+use random_seeks::RowSampler;
 use smallvec::SmallVec;
 use sort_merge::MergeScan;
 use std::ops::Bound;
 use std::sync::Arc;
 use step::ScanContext;
 use target::ScanTarget;
+use text_scores::TextScores;
 
 /// A row found by a scan, with its key, borrowed from the engine.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +97,9 @@ pub struct Scan {
     seen: Option<Seen>,
     /// The leading results that the consumer has yet to discard.
     skipped: Option<SkippedPrefix>,
+    cutoff: Option<KeyCutoff>,
+    sampler: Option<Box<RowSampler>>,
+    text_scores: Option<Box<TextScores>>,
     memory: Arc<MemoryBudget>,
     reported: bool,
     /// Statistics on the work done by queries of the same query shape.
@@ -130,18 +138,23 @@ impl Seen {
             return Ok(false);
         }
         self.bytes += row_key.len() + 48;
-        if self.bytes > SEEN_BYTES_MAX {
-            return Err(CommandError::new(
-                Code::QueryExceededMemoryLimitNoDiskUseAllowed,
-                "the scan exceeded its memory limit for deduplicating documents; use a \
-                 non-multikey index or a more selective filter",
-            ));
-        }
+        check_seen_bytes(self.bytes)?;
         if self.bytes > self.memory.bytes().saturating_add(SEEN_BYTES_AHEAD) {
             self.memory.hold(self.bytes)?;
         }
         Ok(self.keys.insert(RepeatableKey::from_slice(row_key)))
     }
+}
+
+fn check_seen_bytes(bytes: usize) -> Result<()> {
+    if bytes > SEEN_BYTES_MAX {
+        return Err(CommandError::new(
+            Code::QueryExceededMemoryLimitNoDiskUseAllowed,
+            "the scan exceeded its memory limit for deduplicating documents; use a \
+             non-multikey index or a more selective filter",
+        ));
+    }
+    Ok(())
 }
 
 impl Scan {
@@ -151,7 +164,10 @@ impl Scan {
         filter: Arc<Filter>,
         memory: &Arc<MemoryBudget>,
     ) -> Scan {
-        let pins_snapshot = matches!(access, ScanAccess::Index { pins_snapshot: true, .. });
+        let pins_snapshot = matches!(
+            access,
+            ScanAccess::Index { pins_snapshot: true, .. } | ScanAccess::Sample { .. }
+        );
         let (leaves, repeats) = access.into_leaves();
         Scan {
             target: ScanTarget::of(collection, &leaves),
@@ -165,6 +181,9 @@ impl Scan {
             merge: None,
             seen: repeats.then(|| Seen::new(memory)),
             skipped: None,
+            cutoff: None,
+            sampler: None,
+            text_scores: None,
             memory: memory.clone(),
             reported: false,
             account: None,
@@ -189,6 +208,13 @@ impl Scan {
     #[must_use]
     pub fn skipping(self, skipped: Option<SkippedPrefix>) -> Scan {
         Scan { skipped, ..self }
+    }
+
+    /// Lets the scan omit documents that the consumer's top-k sort would discard.
+    #[must_use]
+    pub fn with_cutoff(self, cutoff: Option<KeyCutoff>) -> Scan {
+        // A document that has displaced others must still exist when it is fetched.
+        Scan { pins_snapshot: self.pins_snapshot || cutoff.is_some(), cutoff, ..self }
     }
 
     /// Fails if the scan's collection, index or position in a capped collection was removed since
@@ -309,6 +335,7 @@ impl Scan {
                 records_end: self.target.evicts,
                 checks: leaf.checks(),
                 key_filter: leaf.key_filter(),
+                cutoff: self.cutoff.as_mut(),
                 examined: 0,
             };
             let stopped = match leaf {
@@ -321,6 +348,10 @@ impl Scan {
                     walk.skip_then_scan(ranges, skipped, *entry_use, &mut self.range, visit)?
                 }
                 ScanLeaf::Series(series) => series.run(&mut walk, visit)?,
+                ScanLeaf::Sample { size, random } => {
+                    let begin = || Box::new(RowSampler::new(*size, random.clone(), &self.memory));
+                    self.sampler.get_or_insert_with(begin).run(&mut walk, visit)?
+                }
                 ScanLeaf::FastCount => walk.fast_count(visit)?,
                 ScanLeaf::Merged { parts, direction } => {
                     let merge = match self.merge.take() {
@@ -345,7 +376,7 @@ impl Scan {
                 None => self.end_range(),
             }
         }
-        self.snapshot = None;
+        (self.snapshot, self.sampler) = (None, None);
         Ok(Stopped::End)
     }
 

@@ -121,6 +121,11 @@ impl SortPattern {
         )
     }
 
+    /// Returns whether the first sort key is the text score.
+    pub(crate) fn starts_with_text_score(&self) -> bool {
+        self.sources.first() == Some(&SortSource::Metadata(TEXT_SCORE))
+    }
+
     fn push_metadata(&mut self, name: &'static str, direction: i32) {
         // Name the metadata sort field with a `$` prefix. No index has such a field, so the planner
         // never assumes that an index provides this order.

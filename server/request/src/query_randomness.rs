@@ -19,12 +19,16 @@ pub struct QueryRandomness {
 impl QueryRandomness {
     /// Returns the random number stream for one command.
     pub fn for_command(&self, host: &dyn Host) -> RandomStream {
-        match self.is_seeded.load(Ordering::Acquire) {
+        match self.is_seeded() {
             // Cloning the seeded generator creates an independent random stream and also advances
             // the generator.
             true => self.series.lock().clone(),
             false => RandomStream::new(host.random()),
         }
+    }
+
+    pub fn is_seeded(&self) -> bool {
+        self.is_seeded.load(Ordering::Acquire)
     }
 
     /// Starts a deterministic sequence from `seed`, or returns to random seeds if it is `None`.

@@ -11,7 +11,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
     COLLECTION_SCAN, ChosenPlan, DocumentSource, EmptyResultReason, ExplainablePlan,
     GeneratedDocuments, Hint, HitMetadata, IndexKeyOutputField, NOTHING, PlanNode, PlanRequest,
-    PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for, series_fields,
+    PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for, local_failure,
+    series_fields,
 };
 use quire_oplog::change_streams::{ChangeStream, LargeEvents};
 use quire_query::filter::Filter;
@@ -185,10 +186,17 @@ impl PreparedQuery {
         let skip = if needs_scan_metadata(constants) { 0 } else { pipeline.leading_skip() };
         let skipped = choice.skipped_prefix(filter, skip);
         let memory = &constants.workspace.memory;
-        let scan = Scan::new(collection, choice.access, scan_filter, memory)
+        let top_k = pipeline.leading_top_k().filter(|_| !needs_scan_metadata(constants));
+        let cutoff = top_k.and_then(|top_k| choice.key_cutoff(filter, top_k));
+        let mut scan = Scan::new(collection, choice.access, scan_filter, memory)
             .with_variables(pipeline.variables().clone())
             .skipping(skipped)
+            .with_cutoff(cutoff)
             .accounted(choice.account);
+        // A query that stops early scores its few documents faster than it could read the index.
+        if details.filter_metadata && chain.input_needed(u64::MAX) == u64::MAX {
+            scan = scan.with_text_scores(pipeline.score_limit());
+        }
         let mut query = Query::new(DocumentSource::Scan(Box::new(scan)), chain, None);
         query.set_metadata(details);
         if constants.is_pure() {
@@ -352,6 +360,16 @@ fn prepare_parsed(
     let (needed, reduction) = (needed.as_ref(), reduction.as_ref());
     let plan_request = PlanRequest { wanted, needed, reduction, ..plan_request };
     let mut choice = choose_with(collection, &filter, sort, plan_request)?;
+    // The rows of a time series collection are compressed in blocks, which makes seeks expensive.
+    if filter.is_everything()
+        && front.only_filters()
+        && collection.time_series().is_none()
+        && let Some(((size, random), documents)) = rest.leading_sample().zip(plan_request.documents)
+        && let counts = documents.live().counts(collection.id).map_err(local_failure)?
+        && choice.use_random_seeks(size, random, counts.documents)
+    {
+        return Ok(PreparedQuery::over(collection, choice, &filter, rest, constants));
+    }
     let distinct = match result_kind {
         _ if needs_scan_metadata(constants) => None,
         ResultKind::Values(path) => {

@@ -3,7 +3,6 @@
 //! The tree describes the plan only; the caller that ran the query adds execution statistics. It is
 //! built on demand.
 
-use super::index_only::FAST_COUNT;
 use super::rejected::RetainedPlannerInput;
 use super::{COLLECTION_SCAN, ChosenPlan, UsableIndexes, entry_use};
 use crate::EntryUse;
@@ -170,8 +169,8 @@ pub struct ExplainablePlan {
     pub(super) entry_use: EntryUse,
     /// The filter evaluated on index entries before fetching documents.
     pub(super) key_filter: Option<KeyFilter>,
-    /// True if the query is answered from the collection's stored document count.
-    pub(super) is_fast_count: bool,
+    /// The stage that replaces the planned collection scan, such as a fast count.
+    pub(super) replacement: Option<&'static str>,
     pub(super) planner_input: RetainedPlannerInput,
 }
 
@@ -186,14 +185,7 @@ impl ExplainablePlan {
             Planned::Index(scan) => entry_use(scan),
             _ => EntryUse::Documents,
         };
-        ExplainablePlan {
-            plan,
-            indexes,
-            entry_use,
-            key_filter,
-            is_fast_count: false,
-            planner_input,
-        }
+        ExplainablePlan { plan, indexes, entry_use, key_filter, replacement: None, planner_input }
     }
 
     pub(super) fn is_collection_scan(&self) -> bool {
@@ -210,9 +202,9 @@ impl ExplainablePlan {
     }
 
     pub fn tree(&self, filter: &Filter) -> PlanNode {
-        if self.is_fast_count {
+        if let Some(stage) = self.replacement {
             let (role, details) = (StageRole::Documents, DocBuf::new());
-            return PlanNode { stage: FAST_COUNT, role, details, inputs: Vec::new() };
+            return PlanNode { stage, role, details, inputs: Vec::new() };
         }
         let is_covered = matches!(self.entry_use, EntryUse::Fields(_));
         let explained =

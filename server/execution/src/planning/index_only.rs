@@ -1,21 +1,58 @@
-//! Index-only plans for counts, distinct scans and skips, which avoid fetching documents.
+//! Adaptations of a plan that avoid fetching documents: for counts, distinct scans, skips, top-k
+//! sorts and samples.
 
 use super::{ChosenPlan, ExplainablePlan, Planned, access, summary};
 use crate::{EntryUse, ScanAccess, SkippedPrefix};
+use quire_query::RandomStream;
 use quire_query::filter::Filter;
-use quire_query::plan::{DistinctScanRequest, NeededFields};
+use quire_query::plan::{DistinctScanRequest, KeyCutoff, NeededFields};
+use quire_query::sort::SortPattern;
 
 /// Stage name for a count answered from the collection's stored document count.
-pub(super) const FAST_COUNT: &str = "RECORD_STORE_FAST_COUNT";
+const FAST_COUNT: &str = "RECORD_STORE_FAST_COUNT";
+
+/// Stage name for a sample that is found by random seeks.
+const RANDOM_SEEKS: &str = "MULTI_ITERATOR";
+
+/// As in MongoDB, random seeks need more documents than this, and a sample of less than 5 %.
+const SAMPLED_DOCUMENTS_MIN: u64 = 100;
+const DOCUMENTS_PER_SAMPLE: u64 = 20;
+
+/// The largest sample for random seeks, which retain the keys that they have returned.
+const SAMPLE_SIZE_MAX: u64 = 1_000_000;
 
 impl ChosenPlan {
+    /// Replaces an unfiltered collection scan with random seeks if the sample is a small part of
+    /// the `documents`, and returns whether it did.
+    pub fn use_random_seeks(&mut self, size: u64, random: RandomStream, documents: u64) -> bool {
+        let applies = self.is_collection_scan()
+            && documents > SAMPLED_DOCUMENTS_MIN
+            && size <= SAMPLE_SIZE_MAX
+            && size * DOCUMENTS_PER_SAMPLE < documents;
+        if applies {
+            self.replace_scan(ScanAccess::Sample { size, random }, RANDOM_SEEKS);
+        }
+        applies
+    }
+
+    /// Returns how the scan can apply a top-k sort to index keys, if it has to fetch documents.
+    pub fn key_cutoff(&self, filter: &Filter, top_k: (&SortPattern, u64)) -> Option<KeyCutoff> {
+        let ExplainablePlan { plan, indexes, entry_use, .. } = &self.explainable;
+        let cutoff = plan.key_cutoff(filter, top_k, &indexes.descriptions);
+        cutoff.filter(|_| *entry_use == EntryUse::Documents)
+    }
+
+    fn replace_scan(&mut self, access: ScanAccess, stage: &'static str) {
+        self.access = access;
+        self.explainable.replacement = Some(stage);
+        stage.clone_into(&mut self.summary);
+    }
+
     /// Adapts the plan for a query that only counts matching documents.
     #[must_use]
     pub fn for_count(mut self, filter: &Filter) -> ChosenPlan {
         if filter.is_everything() && matches!(self.explainable.plan.access, Planned::Rows { .. }) {
-            self.access = ScanAccess::FastCount;
-            self.explainable.is_fast_count = true;
-            FAST_COUNT.clone_into(&mut self.summary);
+            self.replace_scan(ScanAccess::FastCount, FAST_COUNT);
             return self;
         }
         if self.is_exact_index_scan(filter) {

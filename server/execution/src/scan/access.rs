@@ -4,6 +4,7 @@ use super::count_distinct::EntryUse;
 use super::series::SeriesScan;
 use super::sort_merge::SortedPart;
 use quire_documents::{Direction, Index, Range};
+use quire_query::RandomStream;
 use quire_query::plan::{KeyChecks, KeyFilter};
 use std::sync::Arc;
 
@@ -48,6 +49,11 @@ pub enum ScanAccess {
     Series(Arc<SeriesScan>),
     /// Answers a count from the collection's stored document count, without scanning.
     FastCount,
+    /// Finds `size` random rows by seeks. May return all rows instead.
+    Sample {
+        size: u64,
+        random: RandomStream,
+    },
     /// Runs each branch in turn and removes duplicate documents.
     Union(Vec<ScanAccess>),
 }
@@ -71,6 +77,10 @@ pub(super) enum ScanLeaf {
     },
     Series(Arc<SeriesScan>),
     FastCount,
+    Sample {
+        size: u64,
+        random: RandomStream,
+    },
     Merged {
         parts: Arc<[SortedPart]>,
         direction: Direction,
@@ -125,6 +135,7 @@ impl ScanLeaf {
             ScanLeaf::Merged { .. }
             | ScanLeaf::Intersection(_)
             | ScanLeaf::Series(_)
+            | ScanLeaf::Sample { .. }
             | ScanLeaf::FastCount => 1,
             ScanLeaf::Lookups { id_keys } => id_keys.len(),
         }
@@ -162,6 +173,7 @@ impl ScanAccess {
                 (vec![leaf], repeats)
             }
             ScanAccess::Series(series) => (vec![ScanLeaf::Series(series)], false),
+            ScanAccess::Sample { size, random } => (vec![ScanLeaf::Sample { size, random }], false),
             ScanAccess::FastCount => (vec![ScanLeaf::FastCount], false),
             ScanAccess::Merged { parts, direction, repeats } => {
                 (vec![ScanLeaf::Merged { parts: parts.into(), direction }], repeats)

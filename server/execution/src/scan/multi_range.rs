@@ -25,15 +25,19 @@ impl ScanContext<'_> {
         at: &mut usize,
         visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // An array that was written after planning invalidates covered and distinct scans.
-        let is_as_planned = || {
+        // An array that was written after planning invalidates covered scans, distinct scans and
+        // the sort keys of a cutoff.
+        let is_as_planned = {
             let now = self.view.catalog().collection(self.collection);
             now.and_then(|now| now.index(index.id))
                 .is_some_and(|now| now.multikey == index.multikey)
         };
+        if self.cutoff.is_some() && !is_as_planned {
+            self.cutoff = None;
+        }
         let entry_use = match entry_use {
             EntryUse::Fields(_) if self.seen.is_some() => EntryUse::Documents,
-            EntryUse::Distinct { .. } if !is_as_planned() => EntryUse::Documents,
+            EntryUse::Distinct { .. } if !is_as_planned => EntryUse::Documents,
             planned => planned,
         };
         let limit = if matches!(entry_use, EntryUse::Distinct { .. }) { 1 } else { RANGES_AT_ONCE };

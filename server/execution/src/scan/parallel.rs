@@ -358,7 +358,8 @@ impl Scan {
     /// Returns the key range that the scan is reading and its position among the scan's ranges,
     /// if its parts can be read independently.
     fn splittable_range(&self) -> Option<(usize, &Range)> {
-        if self.ended || self.seen.is_some() || self.skipped.is_some() || self.target.evicts {
+        let has_state = self.seen.is_some() || self.skipped.is_some() || self.cutoff.is_some();
+        if self.ended || has_state || self.target.evicts {
             return None;
         }
         match self.leaves.get(self.leaf)? {
@@ -400,6 +401,9 @@ impl Scan {
             merge: None,
             seen: None,
             skipped: None,
+            cutoff: None,
+            sampler: None,
+            text_scores: None,
             memory: Arc::clone(&self.memory),
             reported: true,
             account: None,

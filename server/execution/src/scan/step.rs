@@ -17,7 +17,7 @@ use quire_errors::Result;
 use quire_query::expression::{Env, Variables};
 use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
-use quire_query::plan::{KeyChecks, KeyFilter};
+use quire_query::plan::{KeyChecks, KeyCutoff, KeyFilter};
 use std::borrow::Cow;
 use std::ops::{Bound, ControlFlow};
 
@@ -47,6 +47,8 @@ pub(super) struct ScanContext<'w> {
     pub(super) checks: Option<&'w KeyChecks>,
     /// Filter evaluated on index entries before fetching their rows.
     pub(super) key_filter: Option<&'w KeyFilter>,
+    /// Rejects index entries that the consumer's top-k sort would discard.
+    pub(super) cutoff: Option<&'w mut KeyCutoff>,
     /// The number of measurements that a time series scan has examined and not yet reported.
     pub(super) examined: u64,
 }
@@ -142,6 +144,10 @@ impl ScanContext<'_> {
             let may_match = passes
                 && entry_filter.as_mut().is_none_or(|entry_filter| entry_filter.may_match(&entry));
             let is_wanted = may_match
+                && walk
+                    .cutoff
+                    .as_mut()
+                    .is_none_or(|cutoff| cutoff.admits(entry.key, entry.row_key))
                 && !walk.has_seen(entry.row_key)
                 && (walk.seen.is_none() || named.insert(RepeatableKey::from_slice(entry.row_key)));
             ahead.push(entry, is_wanted);
@@ -223,6 +229,12 @@ impl ScanContext<'_> {
         more_follow: bool,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
+        if let Some(cutoff) = &mut self.cutoff {
+            // Later entries of the batch may have displaced earlier ones.
+            let mut rows = std::mem::take(&mut ahead.rows);
+            rows.retain(|row| cutoff.admits(ahead.entry(row), ahead.row_key(row)));
+            ahead.rows = rows;
+        }
         let keys: Vec<&[u8]> = ahead.rows.iter().map(|row| ahead.row_key(row)).collect();
         let (count, mut outcome) = self.look_up(&keys, show);
         let last = match outcome {

@@ -38,6 +38,9 @@ pub struct Constants {
     /// The source of an independent seed for each random operator (`$rand`, `$sampleRate`,
     /// `$sample`).
     pub random: RandomStream,
+    /// True if a test has set the seed. Random results must then not depend on record ids, which
+    /// differ between runs.
+    pub is_seeded: bool,
     /// Set when the command or `$lookup` sub-pipeline uses a random operator, to disable result
     /// caching and parallel scans. Shared between clones, because a view's stages are parsed later.
     pub uses_randomness: Option<Arc<AtomicBool>>,

@@ -22,14 +22,15 @@ impl RandomStream {
         RandomStream { state: AtomicU64::new(seed) }
     }
 
-    pub(crate) fn next_u64(&self) -> u64 {
+    pub fn next_u64(&self) -> u64 {
         let mut z = self.state.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
         z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
         z ^ (z >> 31)
     }
 
-    pub(crate) fn next_f64(&self) -> f64 {
+    /// Returns a number in `[0, 1)`.
+    pub fn next_f64(&self) -> f64 {
         RandomStream::fraction(self.next_u64())
     }
 

@@ -79,7 +79,7 @@ pub use group::accumulator_names;
 pub use morsel::MorselResult;
 pub use parse::check_stage_names;
 pub use parsed::Pipeline;
-pub use pushdown::{PushdownPrefix, PushedDown};
+pub use pushdown::{PushdownPrefix, PushedDown, ScoreLimit};
 pub use run::{MorselStages, RunningStages, StageChain};
 pub use set_window_fields::window_function_names;
 pub use stage::StageSpec;

@@ -3,6 +3,7 @@
 use super::optimise::{needed_below, needed_for};
 use super::parsed::Pipeline;
 use super::stage::{StageKind, StageSpec};
+use crate::RandomStream;
 use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
 use crate::plan::{DistinctScanRequest, NeededFields};
@@ -28,6 +29,15 @@ pub enum PushedDown {
     Sort,
     /// The scan applies the filter, sort, skip and limit.
     Window,
+}
+
+/// The input that a top-k sort by text score needs.
+#[derive(Clone, Copy, Debug)]
+pub struct ScoreLimit {
+    /// The number of documents with the best scores.
+    pub results: u64,
+    /// True if further sort keys choose among documents with the same score.
+    pub needs_ties: bool,
 }
 
 impl PushdownPrefix {
@@ -135,6 +145,25 @@ impl Pipeline {
             Some(StageKind::Skip(skip)) => *skip,
             _ => 0,
         }
+    }
+
+    /// Returns the pattern and the limit of a leading top-k sort.
+    pub fn leading_top_k(&self) -> Option<(&SortPattern, u64)> {
+        let StageKind::Sort(sort) = &self.stages.first()?.kind else { return None };
+        Some((&sort.pattern, sort.limit?))
+    }
+
+    /// Returns the limit of a leading top-k sort by text score.
+    pub fn score_limit(&self) -> Option<ScoreLimit> {
+        let (sort, results) = self.leading_top_k()?;
+        let needs_ties = sort.fields().len() > 1;
+        sort.starts_with_text_score().then_some(ScoreLimit { results, needs_ties })
+    }
+
+    /// Returns the size and the source of randomness of a leading `$sample`.
+    pub fn leading_sample(&self) -> Option<(u64, RandomStream)> {
+        let StageKind::Other(first) = &self.stages.first()?.kind else { return None };
+        first.sample()
     }
 
     /// If the first stage sorts its input, returns the sort order and a pipeline for presorted

@@ -34,6 +34,10 @@ impl StageDefinition for Sample {
         RowMapping::Blocking
     }
 
+    fn sample(&self) -> Option<(u64, RandomStream)> {
+        (!self.constants.is_seeded).then(|| (self.size, self.random.clone()))
+    }
+
     fn writes(&self) -> FieldSet {
         FieldSet::NONE
     }

@@ -5,6 +5,7 @@ use super::limit::{Limit, Skip};
 use super::match_filter::Match;
 use super::row_limits::LimitedStage;
 use super::sort::{Sort, SortSpec};
+use crate::RandomStream;
 use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
 use crate::filter::Filter;
@@ -95,6 +96,12 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         _written: RawValue<'_>,
         _input_sort: &[(String, i32)],
     ) -> Option<DistinctInput> {
+        None
+    }
+
+    /// If a random sample of the input can replace the whole input, returns its size and a source
+    /// of randomness.
+    fn sample(&self) -> Option<(u64, RandomStream)> {
         None
     }
 

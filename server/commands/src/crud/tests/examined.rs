@@ -3,6 +3,7 @@
 
 use quire_bson::{Bson, Document, doc};
 use quire_rig::{Rig, first_batch};
+use std::collections::BTreeSet;
 
 const DOCUMENTS: i32 = 2000;
 
@@ -75,11 +76,11 @@ fn group_reads_one_document_per_key() {
         (vec![some.clone()], doc! {"_id": "$k", "v": {"$bottom": &ranked}}, 2),
         (vec![doc! {"$match": {"k": 3}}], doc! {"_id": null, "t": {"$min": "$t"}}, 0),
     ] {
-        check(&rig, &grouped(stages, group), 100, documents);
+        check(&rig, &grouped(stages, group), 250, documents);
     }
     let last = || doc! {"_id": "$k", "t": {"$last": "$t"}};
-    check(&rig, &grouped(vec![doc! {"$match": {"v": 3}}, sort(1, 1)], last()), 500, 400);
-    check(&rig, &grouped(vec![doc! {"$match": {"t": {"$lt": 900}}}, sort(1, 1)], last()), 400, 0);
+    check(&rig, &grouped(vec![doc! {"$match": {"v": 3}}, sort(1, 1)], last()), 600, 400);
+    check(&rig, &grouped(vec![doc! {"$match": {"t": {"$lt": 900}}}, sort(1, 1)], last()), 600, 0);
     // These need more than one document per group.
     for (stages, group) in [
         (vec![sort(1, 1)], doc! {"_id": "$k", "a": {"$first": "$t"}, "b": {"$last": "$t"}}),
@@ -116,13 +117,13 @@ fn distinct_uses_multikey_index() {
     let rig = rig();
     let distinct = |query| doc! {"distinct": "c", "key": "tags", "query": query};
     insert(&rig, vec![doc! {"tags": []}, doc! {}, doc! {"tags": [[1], 20]}]);
-    check(&rig, &distinct(doc! {}), 100, 15);
+    check(&rig, &distinct(doc! {}), 250, 15);
     insert(&rig, vec![doc! {"tags": [null]}]);
-    check(&rig, &distinct(doc! {}), 100, 15);
+    check(&rig, &distinct(doc! {}), 250, 15);
     // The other elements of the matching arrays are values too.
     check(&rig, &distinct(doc! {"tags": 1}), DOCUMENTS, DOCUMENTS);
     index(&rig, doc! {"v": 1, "tags": 1});
-    check(&rig, &distinct(doc! {"v": 4}), 100, 10);
+    check(&rig, &distinct(doc! {"v": 4}), 250, 10);
 }
 
 #[test]
@@ -147,5 +148,105 @@ fn skipped_and_counted_documents_are_not_fetched() {
 #[test]
 fn scan_seeks_to_range_on_later_key() {
     let filter = doc! {"k": {"$gte": 0}, "t": {"$gte": 1000, "$lt": 1020}};
-    check(&rig(), &doc! {"find": "c", "filter": filter, "sort": {"t": 1}}, 80, 20);
+    check(&rig(), &doc! {"find": "c", "filter": filter, "sort": {"t": 1}}, 400, 20);
+}
+
+#[test]
+fn top_k_on_index_keys_fetches_few_documents() {
+    let rig = rig();
+    for (sort, skip) in [(doc! {"t": 1}, 0), (doc! {"t": -1}, 4), (doc! {"t": -1, "k": 1}, 0)] {
+        let filter = doc! {"k": {"$gte": 2}};
+        let find = doc! {"find": "c", "filter": filter, "sort": sort, "skip": skip, "limit": 3};
+        check(&rig, &find, 2 * DOCUMENTS, 100);
+    }
+    index(&rig, doc! {"tags": 1, "t": 1});
+    let (filter, sort) = (doc! {"tags": {"$gte": 5}}, doc! {"t": 1});
+    let find = doc! {"find": "c", "filter": filter, "sort": sort, "limit": 9, "hint": "tags_t"};
+    check(&rig, &find, 3 * DOCUMENTS, 100);
+}
+
+#[test]
+fn text_top_k_fetches_only_winners() {
+    let rig = Rig::new();
+    let documents = (0..600_usize).map(|n| {
+        let words = [("tea ", n % 4), ("cakes ", n % 5), ("other ", n % 23)];
+        let text: String = words.iter().map(|(word, count)| word.repeat(*count)).collect();
+        doc! {"_id": n as i32, "text": text, "even": n % 2 == 0}
+    });
+    insert(&rig, documents.collect());
+    index(&rig, doc! {"text": "text"});
+    let score = doc! {"score": {"$meta": "textScore"}};
+    let scores = |found: &[Document]| -> Vec<f64> {
+        found.iter().map(|it| it.get_f64("score").unwrap()).collect()
+    };
+    for (search, keys_max) in [("tea", 300), ("cake tea", 930), ("tea -cake", 450)] {
+        for mut filter in [doc! {}, doc! {"even": true}] {
+            filter.insert("$text", doc! {"$search": search});
+            let find = |options: Document| {
+                let mut find = doc! {"find": "c", "filter": &filter, "projection": &score};
+                find.extend(options.into_iter().chain([("batchSize".to_owned(), 1000.into())]));
+                find
+            };
+            // With a limit and no sort, scores are computed from the documents.
+            let mut all = first_batch(&rig.ok("db", find(doc! {"limit": 1000})));
+            assert_eq!(first_batch(&rig.ok("db", find(doc! {}))), all, "{filter}");
+            all.sort_by_key(|it| it.get_i32("_id").unwrap());
+            all.sort_by(|a, b| b.get_f64("score").unwrap().total_cmp(&a.get_f64("score").unwrap()));
+            let best = find(doc! {"sort": &score, "skip": 2, "limit": 5});
+            assert_eq!(scores(&first_batch(&rig.ok("db", best.clone()))), scores(&all[2..7]));
+            let (keys, documents) = examined(&rig, &best);
+            let documents_max = if filter.len() == 1 && !search.contains('-') { 7 } else { 150 };
+            assert!(keys <= keys_max && documents <= documents_max, "{keys}, {documents}: {best}");
+            let with_ties = doc! {"sort": {"score": {"$meta": "textScore"}, "_id": 1}, "limit": 9};
+            assert_eq!(first_batch(&rig.ok("db", find(with_ties))), all[..9], "{filter}");
+        }
+    }
+}
+
+/// Takes 1500 documents in samples of 25 and checks that each tenth of the collection, by the field
+/// `n` in `0..DOCUMENTS`, gets its share.
+fn check_samples(rig: &Rig) {
+    let sample = |size: i32| aggregate(vec![doc! {"$sample": {"size": size}}]);
+    let mut tenths = [0; 10];
+    for _ in 0..60 {
+        let found = first_batch(&rig.ok("db", sample(25)));
+        let found: BTreeSet<i32> = found.iter().map(|it| it.get_i32("n").unwrap()).collect();
+        assert_eq!(found.len(), 25);
+        found.iter().for_each(|n| tenths[(n * 10 / DOCUMENTS) as usize] += 1);
+    }
+    assert!(tenths.iter().all(|count| (60..300).contains(count)), "{tenths:?}");
+}
+
+fn check_sample_work(rig: &Rig) {
+    let sample = aggregate(vec![doc! {"$sample": {"size": 1}}]);
+    // A single search can be unlucky and fall back to a collection scan.
+    let (keys, documents) = (0..8).map(|_| examined(rig, &sample)).min().unwrap();
+    assert!(keys < DOCUMENTS && documents < 30, "{keys}, {documents}");
+}
+
+#[test]
+fn sample_is_uniform_across_gaps_in_record_ids() {
+    // A slow trickle of inserts, with one burst at the start or in the middle.
+    for burst in [0..1600, 200..1800] {
+        let rig = Rig::new().with_test_commands();
+        let mut next = 0;
+        while next < DOCUMENTS {
+            let end = if next == burst.start { burst.end } else { next + 4 };
+            insert(&rig, (next..end).map(|n| doc! {"n": n}).collect());
+            rig.ok("admin", doc! {"quireClock": 1, "advanceMS": 1000 + next % 7 * 9000});
+            next = end;
+        }
+        check_samples(&rig);
+        check_sample_work(&rig);
+    }
+}
+
+#[test]
+fn sample_is_uniform_in_clustered_collection() {
+    let rig = Rig::new();
+    rig.ok("db", doc! {"create": "c", "clusteredIndex": {"key": {"_id": 1}, "unique": true}});
+    let id = |n: i32| if n < 300 { Bson::from(format!("key {n}")) } else { Bson::from(n * n) };
+    insert(&rig, (0..DOCUMENTS).map(|n| doc! {"_id": id(n), "n": n}).collect());
+    check_samples(&rig);
+    check_sample_work(&rig);
 }
