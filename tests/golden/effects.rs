@@ -9,8 +9,9 @@ use crate::script;
 use key_format::KeyValueNames;
 use quire_bson::{Bson, DocBuf, difference};
 use quire_documents::{
-    Collection, Direction, Documents, Effect, Effects, IndexId, Layout, Namespace, Range,
-    SessionKey, StatementResult, Statements, TransactionPart, UpdatedRow, id_document,
+    Collection, Direction, Documents, Effect, Effects, Index, IndexEntryBatch, IndexId, Layout,
+    Namespace, Range, SessionKey, StatementResult, Statements, TransactionPart, UpdatedRow,
+    id_document, keys_of,
 };
 use quire_engine::{Engine, KeyRange, MemoryEngine, Space};
 use quire_keys::KeySpace;
@@ -114,8 +115,9 @@ impl Store {
                 let id = self.documents.catalog().next_ids().index;
                 Effect::CreateIndex { collection, id, spec: self.document(rest) }
             }
-            "index-rows" => {
-                Effect::IndexRows { collection, index: index(rest), rows: self.rows(&target) }
+            "index-entries" => {
+                let entries = self.entries(&target, target.index_by_name(rest).unwrap());
+                Effect::IndexEntries { collection, index: index(rest), entries }
             }
             "index-ready" => Effect::IndexReady { collection, index: index(rest) },
             "drop-index" => Effect::DropIndex { collection, index: index(rest) },
@@ -191,15 +193,15 @@ impl Store {
         document
     }
 
-    fn rows(&self, collection: &Collection) -> Vec<(Vec<u8>, Timestamp)> {
-        let mut rows = Vec::new();
+    fn entries(&self, collection: &Collection, index: &Index) -> IndexEntryBatch {
+        let mut entries = IndexEntryBatch::default();
         let mut visit = |key: &[u8], row: quire_documents::Row<'_>| {
-            rows.push((key.to_vec(), row.revision));
+            entries.push_row(&keys_of(index, row.doc).unwrap(), key);
             ControlFlow::Continue(())
         };
         let view = self.documents.view();
         view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut visit).unwrap();
-        rows
+        entries
     }
 }
 

@@ -1,9 +1,9 @@
 //! Online index builds.
 //!
-//! Writers maintain an index as soon as it is in the catalog. The builder scans the collection in
-//! batches, and logs each document's storage key and last-write timestamp. Applying a batch skips
-//! documents written since the scan, because their writers already indexed them. A build therefore
-//! never blocks writes and holds no snapshot between batches.
+//! Writers maintain an index as soon as it is in the catalog. The leader scans the collection in
+//! runs, sorts each run's index entries, and logs them in key order. It leaves out the rows written
+//! since the scan, because their writers already indexed them. A build therefore never blocks
+//! writes and holds no snapshot between time slices. See `docs/src/design/0010-index-builds.md`.
 //!
 //! | the builder stops because | the index |
 //! |---|---|
@@ -16,6 +16,7 @@
 mod duplicates;
 mod fill;
 mod registry;
+mod sorted_run;
 
 pub use duplicates::{Duplicate, find_duplicates};
 pub use registry::{IndexBuildGuard, IndexBuildRegistry};

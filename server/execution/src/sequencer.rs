@@ -5,6 +5,7 @@
 //! entries to Raft.
 
 mod catalog_changes;
+mod changed_rows;
 mod cold_reads;
 mod commit_wait;
 mod long_hold;
@@ -20,6 +21,7 @@ pub use rejection::lost;
 pub use retryable_writes::{CommitGate, RetryableWriteRecord, SessionStatus};
 pub use write_blocking::{CollectionHold, DiskSpaceLevel};
 
+pub(crate) use changed_rows::{ChangedRows, RowTracker};
 pub(crate) use commit_wait::ProposedEntry;
 pub(crate) use rejection::superseded;
 pub(crate) use transactions::LockRejection;
@@ -30,6 +32,7 @@ use crate::concurrency::{
     WriteBatch,
 };
 use crate::wait::Signal;
+use changed_rows::RowTrackers;
 use commit_wait::ProposalStatus;
 use long_hold::LongHolds;
 use parking_lot::Mutex;
@@ -78,6 +81,7 @@ pub struct Sequencer {
     surplus: Signal,
     disk_space: Mutex<DiskSpaceLevel>,
     long_holds: LongHolds,
+    row_trackers: RowTrackers,
     state: Mutex<State>,
 }
 
@@ -111,6 +115,7 @@ impl Sequencer {
             surplus: Signal::default(),
             disk_space: Mutex::default(),
             long_holds,
+            row_trackers: RowTrackers::default(),
             state: Mutex::new(State {
                 control,
                 fsync_locks: 0,
@@ -315,7 +320,8 @@ impl Sequencer {
             }
         };
         let submitted = submitted.map_err(BatchRejection::from_lost)?;
-        self.documents.cache_proposed(*timestamp, bytes, std::mem::take(effects));
+        self.row_trackers.note_proposed(entry);
+        self.documents.cache_proposed(entry.timestamp, bytes, std::mem::take(&mut entry.effects));
         Ok(submitted)
     }
 

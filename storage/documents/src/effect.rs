@@ -22,6 +22,7 @@ mod decode;
 mod document;
 mod encode;
 mod fork;
+mod index_entries;
 mod names;
 mod part;
 mod row_update;
@@ -37,6 +38,7 @@ use std::sync::Arc;
 pub use crate::codec::MalformedRecord;
 pub use document::SharedDoc;
 pub use fork::ForkedCollection;
+pub use index_entries::IndexEntryBatch;
 pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
 pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, has_same_id, id_document};
@@ -190,12 +192,12 @@ pub enum Effect {
         id: IndexId,
         spec: DocBuf,
     },
-    /// One batch of a background index build. Skips documents changed since the builder read them,
-    /// because those writes already indexed them.
-    IndexRows {
+    /// One step of an index build. The entries are stored without reading their rows, so the leader
+    /// must leave out those that an earlier change in the log has made obsolete.
+    IndexEntries {
         collection: CollectionId,
         index: IndexId,
-        rows: Vec<(Vec<u8>, Timestamp)>,
+        entries: IndexEntryBatch,
     },
     /// Completes an index build.
     IndexReady {
@@ -262,7 +264,7 @@ impl Effect {
             | Effect::DeleteRow { collection, .. }
             | Effect::PreImage { collection, .. }
             | Effect::CreateIndex { collection, .. }
-            | Effect::IndexRows { collection, .. }
+            | Effect::IndexEntries { collection, .. }
             | Effect::IndexReady { collection, .. }
             | Effect::DropIndex { collection, .. }
             | Effect::ModifyIndex { collection, .. } => Some(*collection),
@@ -299,6 +301,17 @@ impl Effect {
             | Effect::ReplaceRow { revision, .. }
             | Effect::UpdateRow { revision, .. }
             | Effect::DeleteRow { revision, .. } => Some(*revision),
+            _ => None,
+        }
+    }
+
+    /// Returns the existing row that this change modifies or deletes. Index builds rely on it to
+    /// discard obsolete entries.
+    pub fn changed_row(&self) -> Option<(CollectionId, &[u8])> {
+        match self {
+            Effect::ReplaceRow { collection, row_key, .. }
+            | Effect::UpdateRow { collection, row_key, .. }
+            | Effect::DeleteRow { collection, row_key, .. } => Some((*collection, row_key)),
             _ => None,
         }
     }
@@ -353,7 +366,7 @@ impl Effect {
             | Effect::DeleteRow { .. }
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
-            | Effect::IndexRows { .. }
+            | Effect::IndexEntries { .. }
             | Effect::RecordStatements { .. }
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }

@@ -35,6 +35,9 @@ use quire_text::TextError;
 /// charging the document's key generation budget.
 const KEY_COST: usize = 8;
 
+/// Reserved for each key, so that encoding a usual key and its types allocates only once.
+const USUAL_KEY_BYTES: usize = 64;
+
 /// Why a document cannot be indexed. Clients see the message. The leader rejects such a write, so
 /// during apply this error means corruption.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -138,6 +141,7 @@ impl IndexKeys {
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), KeyError> {
         let start = self.bytes.len();
+        self.bytes.reserve(USUAL_KEY_BYTES);
         write(&mut self.bytes);
         let end = self.bytes.len();
         budget.charge(KEY_COST + end - start)?;

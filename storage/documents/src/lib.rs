@@ -36,8 +36,8 @@ pub use column_blocks::FieldTest;
 pub use counts::CollectionCounts;
 pub use effect::{
     CollectionName, DiffOnlyThreshold, Effect, Effects, EntryNames, ForkedCollection,
-    MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow, has_same_id,
-    id_document,
+    IndexEntryBatch, MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow,
+    has_same_id, id_document,
 };
 pub use ids::{CollectionId, IndexId};
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};

@@ -9,9 +9,9 @@
 use proptest::prelude::*;
 use quire_bson::{DocBuf, Document, difference, doc};
 use quire_documents::{
-    Catalog, Collection, CollectionId, Direction, Documents, Effect, Effects, Index, IndexId,
-    Layout, Namespace, PriorRow, Range, ReadView, SessionKey, StatementResult, Statements,
-    UpdatedRow, id_document,
+    Catalog, Collection, CollectionId, Direction, Documents, Effect, Effects, Index,
+    IndexEntryBatch, IndexId, Layout, Namespace, PriorRow, Range, ReadView, SessionKey,
+    StatementResult, Statements, UpdatedRow, id_document, keys_of,
 };
 use quire_engine::{Engine, KeyRange, MemoryEngine, Read, Space};
 use quire_keys::KeySpace;
@@ -331,15 +331,19 @@ impl Leader {
         if ready {
             rows.extend(now.iter().map(|(key, row)| (key.clone(), row.revision)));
         }
+        let Some(target) = self.catalog.collection(collection).cloned() else { return };
         for (index, partial) in self.indexes(collection).collect::<Vec<_>>() {
-            let mut rows = rows.clone();
-            // The index builder evaluates the partial filter on the version of the row that it
-            // scanned.
-            rows.retain(|(key, at)| {
-                let current = now.get(key).filter(|row| row.revision == *at);
-                current.is_none_or(|row| !partial || row.doc.contains_key("p"))
-            });
-            self.propose(Effect::IndexRows { collection, index, rows });
+            let mut entries = IndexEntryBatch::default();
+            // The leader leaves out the rows that changed after the scan.
+            for (key, at) in &rows {
+                let unchanged = now.get(key).filter(|row| row.revision == *at);
+                if let Some(row) = unchanged.filter(|row| !partial || row.doc.contains_key("p")) {
+                    let doc = DocBuf::from(&row.doc);
+                    let keys = keys_of(target.index(index).unwrap(), doc.as_raw()).unwrap();
+                    entries.push_row(&keys, key);
+                }
+            }
+            self.propose(Effect::IndexEntries { collection, index, entries });
             if ready {
                 self.propose(Effect::IndexReady { collection, index });
             }

@@ -8,10 +8,12 @@
 use crate::checks::OperationId;
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue, doc};
 use quire_documents::{
-    Catalog, Collection, CollectionId, Direction, Documents, Effect, EngineError, IndexId,
-    IndexState, Layout, Namespace, Range, ReadView, SessionKey, StatementResult, id_row_key,
+    Catalog, Collection, CollectionId, Direction, Documents, Effect, EngineError, IndexEntryBatch,
+    IndexId, IndexState, Layout, Namespace, Range, ReadView, SessionKey, StatementResult,
+    id_row_key, keys_of,
 };
 use quire_execution::StatementRecord;
+use quire_execution::concurrency::ConcurrencyControl;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -74,25 +76,31 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
     })
 }
 
-pub fn next_index_step(documents: &Documents) -> Vec<Effect> {
+/// Returns the next step of a cycle that creates, builds and drops an index. As in the server, the
+/// build leaves out rows with a write that precedes it in the log but is not applied yet.
+pub fn next_index_step(documents: &Documents, control: &ConcurrencyControl) -> Vec<Effect> {
     let view = documents.view();
     let Some(notes) = find(view.catalog(), NOTES) else { return Vec::new() };
     let (collection, known) = (notes.id, notes.index_by_name("a_1"));
-    match known.map(|index| (index.id, index.state)) {
+    match known.map(|index| (index.id, index.state, index)) {
         None => {
             let spec = DocBuf::from(&doc! { "v": 2, "name": "a_1", "key": { "a": 1 } });
             let id = view.catalog().next_ids().index;
             vec![Effect::CreateIndex { collection, id, spec }]
         }
-        Some((index, IndexState::Ready)) => vec![Effect::DropIndex { collection, index }],
-        Some((index, _)) => {
-            let mut rows = Vec::new();
+        Some((index, IndexState::Ready, _)) => vec![Effect::DropIndex { collection, index }],
+        Some((index, _, building)) => {
+            let mut entries = IndexEntryBatch::default();
             let read =
                 view.scan_rows(collection, &Range::ALL, Direction::Forward, &mut |key, row| {
-                    rows.push((key.to_vec(), row.revision));
+                    if control.pending_row(collection, key).is_none()
+                        && let Ok(keys) = keys_of(building, row.doc)
+                    {
+                        entries.push_row(&keys, key);
+                    }
                     ControlFlow::Continue(())
                 });
-            let build = Effect::IndexRows { collection, index, rows };
+            let build = Effect::IndexEntries { collection, index, entries };
             read.map_or(Vec::new(), |()| vec![build, Effect::IndexReady { collection, index }])
         }
     }

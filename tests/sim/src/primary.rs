@@ -247,7 +247,7 @@ impl Primary {
     pub fn change_indexes(&mut self, member: &mut Member, seconds: u32) -> Option<Ticket> {
         self.catch_up();
         self.control.check_not_busy().ok()?;
-        let effects = next_index_step(&self.documents);
+        let effects = next_index_step(&self.documents, &self.control);
         self.control.check_collections_unlocked(&effects).ok()?;
         (!effects.is_empty()).then(|| self.append(member, seconds, effects))
     }

@@ -19,13 +19,21 @@ pub struct Duplicate {
     pub row_keys: Vec<Vec<u8>>,
 }
 
-/// Maximum number of index entries read per batch.
-const CHUNK_ENTRIES: usize = 2000;
+/// Maximum number of duplicate entries collected per batch.
+const BATCH_PAIRS_MAX: usize = 2000;
 
+#[derive(Clone, Default)]
 struct Entry {
     key: Vec<u8>,
     fields: Vec<u8>,
     row_key: Vec<u8>,
+}
+
+struct Batch {
+    /// Adjacent entries of different rows with equal fields.
+    pairs: Vec<(Entry, Entry)>,
+    /// The key of the last entry read, unless the scan reached the end of the index.
+    resume_at: Option<Vec<u8>>,
 }
 
 /// Returns up to `limit` duplicated keys of an index. If the index is being built, its collection
@@ -41,12 +49,8 @@ pub async fn find_duplicates(
     loop {
         watch.check()?;
         let view = sequencer.documents().view();
-        let entries = read(&view, index, &remaining, watch)?;
-        for pair in entries.windows(2) {
-            let [before, entry] = pair else { continue };
-            if before.fields != entry.fields || before.row_key == entry.row_key {
-                continue;
-            }
+        let batch = read(&view, index, &remaining, watch)?;
+        for (before, entry) in &batch.pairs {
             if let Some((fields, duplicate)) = found.last_mut()
                 && *fields == entry.fields
             {
@@ -57,9 +61,9 @@ pub async fn find_duplicates(
                 found.extend(start_group(&view, index, before, entry)?);
             }
         }
-        match entries.last() {
-            Some(last) if entries.len() > 1 => remaining.lower = Bound::Included(last.key.clone()),
-            _ => return Ok(only_duplicates(found)),
+        match batch.resume_at {
+            Some(key) => remaining.lower = Bound::Included(key),
+            None => return Ok(only_duplicates(found)),
         }
         yield_now().await;
     }
@@ -69,25 +73,30 @@ fn only_duplicates(found: Vec<(Vec<u8>, Duplicate)>) -> Vec<Duplicate> {
     found.into_iter().map(|(_, duplicate)| duplicate).collect()
 }
 
-fn read(
-    view: &ReadView,
-    index: &Index,
-    remaining: &Range,
-    watch: &dyn Watch,
-) -> Result<Vec<Entry>> {
-    let mut entries = Vec::new();
+fn read(view: &ReadView, index: &Index, remaining: &Range, watch: &dyn Watch) -> Result<Batch> {
+    let mut batch = Batch { pairs: Vec::new(), resume_at: None };
+    let (mut last, mut count) = (Entry::default(), 0);
     let mut slice = TimeSlice::begin();
     view.scan_index(index, remaining, Direction::Forward, &mut |entry| {
-        let (key, fields) = (entry.key.to_vec(), entry.fields.to_vec());
-        entries.push(Entry { key, fields, row_key: entry.row_key.to_vec() });
+        let is_duplicate =
+            count > 0 && last.fields == entry.fields && last.row_key != entry.row_key;
+        let before = is_duplicate.then(|| last.clone());
+        entry.key.clone_into(&mut last.key);
+        entry.fields.clone_into(&mut last.fields);
+        entry.row_key.clone_into(&mut last.row_key);
+        batch.pairs.extend(before.map(|before| (before, last.clone())));
+        count += 1;
         // Read at least two index entries per batch: each batch repeats the last entry of the
         // previous one, so the scan would not otherwise advance.
-        let over = entries.len() >= CHUNK_ENTRIES || slice.is_over();
-        if over && entries.len() > 1 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if count > 1 && (batch.pairs.len() >= BATCH_PAIRS_MAX || slice.is_over()) {
+            batch.resume_at = Some(entry.key.to_vec());
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
     })
     .map_err(local_failure)?;
-    watch.examined(entries.len() as u64, 0);
-    Ok(entries)
+    watch.examined(count, 0);
+    Ok(batch)
 }
 
 /// Starts a duplicate group from the first two entries with the same key.

@@ -1,42 +1,55 @@
-//! The scan phase of an index build: reads the collection and logs the documents to add to the
-//! index.
+//! The fill phase of an index build: scans the collection, and logs its index entries in sorted
+//! runs.
 
-use super::building;
-use crate::concurrency::ENTRY_KEY_COST_TARGET;
+use super::sorted_run::{RunBuilder, RunEntry, RunMerge, RunRows};
+use super::{building, still_building};
+use crate::sequencer::RowTracker;
 use crate::wait::yield_now;
 use crate::{Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
+use quire_bson::RawDoc;
 use quire_documents::{
-    Collection, CollectionId, Direction, Effect, Index, IndexId, IndexStorage, KeyGenerator, Range,
-    ReadView, Row,
+    Collection, CollectionId, Direction, Effect, IndexEntryBatch, IndexId, IndexStorage, KeyError,
+    KeyGenerator, Range,
 };
 use quire_errors::{CommandError, Result};
 use quire_log::Timestamp;
-use quire_query::interruption::checkpoint;
+use quire_query::interruption::{checkpoint, request_charge};
+use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 
-/// Maximum number of documents per index build batch. A batch ends earlier if its index keys are
-/// large.
-const CHUNK_ROWS: usize = 500;
+/// Limit on the memory of a run: about a million small entries. A run ends earlier if the server's
+/// memory budget is tight.
+const RUN_BYTES_MAX: usize = 64 << 20;
+
+/// Limit on the size of a log entry: about 10,000 small index entries, which take a few milliseconds to
+/// apply. Other writes wait for that long.
+const CHUNK_BYTES: usize = 512 << 10;
+
+/// Added to the size of each index entry, so that [`CHUNK_BYTES`] also bounds their number.
+const ENTRY_OVERHEAD_BYTES: usize = 24;
 
 pub(super) struct FillPhase<'a> {
     sequencer: &'a Sequencer,
     collection: CollectionId,
     indexes: &'a [IndexId],
     watch: &'a dyn Watch,
-    remaining: Range,
 }
 
-struct Chunk {
-    /// For each index being built, the storage keys and last-write timestamps of the documents to
-    /// add.
-    members: Vec<Vec<(Vec<u8>, Timestamp)>>,
-    /// A document that cannot be indexed: its storage key, last-write timestamp and error.
-    unindexable: Option<(Vec<u8>, Timestamp, CommandError)>,
+/// A run whose rows are being scanned.
+struct RunScan {
+    entries: RunBuilder,
+    /// The multikey fields found so far, for each index being built.
+    multikey: Vec<u32>,
+    /// The key of the last row read.
     last: Option<Vec<u8>>,
-    rows: usize,
-    /// The estimated cost of generating and storing this batch's index entries.
-    key_cost: usize,
-    ended: bool,
+}
+
+/// Why a time slice of the scan ended.
+enum ScanStop {
+    EndOfCollection,
+    Paused,
+    /// The last row read, which has this revision, cannot be indexed.
+    Unindexable(Timestamp, CommandError),
 }
 
 impl<'a> FillPhase<'a> {
@@ -46,99 +59,173 @@ impl<'a> FillPhase<'a> {
         indexes: &'a [IndexId],
         watch: &'a dyn Watch,
     ) -> FillPhase<'a> {
-        FillPhase { sequencer, collection, indexes, watch, remaining: Range::ALL }
+        FillPhase { sequencer, collection, indexes, watch }
     }
 
-    pub(super) async fn run(mut self) -> Result<()> {
-        loop {
+    pub(super) async fn run(self) -> Result<()> {
+        let mut next = Some(Bound::Unbounded);
+        while let Some(start) = next {
+            next = self.fill_run(start).await?;
+        }
+        Ok(())
+    }
+
+    /// Scans and logs one run. Returns the start of the next run, if rows remain.
+    async fn fill_run(&self, start: Bound<Vec<u8>>) -> Result<Option<Bound<Vec<u8>>>> {
+        let tracker = self.sequencer.track_rows(self.collection, start.clone()).await;
+        let mut memory = request_charge();
+        let mut scan = RunScan {
+            entries: RunBuilder::default(),
+            multikey: vec![0; self.indexes.len()],
+            last: None,
+        };
+        let is_last_run = loop {
             self.watch.check()?;
-            let chunk = self.read()?;
-            let (ended, unindexable) = (chunk.ended, chunk.unindexable.clone());
-            let last = chunk.last.clone();
-            self.log(chunk).await?;
-            if let Some((row_key, revision, error)) = unindexable {
-                self.check_unindexable(&row_key, revision, error).await?;
+            let lower = scan.last.clone().map_or_else(|| start.clone(), Bound::Excluded);
+            let stop = self.scan_slice(&Range { lower, upper: Bound::Unbounded }, &mut scan)?;
+            let Some(last) = &scan.last else { return Ok(None) };
+            let bytes = scan.entries.bytes();
+            let is_memory_tight = memory.as_mut().is_some_and(|memory| {
+                memory.hold_anyway(bytes);
+                memory.budget().is_tight()
+            });
+            match stop {
+                ScanStop::EndOfCollection => break true,
+                ScanStop::Paused => yield_now().await,
+                ScanStop::Unindexable(revision, error) => {
+                    self.check_unindexable(last, revision, error).await?;
+                }
             }
-            if ended {
+            if bytes >= RUN_BYTES_MAX || is_memory_tight || tracker.ends_before(last).is_some() {
+                break false;
+            }
+        };
+        self.log(&tracker, scan.entries, &scan.multikey).await?;
+        Ok(scan.last.and_then(|last| match tracker.ends_before(&last) {
+            Some(untracked) => Some(Bound::Included(untracked)),
+            None => (!is_last_run).then_some(Bound::Excluded(last)),
+        }))
+    }
+
+    /// Adds rows to the run for one time slice.
+    fn scan_slice(&self, range: &Range, scan: &mut RunScan) -> Result<ScanStop> {
+        let view = self.sequencer.documents().view();
+        let (collection, _) = still_building(view.catalog(), self.collection, self.indexes)?;
+        let rules = rules_of(&collection)?;
+        let mut slice = TimeSlice::begin();
+        let (mut stop, mut rows) = (Ok(ScanStop::EndOfCollection), 0);
+        view.scan_rows(self.collection, range, Direction::Forward, &mut |row_key, row| {
+            rows += 1;
+            row_key.clone_into(scan.last.get_or_insert_default());
+            let added = rules.partial_of(row.doc).and_then(|partial| {
+                let row = ScannedRow { key: row_key, doc: row.doc, partial: &partial };
+                match self.add_row(&collection, &row, OlderKeys::Estimated, scan)? {
+                    Err(KeyError::TooLarge) => {
+                        self.add_row(&collection, &row, OlderKeys::Generated, scan)
+                    }
+                    added => Ok(added),
+                }
+            });
+            stop = match added {
+                Ok(Ok(())) if scan.entries.bytes() < RUN_BYTES_MAX && !slice.is_over() => {
+                    return ControlFlow::Continue(());
+                }
+                Ok(Ok(())) => Ok(ScanStop::Paused),
+                Ok(Err(error)) => Ok(ScanStop::Unindexable(row.revision, key_error(&error))),
+                Err(error) => Err(error),
+            };
+            ControlFlow::Break(())
+        })
+        .map_err(local_failure)?;
+        self.watch.examined(0, rows);
+        stop
+    }
+
+    /// Adds a row's entries in each new index that should contain it. The inner error says why the
+    /// row cannot be indexed. Adding a row twice is harmless.
+    fn add_row(
+        &self,
+        collection: &Collection,
+        &ScannedRow { key, doc, partial }: &ScannedRow<'_>,
+        older: OlderKeys,
+        scan: &mut RunScan,
+    ) -> Result<Result<(), KeyError>> {
+        let mut generator =
+            KeyGenerator::new(doc, key.len()).interruptible(|| checkpoint().is_ok());
+        let mut remaining = self.indexes.len();
+        for index in collection.indexes.iter().filter(|index| !index.is_on_id()) {
+            if remaining == 0 || index.storage != IndexStorage::Entries {
+                continue;
+            }
+            let mut new = (0..=u8::MAX).zip(self.indexes).zip(&mut scan.multikey);
+            let new = new.find(|((_, id), _)| **id == index.id);
+            if new.is_none() && older == OlderKeys::Estimated && generator.skip(index) {
+                continue;
+            }
+            let keys = generator.keys(index);
+            let Some(((position, _), multikey)) = new else { continue };
+            remaining -= 1;
+            if index.spec.partial_filter.is_some() && !partial.contains(&index.id) {
+                continue;
+            }
+            match keys {
+                Ok(keys) if keys.is_empty() => {}
+                Ok(keys) => {
+                    *multikey |= keys.multikey();
+                    scan.entries.add(position, &keys, key)?;
+                }
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// Logs a run in key order, without the entries of rows that have changed.
+    async fn log(&self, tracker: &RowTracker, entries: RunBuilder, multikey: &[u32]) -> Result<()> {
+        let (mut rows, segments) = entries.finish();
+        let mut merge = RunMerge::of(&segments).peekable();
+        loop {
+            let chunk = next_chunk(&mut merge);
+            if chunk.is_empty() {
                 return Ok(());
             }
-            if let Some(last) = last {
-                self.remaining.lower = Bound::Excluded(last);
-            }
+            self.watch.check()?;
+            building(self.sequencer, self.collection, self.indexes)?;
+            // Encode the chunk before taking the sequencer's lock, and again under the lock only if
+            // one of its rows changed in between.
+            rows.mark(&tracker.take());
+            let current = |rows: &RunRows| chunk.iter().filter(|e| rows.is_current(e)).count();
+            let mut prepared = Some((current(&rows), self.effects(&chunk, &rows, multikey)));
+            let appended = self.sequencer.append_tracked(tracker, |changed| {
+                let is_affected = rows.mark(&changed);
+                match prepared.take() {
+                    Some((count, effects)) if !is_affected || count == current(&rows) => effects,
+                    _ => self.effects(&chunk, &rows, multikey),
+                }
+            });
+            appended.await?;
             yield_now().await;
         }
     }
 
-    fn read(&self) -> Result<Chunk> {
-        let (collection, indexes) = building(self.sequencer, self.collection, self.indexes)?;
-        let view = self.sequencer.documents().view();
-        let mut chunk = Chunk {
-            members: indexes.iter().map(|_| Vec::new()).collect(),
-            unindexable: None,
-            last: None,
-            rows: 0,
-            key_cost: 0,
-            ended: true,
-        };
-        let failure = self.read_rows(&view, &collection, &indexes, &mut chunk)?;
-        self.watch.examined(0, chunk.rows as u64);
-        failure.map_or(Ok(chunk), Err)
-    }
-
-    fn read_rows(
-        &self,
-        view: &ReadView,
-        collection: &Collection,
-        indexes: &[std::sync::Arc<Index>],
-        chunk: &mut Chunk,
-    ) -> Result<Option<CommandError>> {
-        let rules = rules_of(collection)?;
-        let mut slice = TimeSlice::begin();
-        let mut failure = None;
-        view.scan_rows(
-            self.collection,
-            &self.remaining,
-            Direction::Forward,
-            &mut |row_key, row| {
-                match rules.partial_of(row.doc) {
-                    Ok(partial) => chunk.add(collection, indexes, &partial, row_key, row),
-                    Err(error) => failure = Some(error),
+    /// Returns one effect for each index in a chunk. An effect is logged even if all its rows have
+    /// changed, because its commit proves that those writes are not lost.
+    fn effects(&self, chunk: &[RunEntry<'_>], rows: &RunRows, multikey: &[u32]) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        let mut rest = chunk;
+        for ((position, &index), &multikey) in (0..=u8::MAX).zip(self.indexes).zip(multikey) {
+            let own;
+            (own, rest) = rest.split_at(rest.partition_point(|entry| entry.index == position));
+            if !own.is_empty() {
+                let mut entries = IndexEntryBatch::default();
+                entries.multikey = multikey;
+                for entry in own.iter().filter(|entry| rows.is_current(entry)) {
+                    entries.push(entry.key, entry.types);
                 }
-                let stop = failure.is_some()
-                    || chunk.unindexable.is_some()
-                    || chunk.rows >= CHUNK_ROWS
-                    || chunk.key_cost >= ENTRY_KEY_COST_TARGET
-                    || slice.is_over();
-                if !stop {
-                    return ControlFlow::Continue(());
-                }
-                chunk.ended = false;
-                chunk.last = Some(row_key.to_vec());
-                ControlFlow::Break(())
-            },
-        )
-        .map_err(local_failure)?;
-        Ok(failure)
-    }
-
-    /// Logs a batch of rows as one entry, or as one entry per index if key generation is expensive.
-    async fn log(&self, chunk: Chunk) -> Result<()> {
-        let members = self.indexes.iter().zip(chunk.members);
-        let effects = members.filter(|(_, rows)| !rows.is_empty()).map(|(index, rows)| {
-            Effect::IndexRows { collection: self.collection, index: *index, rows }
-        });
-        if chunk.key_cost >= ENTRY_KEY_COST_TARGET {
-            for effect in effects {
-                self.sequencer.append_with_cost(vec![effect], chunk.key_cost).await?;
+                effects.push(Effect::IndexEntries { collection: self.collection, index, entries });
             }
-            return Ok(());
         }
-        let effects: Vec<Effect> = effects.collect();
-        if effects.is_empty() {
-            Ok(())
-        } else {
-            self.sequencer.append_with_cost(effects, chunk.key_cost).await
-        }
+        effects
     }
 
     /// Fails the index build because of an unindexable document, unless the document has changed
@@ -165,45 +252,31 @@ impl<'a> FillPhase<'a> {
     }
 }
 
-impl Chunk {
-    /// Adds a document to the batch for each new index that should contain it. Keys are also
-    /// generated for the collection's older indexes, because the per-document limit on index keys
-    /// covers all indexes together.
-    fn add(
-        &mut self,
-        collection: &Collection,
-        indexes: &[std::sync::Arc<Index>],
-        partial: &[IndexId],
-        row_key: &[u8],
-        row: Row<'_>,
-    ) {
-        self.rows += 1;
-        let mut generator =
-            KeyGenerator::new(row.doc, row_key.len()).interruptible(|| checkpoint().is_ok());
-        let mut remaining = indexes.len();
-        for index in &collection.indexes {
-            let new = indexes.iter().position(|new| new.id == index.id);
-            if remaining == 0 || index.storage != IndexStorage::Entries {
-                continue;
-            }
-            let cost_before = generator.cost();
-            let keys = generator.keys(index);
-            let Some(new) = new else { continue };
-            remaining -= 1;
-            if index.spec.partial_filter.is_some() && !partial.contains(&index.id) {
-                continue;
-            }
-            match keys {
-                Ok(keys) if keys.is_empty() => {}
-                Ok(_) => {
-                    self.key_cost += generator.cost() - cost_before;
-                    self.members[new].push((row_key.to_vec(), row.revision));
-                }
-                Err(error) => {
-                    let error = key_error(&error);
-                    self.unindexable = Some((row_key.to_vec(), row.revision, error));
-                }
-            }
-        }
+struct ScannedRow<'r> {
+    key: &'r [u8],
+    doc: RawDoc<'r>,
+    /// The partial indexes that contain the row.
+    partial: &'r [IndexId],
+}
+
+/// How a row's keys in the collection's older indexes are counted. The per-document limit on index
+/// keys covers all indexes together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OlderKeys {
+    /// By an upper bound, where one is known.
+    Estimated,
+    Generated,
+}
+
+/// Returns the entries for one log entry, or none at the end of the run. An entry above the size
+/// limit is logged alone.
+fn next_chunk<'r>(merge: &mut Peekable<RunMerge<'r>>) -> Vec<RunEntry<'r>> {
+    let size = |entry: &RunEntry<'_>| entry.key.len() + entry.types.len() + ENTRY_OVERHEAD_BYTES;
+    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    while let Some(entry) = merge.next_if(|entry| bytes == 0 || bytes + size(entry) <= CHUNK_BYTES)
+    {
+        bytes += size(&entry);
+        chunk.push(entry);
     }
+    chunk
 }

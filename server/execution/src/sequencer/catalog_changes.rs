@@ -114,18 +114,8 @@ impl Sequencer {
 
     /// Proposes changes that need no conflict checks to the Raft log, and waits for the commit.
     pub async fn append(&self, effects: Vec<Effect>) -> Result<()> {
-        self.append_with_cost(effects, 0).await
-    }
-
-    /// Proposes changes like [`Sequencer::append`]. `key_cost` estimates the work of generating
-    /// their index keys.
-    pub(crate) async fn append_with_cost(
-        &self,
-        effects: Vec<Effect>,
-        key_cost: usize,
-    ) -> Result<()> {
         let submitted = loop {
-            match self.propose_unchecked(&effects, key_cost) {
+            match self.propose_unchecked(&effects) {
                 Ok(submitted) => break submitted,
                 Err(BatchRejection::CatalogBusy { generation }) => {
                     self.applied.changed_since(generation).await;
@@ -137,15 +127,10 @@ impl Sequencer {
         Ok(())
     }
 
-    fn propose_unchecked(
-        &self,
-        effects: &[Effect],
-        key_cost: usize,
-    ) -> Result<Submitted, BatchRejection> {
+    fn propose_unchecked(&self, effects: &[Effect]) -> Result<Submitted, BatchRejection> {
         let mut state = self.lock_for_writes()?;
         let (catalog, now) = (self.documents.catalog(), self.clock.now_millis());
         let mut entry = state.control.plan(&catalog, effects.to_vec(), now);
-        entry.key_cost = key_cost;
         self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)
     }
 }

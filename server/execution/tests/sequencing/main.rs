@@ -6,6 +6,7 @@
 mod capped;
 mod crashes;
 mod history;
+mod index_builds;
 mod natural_order;
 mod node;
 mod ordering;

@@ -4,7 +4,9 @@
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_consensus::{Replica, ReplicaOptions};
-use quire_documents::{Collection, Direction, Documents, Effect, Layout, Namespace, Range};
+use quire_documents::{
+    Collection, Direction, Documents, Effect, IndexEntryBatch, Layout, Namespace, Range, keys_of,
+};
 use quire_engine::{Engine, Faulty, FaultyEngine, MemoryEngine};
 use quire_execution::wait::Signal;
 use quire_execution::{
@@ -118,17 +120,21 @@ impl SequencingNode {
         spec: &Document,
     ) -> impl Future<Output = quire_errors::Result<()>> {
         let collection = self.collection(name);
-        let mut rows = Vec::new();
-        let visit = &mut |key: &[u8], row: quire_documents::Row<'_>| {
-            rows.push((key.to_vec(), row.revision));
-            ControlFlow::Continue(())
-        };
         let view = self.documents.view();
-        view.scan_rows(collection.id, &Range::ALL, Direction::Forward, visit).unwrap();
         self.sequencer.change_catalog(move |catalog| {
             let (collection, index) = (collection.id, catalog.next_ids().index);
             let create = Effect::CreateIndex { collection, id: index, spec: DocBuf::from(spec) };
-            let fill = Effect::IndexRows { collection, index, rows: rows.clone() };
+            let mut created = catalog.clone();
+            created.change(&create).unwrap();
+            let target = created.collection(collection).unwrap();
+            let mut entries = IndexEntryBatch::default();
+            view.scan_rows(collection, &Range::ALL, Direction::Forward, &mut |key, row| {
+                let keys = keys_of(target.index(index).unwrap(), row.doc).unwrap();
+                entries.push_row(&keys, key);
+                ControlFlow::Continue(())
+            })
+            .unwrap();
+            let fill = Effect::IndexEntries { collection, index, entries };
             Ok((vec![create, fill, Effect::IndexReady { collection, index }], ()))
         })
     }

@@ -188,7 +188,7 @@ fn operation<'a>(
         Effect::DropDatabase { name } => Operation::DropDatabase(name),
         Effect::RemoveSession { session, .. } => Operation::SessionRemoved(session),
         Effect::Noop { note } => Operation::Note(note.clone()),
-        Effect::IndexRows { .. } => note("index build in progress"),
+        Effect::IndexEntries { .. } => note("index build in progress"),
         Effect::IndexReady { .. } => note("index build complete"),
         command => commands::of(content, command, image).unwrap_or_else(unknown),
     })

@@ -122,7 +122,7 @@ pub fn note_blocked() {
 
 /// Returns an empty reservation in the memory budget of the request running on this thread, or
 /// `None` if no request is running.
-pub(crate) fn request_charge() -> Option<MemoryCharge> {
+pub fn request_charge() -> Option<MemoryCharge> {
     SUPERVISOR.with_borrow(|supervisor| {
         Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))
     })

@@ -141,7 +141,7 @@ impl Catalog {
             | Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. }
-            | Effect::IndexRows { .. }
+            | Effect::IndexEntries { .. }
             | Effect::RecordStatements { .. }
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }

@@ -3,14 +3,14 @@
 
 use super::encode::{VERSION, tag};
 use super::{
-    Effect, Effects, EntryNames, ForkedCollection, MalformedRecord, PriorRow, SharedDoc,
-    TransactionPart, UpdatedRow,
+    Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch, MalformedRecord, PriorRow,
+    SharedDoc, TransactionPart, UpdatedRow,
 };
 use crate::codec::BinaryReader;
 use crate::session::{SessionKey, read_statements};
 use crate::{IndexId, IndexSpec, Layout, NextIds, check_database};
 use quire_bson::DocBuf;
-use quire_log::{Bytes, Timestamp};
+use quire_log::Bytes;
 use std::sync::Arc;
 
 impl Effects {
@@ -52,7 +52,7 @@ fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, Malform
         | tag::RENAME_COLLECTION
         | tag::MODIFY_COLLECTION => read_collection_effect(tag, input),
         tag::CREATE_INDEX
-        | tag::INDEX_ROWS
+        | tag::INDEX_ENTRIES
         | tag::INDEX_READY
         | tag::DROP_INDEX
         | tag::MODIFY_INDEX => read_index_effect(tag, input),
@@ -223,7 +223,9 @@ fn read_index_effect(tag: u8, input: &mut BinaryReader<'_>) -> Result<Effect, Ma
     let index = input.index()?;
     Ok(match tag {
         tag::CREATE_INDEX => Effect::CreateIndex { collection, id: index, spec: read_spec(input)? },
-        tag::INDEX_ROWS => Effect::IndexRows { collection, index, rows: read_rows(input)? },
+        tag::INDEX_ENTRIES => {
+            Effect::IndexEntries { collection, index, entries: IndexEntryBatch::read(input)? }
+        }
         tag::INDEX_READY => Effect::IndexReady { collection, index },
         tag::DROP_INDEX => Effect::DropIndex { collection, index },
         tag::MODIFY_INDEX => Effect::ModifyIndex { collection, index, spec: read_spec(input)? },
@@ -236,11 +238,6 @@ fn read_spec(input: &mut BinaryReader<'_>) -> Result<DocBuf, MalformedRecord> {
     let spec = input.doc()?;
     IndexSpec::parse(spec.clone()).map_err(|_| MalformedRecord::IndexSpec)?;
     Ok(spec)
-}
-
-fn read_rows(input: &mut BinaryReader<'_>) -> Result<Vec<(Vec<u8>, Timestamp)>, MalformedRecord> {
-    let count = input.count(9)?;
-    (0..count).map(|_| Ok((input.bytes()?.to_vec(), input.revision()?))).collect()
 }
 
 fn read_indexes(input: &mut BinaryReader<'_>) -> Result<Vec<IndexId>, MalformedRecord> {

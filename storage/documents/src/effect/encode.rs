@@ -39,7 +39,7 @@ pub(super) mod tag {
     pub(in crate::effect) const RENAME_COLLECTION: u8 = 6;
     pub(in crate::effect) const MODIFY_COLLECTION: u8 = 7;
     pub(in crate::effect) const CREATE_INDEX: u8 = 8;
-    pub(in crate::effect) const INDEX_ROWS: u8 = 9;
+    // Tag 9 is unused.
     pub(in crate::effect) const INDEX_READY: u8 = 10;
     pub(in crate::effect) const DROP_INDEX: u8 = 11;
     pub(in crate::effect) const MODIFY_INDEX: u8 = 12;
@@ -55,6 +55,7 @@ pub(super) mod tag {
     pub(in crate::effect) const CREATE_SNAPSHOT: u8 = 23;
     pub(in crate::effect) const FORK_COLLECTION: u8 = 24;
     pub(in crate::effect) const DROP_SNAPSHOT: u8 = 25;
+    pub(in crate::effect) const INDEX_ENTRIES: u8 = 26;
 }
 
 impl Effects {
@@ -117,7 +118,7 @@ impl Effect {
             | Effect::CreateIndex { spec: doc, .. }
             | Effect::ModifyIndex { spec: doc, .. }
             | Effect::Noop { note: doc } => doc.as_bytes().len(),
-            Effect::IndexRows { rows, .. } => rows_bytes(rows),
+            Effect::IndexEntries { entries, .. } => entries.encoded_bytes(),
             Effect::RecordStatements { statements, .. } => {
                 SESSION_BYTES + statements.iter().map(Statements::encoded_bytes).sum::<usize>()
             }
@@ -130,10 +131,6 @@ impl Effect {
         };
         FIXED + more
     }
-}
-
-fn rows_bytes(rows: &[(Vec<u8>, Timestamp)]) -> usize {
-    rows.iter().map(|(key, _)| key.len() + 13).sum()
 }
 
 fn write(out: &mut BinaryWriter, effect: &Effect) {
@@ -191,9 +188,9 @@ fn write(out: &mut BinaryWriter, effect: &Effect) {
             index_head(out, tag::CREATE_INDEX, *collection, *id);
             out.doc(spec);
         }
-        Effect::IndexRows { collection, index, rows } => {
-            index_head(out, tag::INDEX_ROWS, *collection, *index);
-            write_rows(out, rows);
+        Effect::IndexEntries { collection, index, entries } => {
+            index_head(out, tag::INDEX_ENTRIES, *collection, *index);
+            entries.write(out);
         }
         Effect::IndexReady { collection, index } => {
             index_head(out, tag::INDEX_READY, *collection, *index);
@@ -320,14 +317,6 @@ fn write_optional<T>(
     out.flag(value.is_some());
     if let Some(value) = value {
         write(out, value);
-    }
-}
-
-fn write_rows(out: &mut BinaryWriter, rows: &[(Vec<u8>, Timestamp)]) {
-    out.len(rows.len());
-    for (row_key, revision) in rows {
-        out.bytes(row_key);
-        out.revision(*revision);
     }
 }
 

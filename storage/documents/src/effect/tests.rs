@@ -1,6 +1,6 @@
 use super::{
-    CollectionName, Effect, Effects, EntryNames, ForkedCollection, MalformedRecord, PriorRow,
-    SharedDoc, UpdatedRow,
+    CollectionName, Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch,
+    MalformedRecord, PriorRow, SharedDoc, UpdatedRow,
 };
 use crate::{
     CollectionId, FindAndModifyChange, IndexId, Layout, Namespace, NextIds, SessionKey,
@@ -36,6 +36,16 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
     proptest::collection::vec(any::<u8>(), 0..200)
 }
 
+fn index_entries() -> impl Strategy<Value = IndexEntryBatch> {
+    let pairs = proptest::collection::vec((bytes(), bytes()), 0..4);
+    (any::<u32>(), pairs).prop_map(|(multikey, pairs)| {
+        let mut entries = IndexEntryBatch::default();
+        entries.multikey = multikey;
+        pairs.iter().for_each(|(key, types)| entries.push(key, types));
+        entries
+    })
+}
+
 fn collection() -> impl Strategy<Value = CollectionId> {
     any::<u32>().prop_map(CollectionId)
 }
@@ -68,10 +78,6 @@ fn updated_row() -> impl Strategy<Value = UpdatedRow> {
     ]
 }
 
-fn rows() -> impl Strategy<Value = Vec<(Vec<u8>, Timestamp)>> {
-    proptest::collection::vec((bytes(), revision()), 0..4)
-}
-
 fn row_effect() -> impl Strategy<Value = Effect> {
     prop_oneof![
         (collection(), revision(), shared(), partial()).prop_map(
@@ -95,10 +101,8 @@ fn row_effect() -> impl Strategy<Value = Effect> {
             }
         ),
         (collection(), shared()).prop_map(|(collection, doc)| Effect::PreImage { collection, doc }),
-        (collection(), index(), rows()).prop_map(|(collection, index, rows)| Effect::IndexRows {
-            collection,
-            index,
-            rows
+        (collection(), index(), index_entries()).prop_map(|(collection, index, entries)| {
+            Effect::IndexEntries { collection, index, entries }
         }),
     ]
 }

@@ -12,9 +12,10 @@
 //! index has a budget of its own, because updates skip it.
 
 use super::{IndexKeys, KeyError, add_keys};
-use crate::{Index, IndexStorage};
+use crate::{Index, IndexState, IndexStorage};
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
+use quire_keys::IndexKind;
 
 /// The maximum cost, in bytes, of generating one document's entries in all its indexes. An update
 /// can cost twice this, since it removes the old entries and adds new ones.
@@ -34,6 +35,10 @@ const READ_BYTES_PER_UNIT: usize = 16;
 /// How much key generation work, in bytes of index entries, is done between checks for
 /// interruption.
 const POLL_EVERY: usize = 64 << 10;
+
+/// An upper bound on what one path component of a single key costs for each byte of the document
+/// and of the path. It covers searching the document and encoding the value.
+const COMPONENT_COST_PER_BYTE_MAX: usize = 16;
 
 /// Tracks the cost of generating one document's index keys.
 #[derive(Debug, Default)]
@@ -170,6 +175,29 @@ impl<'d> KeyGenerator<'d> {
             }
         }
         Ok(keys)
+    }
+
+    /// Charges an upper bound on the cost of the document's keys in `index`, without generating
+    /// them. Returns false, and charges nothing, unless the index has exactly one key for each
+    /// stored document and the bound is within the limit. The document must come from the same read
+    /// view as `index`.
+    ///
+    /// A later [`KeyError::TooLarge`] may be due to the overestimate.
+    pub fn skip(&mut self, index: &Index) -> bool {
+        let spec = &index.spec;
+        let covers_all =
+            index.state == IndexState::Ready && !spec.sparse && spec.partial_filter.is_none();
+        let is_plain = matches!(spec.kind, IndexKind::Plain) && spec.order.collation().is_none();
+        if !covers_all || !is_plain || index.is_multikey() {
+            return false;
+        }
+        let per_field = spec.fields.iter().map(|field| {
+            let components = 1 + field.path.bytes().filter(|byte| *byte == b'.').count();
+            let bytes = self.doc.as_bytes().len() + field.path.len();
+            components.saturating_mul(bytes).saturating_mul(COMPONENT_COST_PER_BYTE_MAX)
+        });
+        let bound = per_field.fold(self.row_key_bytes + ENTRY_COST, usize::saturating_add);
+        bound <= self.budget.remaining() && self.budget.charge(bound).is_ok()
     }
 
     /// Returns the total cost of the index keys generated so far for this document, including

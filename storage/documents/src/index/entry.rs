@@ -9,7 +9,7 @@
 //! lookup, which Bloom filters can answer. In the other indexes, the row key distinguishes entries
 //! with equal fields and sorts them in natural order.
 
-use crate::{Index, RecordId};
+use crate::{Index, IndexEntryBatch, IndexKeys, RecordId};
 use quire_keys::{Key, skip_value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,5 +57,13 @@ impl Index {
         }
         let (fields, row_key) = key.split_at_checked(end)?;
         Some(IndexEntry { key, fields, row_key, types: value })
+    }
+}
+
+impl IndexEntryBatch {
+    /// Adds all entries of one row.
+    pub fn push_row(&mut self, keys: &IndexKeys, row_key: &[u8]) {
+        self.multikey |= keys.multikey();
+        keys.iter().for_each(|fields| self.push(&[fields, row_key].concat(), keys.types()));
     }
 }

@@ -1,4 +1,4 @@
-use super::{IndexEntry, IndexKeys, KeyError, keys_of};
+use super::{IndexEntry, IndexKeys, KeyError, KeyGenerator, keys_of};
 use crate::{CollectionId, Index, IndexId, IndexSpec, IndexState, IndexStorage};
 use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
 use quire_keys::encode_field;
@@ -304,4 +304,24 @@ fn id_entry_stores_record_id_in_value() {
     let expected = IndexEntry { key: b"id", fields: b"id", row_key: b"recordid", types: b"t" };
     assert_eq!(index.decode_entry(&key[4..], &value), Some(expected));
     assert_eq!(index.decode_entry(&key[4..], b"short"), None);
+}
+
+#[test]
+fn skipping_an_index_charges_at_least_its_cost() {
+    let wide: Document = (0..32).map(|n| (format!("f{n}"), Bson::Int32(1))).collect();
+    let decimal = Bson::Decimal128("1234567890123456789012345678901234E-6000".parse().unwrap());
+    let cases = [
+        (wide, doc! {}),
+        (doc! { "a": 1 }, doc! { "a": "\0".repeat(1000) }),
+        (doc! { "a": -1 }, doc! { "a": { "b": vec![decimal; 9] } }),
+        (doc! { "a": "hashed" }, doc! { "a": 0.1 }),
+        (doc! { "a.2.0": 1, "a.1": 1 }, doc! { "a": [1, 2, { "0": 3 }] }),
+    ];
+    for (pattern, doc) in cases {
+        let (index, doc) = (index(&pattern, &doc! {}), DocBuf::from(&doc));
+        let [mut exact, mut estimated] = [(); 2].map(|()| KeyGenerator::new(doc.as_raw(), 8));
+        assert_eq!(exact.keys(&index).unwrap().multikey(), 0);
+        assert!(estimated.skip(&index) && estimated.cost() >= exact.cost(), "{pattern}");
+        assert!(!estimated.skip(&Index { multikey: 1, ..index }));
+    }
 }

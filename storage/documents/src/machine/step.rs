@@ -140,8 +140,8 @@ impl<'a> Step<'a> {
             Effect::DeleteRow { collection, row_key, id, before, .. } => {
                 self.delete(*collection, row_key, before.zip(id.as_ref()))
             }
-            Effect::IndexRows { collection, index, rows } => {
-                self.index_rows(*collection, *index, rows)
+            Effect::IndexEntries { collection, index, entries } => {
+                self.add_built_entries(*collection, *index, entries)
             }
             Effect::RecordStatements { session, txn_number, revision, statements } => {
                 self.record_statements(*session, *txn_number, *revision, statements)

@@ -4,8 +4,8 @@ mod time_series;
 
 use super::step::Step;
 use crate::{
-    CollectionId, Direction, Documents, Effect, Effects, IndexId, Layout, Namespace, OpenError,
-    PriorRow, Range, ReadView, UpdatedRow,
+    CollectionId, Direction, Documents, Effect, Effects, IndexEntryBatch, IndexId, Layout,
+    Namespace, OpenError, PriorRow, Range, ReadView, UpdatedRow,
 };
 use quire_bson::{DocBuf, Document, difference, doc};
 use quire_engine::{
@@ -432,9 +432,7 @@ fn view_is_isolated_from_later_changes() {
 }
 
 #[test]
-fn index_build_skips_concurrently_changed_rows() {
-    let key = |id: i32| id_key(&buf(doc! { "_id": id }));
-    let seen = [(1, 1), (2, 2), (3, 3)].map(|(id, at)| (key(id), Timestamp(at)));
+fn writers_index_the_rows_that_a_build_leaves_out() {
     let (_, documents) = applied(vec![
         create(COLLECTION, "c", Layout::ById),
         insert(1, doc! { "_id": 1, "a": 10 }),
@@ -446,9 +444,17 @@ fn index_build_skips_concurrently_changed_rows() {
         replace(4, doc! { "_id": 1, "a": 10, "b": 1 }),
         delete(2),
         insert(5, doc! { "_id": 4, "a": 5 }),
-        Effect::IndexRows { collection: COLLECTION, index: INDEX, rows: seen.to_vec() },
-        ready(),
     ]);
+    let (view, key) = (documents.view(), id_key(&buf(doc! { "_id": 3 })));
+    let collection = view.catalog().collection(COLLECTION).unwrap();
+    let mut entries = IndexEntryBatch::default();
+    view.get_row(COLLECTION, &key, &mut |row| {
+        let keys = crate::keys_of(collection.index(INDEX).unwrap(), row.doc).unwrap();
+        entries.push_row(&keys, &key);
+    })
+    .unwrap();
+    let built = Effect::IndexEntries { collection: COLLECTION, index: INDEX, entries };
+    documents.apply(&[entry(9, vec![built, ready()])]).unwrap();
     assert_eq!(ids(&documents.view()), [4, 1, 3]);
     assert_valid(&documents);
 }
@@ -590,7 +596,11 @@ fn mismatched_effects_report_corruption() {
 
 #[test]
 fn build_batch_after_drop_is_ignored() {
-    let chunk = || Effect::IndexRows { collection: COLLECTION, index: INDEX, rows: vec![] };
+    let chunk = || Effect::IndexEntries {
+        collection: COLLECTION,
+        index: INDEX,
+        entries: IndexEntryBatch::default(),
+    };
     let dropped = Effect::DropCollection { id: COLLECTION };
     applied(vec![create(COLLECTION, "c", Layout::ById), chunk(), dropped, chunk()]);
 }

@@ -5,8 +5,8 @@ use super::{Choices, stored, text};
 use crate::state::COLLECTION;
 use quire_bson::{Bson, DocBuf, Document, RawValue, difference, doc};
 use quire_documents::{
-    CollectionId, Effect, FindAndModifyChange, IndexId, Layout, Namespace, PriorRow, SessionKey,
-    StatementResult, Statements, TransactionPart, UpdatedRow, id_row_key,
+    CollectionId, Effect, FindAndModifyChange, IndexEntryBatch, IndexId, Layout, Namespace,
+    PriorRow, SessionKey, StatementResult, Statements, TransactionPart, UpdatedRow, id_row_key,
 };
 use quire_log::Timestamp;
 
@@ -47,7 +47,9 @@ pub fn effect(choices: &mut Choices<'_>) -> Effect {
             id: choices.one_in(2).then(|| document(choices)),
             before: before(choices),
         },
-        11 | 12 => Effect::IndexRows { collection, index: index(choices), rows: rows(choices) },
+        11 | 12 => {
+            Effect::IndexEntries { collection, index: index(choices), entries: entries(choices) }
+        }
         13 => session_effect(choices, revision),
         _ => catalog_effect(choices, collection),
     }
@@ -151,6 +153,16 @@ fn row_key(choices: &mut Choices<'_>) -> Vec<u8> {
 
 fn rows(choices: &mut Choices<'_>) -> Vec<(Vec<u8>, Timestamp)> {
     choices.some(4, |choices| (row_key(choices), revision(choices)))
+}
+
+/// Returns index entries whose keys have one field.
+fn entries(choices: &mut Choices<'_>) -> IndexEntryBatch {
+    let mut entries = IndexEntryBatch::default();
+    for (row_key, revision) in rows(choices) {
+        entries.multikey |= revision.increment() % 2;
+        entries.push(&row_key.repeat(2), &[]);
+    }
+    entries
 }
 
 fn partial(choices: &mut Choices<'_>) -> Vec<IndexId> {

@@ -4,21 +4,18 @@ use super::{Step, mismatch};
 use crate::catalog::Index;
 use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
-use crate::row::Row;
-use crate::{CollectionId, IndexId};
+use crate::{CollectionId, IndexEntryBatch, IndexId};
 use quire_engine::EngineError;
-use quire_keys::KeySpace;
-use quire_log::Timestamp;
+use quire_keys::{Key, KeySpace};
 use std::sync::Arc;
 
 impl Step<'_> {
-    /// Applies one batch of a background index build. Skips rows that changed since the batch was
-    /// prepared, and does nothing if the index was dropped.
-    pub(super) fn index_rows(
+    /// Applies one step of an index build. Does nothing if the index was dropped.
+    pub(super) fn add_built_entries(
         &mut self,
         id: CollectionId,
         index: IndexId,
-        rows: &[(Vec<u8>, Timestamp)],
+        entries: &IndexEntryBatch,
     ) -> Result<(), EngineError> {
         let Some(collection) = self.catalog.collection(id).cloned() else { return Ok(()) };
         let Some(index) = collection.index(index) else { return Ok(()) };
@@ -28,16 +25,15 @@ impl Step<'_> {
                 index.spec.name
             )));
         }
-        for (row_key, expected) in rows {
-            let present = self.current_row(id, row_key)?;
-            let row = present.as_deref().and_then(Row::decode);
-            if let Some(row) = row.filter(|row| row.revision == *expected) {
-                let mut generator = KeyGenerator::new(row.doc, row_key.len());
-                let keys = self.new_keys(index, &mut generator, &[index.id])?;
-                self.put_entries(index, &keys, row_key, |_| true);
-            }
-        }
-        Ok(())
+        self.update_multikey(index, entries.multikey);
+        let added = entries.for_each(|entry, types| {
+            let key = Key::Index { index: index.id.0, entry };
+            let value = |out: &mut Vec<u8>| out.extend_from_slice(types);
+            self.batch.put_with(space(KeySpace::Index), |out| key.encode_into(out), value);
+        });
+        added.map_err(|why| {
+            mismatch(format!("invalid entries for index {}: {why}", index.spec.name))
+        })
     }
 
     /// Returns a new document's keys in `index`. `partial` lists the partial indexes that include
@@ -54,15 +50,15 @@ impl Step<'_> {
         let keys = generator.keys(index).map_err(|error| {
             mismatch(format!("index {} cannot index a document: {error}", index.spec.name))
         })?;
-        self.update_multikey(index, &keys);
+        self.update_multikey(index, keys.multikey());
         Ok(keys)
     }
 
-    fn update_multikey(&mut self, index: &Index, keys: &IndexKeys) {
+    fn update_multikey(&mut self, index: &Index, fields: u32) {
         let known = self.catalog.collection(index.collection).and_then(|c| c.index(index.id));
-        if known.is_some_and(|known| keys.multikey() & !known.multikey != 0) {
+        if known.is_some_and(|known| fields & !known.multikey != 0) {
             let catalog = Arc::make_mut(&mut self.catalog);
-            catalog.add_multikey(index.collection, index.id, keys.multikey());
+            catalog.add_multikey(index.collection, index.id, fields);
             self.edited.insert(index.collection);
         }
     }
