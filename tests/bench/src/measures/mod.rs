@@ -12,6 +12,7 @@ mod long_runs;
 mod memory;
 mod named_snapshots;
 mod slow_disk;
+mod serial_share;
 mod start;
 mod test_servers;
 mod time_series;
@@ -29,6 +30,7 @@ pub(crate) static ALL: &[&Measure] = &[
     &memory::NODE_UNDER_LOAD,
     &long_runs::JOB_QUEUE,
     &long_runs::RANDOM_UPDATES,
+    &serial_share::SERIAL_SHARE,
     &start::START_TIME,
     &test_servers::TEST_SERVERS,
     &named_snapshots::NAMED_SNAPSHOT_TIMES,
