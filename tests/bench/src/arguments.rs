@@ -43,8 +43,8 @@ Workloads:
         text.push_str(&format!("  {:<20} {}\n", workload.name, workload.summary));
     }
     text.push_str("\nScenarios:\n");
-    for scenario in scenarios::all() {
-        text.push_str(&format!("  {}\n", scenario.name));
+    for name in scenarios::names("*") {
+        text.push_str(&format!("  {name}\n"));
     }
     text.push_str("\nOther measurements (not load tests):\n");
     for measure in measures::ALL {
@@ -98,7 +98,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
         options.workloads.is_empty() && options.measures.is_empty() && options.scenarios.is_empty();
     if all {
         options.workloads = workloads::ALL.to_vec();
-        options.scenarios = scenarios::all();
+        options.scenarios = scenarios::names("*");
     }
     options.rounds = explicit.rounds.unwrap_or(if all { 3 } else { 5 });
     let seconds = explicit.seconds.unwrap_or(if all { 0.6 } else { 1.2 });
@@ -122,7 +122,10 @@ fn set(
         "--workload" => match (workloads::by_name(value), measures::by_name(value)) {
             (Some(workload), _) => options.workloads.push(workload),
             (None, Some(measure)) => options.measures.push(measure),
-            (None, None) => options.scenarios.extend(scenarios::by_name(value)?),
+            (None, None) => {
+                let names = scenarios::names(value);
+                options.scenarios.extend((!names.is_empty()).then_some(names)?);
+            }
         },
         "--connections" => {
             let numbers = value.split(',').map(|number| within(number, 1, CONNECTIONS_MAX));
@@ -164,7 +167,7 @@ mod tests {
     fn all_workloads_run_by_default() {
         let Ok(BenchInvocation::Run(options)) = parsed("--quired q") else { panic!() };
         assert_eq!(options.workloads.len(), workloads::ALL.len());
-        assert_eq!(options.scenarios.len(), scenarios::all().len());
+        assert_eq!(options.scenarios.len(), scenarios::names("*").len());
         assert_eq!((options.rounds, options.window), (3, Duration::from_millis(600)));
     }
 

@@ -1,7 +1,6 @@
 //! The options of a benchmark run.
 
 use crate::measure::Measure;
-use crate::scenarios::Scenario;
 use crate::workload::BenchWorkload;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +8,8 @@ use std::time::Duration;
 pub(crate) struct BenchOptions {
     pub(crate) workloads: Vec<&'static BenchWorkload>,
     pub(crate) measures: Vec<&'static Measure>,
-    pub(crate) scenarios: Vec<Scenario>,
+    /// The names of the scenarios to run.
+    pub(crate) scenarios: Vec<String>,
     /// Connection counts to use instead of each workload's defaults; empty means use the defaults.
     pub(crate) connections: Vec<u16>,
     pub(crate) rounds: u32,

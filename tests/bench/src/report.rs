@@ -35,7 +35,7 @@ pub(crate) fn begin(options: &BenchOptions) -> TestResult<()> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ComparisonGroup {
+pub(crate) enum SummaryGroup {
     Small,
     Queries,
     Operations,
@@ -43,16 +43,16 @@ pub(crate) enum ComparisonGroup {
 }
 
 /// One row of the final table.
-pub(crate) struct Comparison {
+pub(crate) struct SummaryRow {
     pub(crate) name: String,
-    pub(crate) group: ComparisonGroup,
+    pub(crate) group: SummaryGroup,
     /// The throughput of `quired`. For the memory group, its peak in MiB.
     pub(crate) per_second: f64,
     /// The ratio to each baseline. Above 1, `quired` is better.
     pub(crate) ratios: Vec<(&'static str, f64)>,
 }
 
-pub(crate) fn scenario(row: &Comparison) -> TestResult<()> {
+pub(crate) fn scenario(row: &SummaryRow) -> TestResult<()> {
     let ratios: serde_json::Map<_, _> =
         row.ratios.iter().map(|(name, ratio)| ((*name).to_owned(), json!(ratio))).collect();
     let line = json!({ "workload": row.name, "value": row.per_second, "ratios": ratios });
@@ -60,13 +60,13 @@ pub(crate) fn scenario(row: &Comparison) -> TestResult<()> {
 }
 
 /// Prints a Markdown table for each group, with the geometric mean of its ratios.
-pub(crate) fn summary(comparisons: &[Comparison]) -> TestResult<()> {
+pub(crate) fn summary(comparisons: &[SummaryRow]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     for (group, title, unit) in [
-        (ComparisonGroup::Small, "Small reads and writes", "per second"),
-        (ComparisonGroup::Queries, "Queries and pipelines", "per second"),
-        (ComparisonGroup::Operations, "Operations", "per second"),
-        (ComparisonGroup::Memory, "Memory", "MiB"),
+        (SummaryGroup::Small, "Small reads and writes", "per second"),
+        (SummaryGroup::Queries, "Queries and pipelines", "per second"),
+        (SummaryGroup::Operations, "Operations", "per second"),
+        (SummaryGroup::Memory, "Memory", "MiB"),
     ] {
         let rows: Vec<_> = comparisons.iter().filter(|row| row.group == group).collect();
         let Some(first) = rows.first() else { continue };

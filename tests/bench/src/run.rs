@@ -6,7 +6,7 @@ use crate::environment::BenchEnvironment;
 use crate::generator::{self, LoadPlan, LoadResult};
 use crate::options::BenchOptions;
 use crate::process::{self, Disturbance, MachineTicks, ProcessUsage};
-use crate::report::{self, Comparison, ComparisonGroup};
+use crate::report::{self, SummaryGroup, SummaryRow};
 use crate::scenarios;
 use crate::servers::settle;
 use crate::stats::{MeasuredRound, ProcessStats, Window, WorkloadStats};
@@ -27,11 +27,11 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
             .measure(workload)
             .map_err(|failure| TestFailure::new(format!("{}: {failure}", workload.name)))?;
         report::workload(workload, &measured)?;
-        comparisons.extend(measured.iter().map(|(connections, stats)| Comparison {
+        comparisons.extend(measured.iter().map(|(connections, stats)| SummaryRow {
             name: format!("{}, {connections} connections", workload.name),
             group: match workload.counted {
-                CountingUnit::Collection => ComparisonGroup::Queries,
-                _ => ComparisonGroup::Small,
+                CountingUnit::Collection => SummaryGroup::Queries,
+                _ => SummaryGroup::Small,
             },
             per_second: stats.subject.per_second,
             ratios: stats.baselines.iter().map(|it| (it.name, it.throughput_ratio)).collect(),

@@ -12,7 +12,7 @@ mod queries;
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::process::peak_memory_mib;
-use crate::report::{self, Comparison, ComparisonGroup};
+use crate::report::{self, SummaryGroup, SummaryRow};
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use crate::stats::median;
@@ -30,9 +30,9 @@ const WRITER_INTERVAL: Duration = Duration::from_millis(10);
 type ScenarioStep = dyn Fn(&mut ScenarioServer, &mut Draw) -> TestResult<usize> + Send + Sync;
 
 #[derive(Clone)]
-pub(crate) struct Scenario {
-    pub(crate) name: String,
-    group: ComparisonGroup,
+struct Scenario {
+    name: String,
+    group: SummaryGroup,
     data: ScenarioData,
     has_writer: bool,
     step: Arc<ScenarioStep>,
@@ -44,7 +44,7 @@ impl Scenario {
         data: ScenarioData,
         step: impl Fn(&mut ScenarioServer, &mut Draw) -> TestResult<usize> + Send + Sync + 'static,
     ) -> Scenario {
-        let (name, group) = (name.to_owned(), ComparisonGroup::Operations);
+        let (name, group) = (name.to_owned(), SummaryGroup::Operations);
         Scenario { name, group, data, has_writer: false, step: Arc::new(step) }
     }
 
@@ -57,7 +57,7 @@ impl Scenario {
         let scenario = Scenario::operation(name, data, move |server, draw| {
             server.client.count_results(make(data.collection(), draw))
         });
-        Scenario { group: ComparisonGroup::Queries, ..scenario }
+        Scenario { group: SummaryGroup::Queries, ..scenario }
     }
 
     /// A `find` command with the fields that `make` returns.
@@ -81,20 +81,19 @@ impl Scenario {
 }
 
 /// Returns all scenarios. Those that modify data come last.
-pub(crate) fn all() -> Vec<Scenario> {
+fn all() -> Vec<Scenario> {
     let families =
         [queries::all, pipelines::all, metrics::all, queries::with_writer, operations::all];
     families.iter().flat_map(|family| family()).collect()
 }
 
-/// Returns the scenario with this name, or with this prefix if the name ends with `*`.
-pub(crate) fn by_name(name: &str) -> Option<Vec<Scenario>> {
-    let mut found = all();
-    match name.strip_suffix('*') {
-        Some(prefix) => found.retain(|scenario| scenario.name.starts_with(prefix)),
-        None => found.retain(|scenario| scenario.name == name),
-    }
-    (!found.is_empty()).then_some(found)
+/// Returns the scenario names that equal `pattern`, or that start with it if it ends with `*`.
+pub(crate) fn names(pattern: &str) -> Vec<String> {
+    let matches = |name: &String| match pattern.strip_suffix('*') {
+        Some(prefix) => name.starts_with(prefix),
+        None => name == pattern,
+    };
+    all().into_iter().map(|scenario| scenario.name).filter(matches).collect()
 }
 
 struct ScenarioServer {
@@ -103,7 +102,7 @@ struct ScenarioServer {
     client: BenchClient,
 }
 
-pub(crate) fn run(options: &BenchOptions) -> TestResult<Vec<Comparison>> {
+pub(crate) fn run(options: &BenchOptions) -> TestResult<Vec<SummaryRow>> {
     let mut rows = Vec::new();
     if options.scenarios.is_empty() {
         return Ok(rows);
@@ -116,7 +115,7 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<Vec<Comparison>> {
     }
     let mut loaded = Vec::new();
     let mut peaks = vec![0.0_f64; servers.len()];
-    for scenario in &options.scenarios {
+    for scenario in all().iter().filter(|scenario| options.scenarios.contains(&scenario.name)) {
         if !loaded.contains(&scenario.data) {
             loaded.push(scenario.data);
             for server in &mut servers {
@@ -134,9 +133,9 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<Vec<Comparison>> {
         }
     }
     let ratios = servers.iter().zip(&peaks).skip(1).map(|(it, peak)| (it.name, peak / peaks[0]));
-    rows.push(Comparison {
+    rows.push(SummaryRow {
         name: "peak during the scenarios".to_owned(),
-        group: ComparisonGroup::Memory,
+        group: SummaryGroup::Memory,
         per_second: peaks[0],
         ratios: ratios.collect(),
     });
@@ -147,7 +146,7 @@ fn compare(
     scenario: &Scenario,
     servers: &mut [ScenarioServer],
     options: &BenchOptions,
-) -> TestResult<Comparison> {
+) -> TestResult<SummaryRow> {
     let mut counts = Vec::new();
     for server in servers.iter_mut() {
         counts.push((server.name, (scenario.step)(server, &mut Draw::new(0, options.records))?));
@@ -161,14 +160,14 @@ fn compare(
             let mut draw = Draw::new(round.into(), options.records);
             rates.push(measure(scenario, server, &mut draw, options.window / 2)?);
             // One server's background work must not slow the next server.
-            if scenario.group == ComparisonGroup::Operations {
+            if scenario.group == SummaryGroup::Operations {
                 settle(&[server.instance.process_id()])?;
             }
         }
     }
     let ratio = |other: &[f64]| median(rates[0].iter().zip(other).map(|(a, b)| a / b).collect());
     let ratios = servers.iter().zip(&rates).skip(1).map(|(it, rates)| (it.name, ratio(rates)));
-    Ok(Comparison {
+    Ok(SummaryRow {
         name: scenario.name.clone(),
         group: scenario.group,
         per_second: median(rates[0].clone()),
