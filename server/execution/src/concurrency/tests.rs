@@ -183,6 +183,25 @@ fn replace(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
 }
 
 #[test]
+fn key_cost_of_measurement_counts_its_longer_row_key() {
+    let mut primary = Primary::new();
+    primary.create("series", &doc! { "timeseries": { "timeField": "at" } });
+    let (collection, id) =
+        (primary.collection("series").id, primary.documents.catalog().next_ids());
+    let spec = DocBuf::from(&doc! { "v": 2, "name": "x", "key": { "x": 1 } });
+    primary.plan(vec![Effect::CreateIndex { collection, id: id.index, spec }]);
+    primary.apply();
+    let doc = doc! { "at": quire_bson::DateTime::from_millis(1), "x": [1, 2, 3] };
+    let admitted =
+        primary.admit(BatchMode::Ordered, None, vec![("series", vec![insert(doc.clone())])]);
+    let (series, doc) = (primary.collection("series"), DocBuf::from(&doc));
+    let row_key = series.row_key(doc.as_raw(), Timestamp(1));
+    let mut generator = quire_documents::KeyGenerator::new(doc.as_raw(), row_key.len());
+    generator.keys(series.index(id.index).unwrap()).unwrap();
+    assert_eq!(admitted.unwrap().entry.unwrap().key_cost, generator.cost());
+}
+
+#[test]
 fn atomic_batch_spans_collections_in_one_entry() {
     let mut primary = Primary::new();
     primary.write(BatchMode::Ordered, vec![("b", vec![insert(doc! { "_id": 1, "u": "x" })])]);

@@ -7,8 +7,8 @@ use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
     Collection, CollectionId, DiffOnlyThreshold, Direction, Effect, Index, IndexId, IndexKeys,
-    IndexState, IndexStorage, KeyError, KeyGenerator, Layout, PriorRow, Range, ReadView,
-    RowDifference, TextError, UpdatedRow, has_same_id, id_document, values_of,
+    IndexState, IndexStorage, KeyError, KeyGenerator, Layout, MeasurementKey, PriorRow, Range,
+    ReadView, RowDifference, TextError, UpdatedRow, has_same_id, id_document, values_of,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -163,8 +163,13 @@ impl PreparedChange {
         }
     }
 
-    fn key_generator<'d>(&self, doc: &'d DocBuf) -> KeyGenerator<'d> {
-        let row_key_bytes = self.row_key.as_ref().map_or(size_of::<Timestamp>(), Vec::len);
+    fn key_generator<'d>(&self, collection: &Collection, doc: &'d DocBuf) -> KeyGenerator<'d> {
+        // The cost must not be lower than when the change is applied, where exceeding it is fatal.
+        let row_key_bytes = match &self.row_key {
+            Some(row_key) => row_key.len(),
+            None if collection.time_series().is_some() => MeasurementKey::BYTES,
+            None => size_of::<Timestamp>(),
+        };
         KeyGenerator::new(doc.as_raw(), row_key_bytes).interruptible(|| checkpoint().is_ok())
     }
 
@@ -177,7 +182,7 @@ impl PreparedChange {
         partial_before: &[IndexId],
     ) -> Result<()> {
         let Some(seen) = &self.seen else { return Ok(()) };
-        let mut generator = self.key_generator(&seen.doc);
+        let mut generator = self.key_generator(collection, &seen.doc);
         for index in affected_indexes(collection, self.keeps_id) {
             match generator.keys(index) {
                 Ok(keys) if is_unique(index) && is_member(index, partial_before) => {
@@ -196,7 +201,7 @@ impl PreparedChange {
     /// Generates the new document's index keys, recording their size, unique values and any error.
     pub(super) fn compute_new_keys(&mut self, collection: &Collection) -> Result<()> {
         let Some(doc) = &self.doc else { return Ok(()) };
-        let mut generator = self.key_generator(doc);
+        let mut generator = self.key_generator(collection, doc);
         self.held.clear();
         for index in affected_indexes(collection, self.keeps_id) {
             // Generate keys even if a partial index excludes the document, to count their cost: a

@@ -13,6 +13,10 @@ use quire_keys::{BlockSummary, IndexSpec, PathSummary, is_within};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+/// A longer `$in` list is not compared with a block's bounds, since that would cost more than
+/// decoding the block.
+const LIST_MAX: usize = 1024;
+
 /// The field names of a time series collection.
 #[derive(Clone, Copy, Debug)]
 pub struct SeriesFields<'a> {
@@ -158,7 +162,9 @@ impl SummarisedBlock<'_> {
                 let is_time = path.as_str() == self.time_field && value.tag() == min.tag();
                 (some, all && is_time)
             }
-            Predicate::In(list) if list.patterns().is_empty() => {
+            Predicate::In(list)
+                if list.patterns().is_empty() && list.values().len() <= LIST_MAX =>
+            {
                 (list.values().iter().any(|value| may_equal(value.value())), false)
             }
             _ => (true, false),

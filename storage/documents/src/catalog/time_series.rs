@@ -31,10 +31,8 @@ impl<'a> TimeSeries<'a> {
     /// its position does not matter.
     pub(crate) fn row_key(self, doc: RawDoc<'_>, inserted_at: Timestamp) -> MeasurementKey {
         let meta = self.meta_field.and_then(|name| doc.find(name));
-        // The top bit is clear, because an index entry's row key must not start with 0xFF.
-        let series = meta.map_or(0, |meta| {
-            crc32c::crc32c_append(u32::from(meta.tag()), meta.value_bytes()) >> 1
-        });
+        let series =
+            meta.map_or(0, |meta| crc32c::crc32c_append(u32::from(meta.tag()), meta.value_bytes()));
         let time = match doc.get(self.time_field) {
             Some(RawValue::DateTime(millis)) => millis,
             _ => i64::MIN,
