@@ -91,8 +91,9 @@ KINDS = {
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_long_id_counts_in_every_index_entry(things: Things, kind: str) -> None:
+def test_long_clustered_id_counts_in_every_index_entry(things: Things, kind: str) -> None:
     key, options, value = KINDS[kind]
+    things.database.create_collection(things.name, clusteredIndex={"key": {"_id": 1}, "unique": True})
     long_id = "x" * 200_000
     things.insert_one({"_id": long_id, "v": value})
     assert_too_large(lambda: things.create_index(key, **options))
