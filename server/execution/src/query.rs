@@ -14,8 +14,8 @@ use quire_query::expression::{Env, hashed_index_key};
 use quire_query::filter::Filter;
 use quire_query::path::FieldPath;
 use quire_query::pipeline::{
-    Flow, ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, Input, Output, Pipeline,
-    RunningStages, StageChain, Stopped,
+    Flow, ForeignCollections, ForeignCursor, ForeignPlan, ForeignQuery, ForeignSize, Input, Output,
+    Pipeline, RunningStages, StageChain, Stopped,
 };
 use quire_query::projection::Projection;
 use quire_query::spill::SpilledDocuments;
@@ -87,6 +87,9 @@ pub trait ForeignPlanner {
     /// Plans a query against `view`. Also returns whether it needs a collection scan because no
     /// index applies.
     fn plan(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<(Query, bool)>;
+
+    /// Plans a query against `view`, and returns only a description of the plan.
+    fn describe(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<ForeignPlan>;
 }
 
 /// The open sub-queries that stages such as `$lookup` run on other collections.
@@ -114,6 +117,10 @@ impl ForeignCollections for ForeignStep<'_> {
             *free = Some(Box::new(query));
         }
         Ok(ForeignCursor { id, is_collection_scan, is_in_id_order })
+    }
+
+    fn describe(&mut self, query: ForeignQuery<'_>) -> Result<ForeignPlan> {
+        self.step.planner.describe(self.step.view, query)
     }
 
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {

@@ -186,6 +186,9 @@ pub fn prepare(
     let is_sorted = choice.sorted || is_nearest;
     let wanted = request.limit.and_then(|limit| limit.checked_add(request.skip));
     let mut pipeline = pipeline(request, is_sorted || sort.is_by_distance(), constants)?;
+    if let Some(projection) = projection.as_ref().filter(|_| !request.return_key) {
+        pipeline = pipeline.sorting_for(projection);
+    }
     if is_sorted || sort.is_by_distance() {
         pipeline = pipeline.over_sorted(&sort, constants);
     }

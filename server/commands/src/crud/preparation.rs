@@ -72,6 +72,11 @@ impl ExplainData {
         self.chosen.as_ref().is_some_and(ExplainablePlan::is_on_rows_by_id)
     }
 
+    /// Returns the key fields of each index that the plan scans.
+    pub fn index_fields(&self) -> Vec<Vec<String>> {
+        self.chosen.as_ref().map(ExplainablePlan::index_fields).unwrap_or_default()
+    }
+
     /// Adds a new root node above the explain tree.
     pub fn wrap_root(&mut self, above: impl FnOnce(PlanNode) -> PlanNode) {
         self.built = Some(above(self.tree()));

@@ -201,6 +201,33 @@ impl ExplainablePlan {
         }
     }
 
+    /// Returns the key fields of each index that the plan scans.
+    pub fn index_fields(&self) -> Vec<Vec<String>> {
+        let mut found = Vec::new();
+        self.add_index_fields(&self.plan.access, &mut found);
+        found
+    }
+
+    fn add_index_fields(&self, access: &Planned, found: &mut Vec<Vec<String>>) {
+        let fields = |at: usize| {
+            let fields = self.indexes.get(at)?.spec.fields.iter();
+            Some(fields.map(|field| field.path.to_string()).collect())
+        };
+        match access {
+            Planned::Nothing | Planned::Rows { by_id: false, .. } => {}
+            Planned::Rows { .. } | Planned::RowLookups { .. } | Planned::RowRanges { .. } => {
+                found.push(vec!["_id".to_owned()]);
+            }
+            Planned::Index(scan) => found.extend(fields(scan.index)),
+            Planned::Merged(parts) | Planned::Intersection(parts) => {
+                found.extend(parts.iter().filter_map(|part| fields(part.scan.index)));
+            }
+            Planned::Union(branches) => {
+                branches.iter().for_each(|branch| self.add_index_fields(branch, found));
+            }
+        }
+    }
+
     pub fn tree(&self, filter: &Filter) -> PlanNode {
         if let Some(stage) = self.replacement {
             let (role, details) = (StageRole::Documents, DocBuf::new());

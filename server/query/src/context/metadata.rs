@@ -45,6 +45,10 @@ impl RequestedMetadata {
         self.0.load(Ordering::Relaxed) & kind as u8 != 0
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == 0
+    }
+
     pub fn add(&self, kind: MetadataKind) {
         self.0.fetch_or(kind as u8, Ordering::Relaxed);
     }

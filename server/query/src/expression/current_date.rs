@@ -13,6 +13,7 @@ pub(super) const TABLE: Family = &[(
         if !operands.as_document().is_some_and(RawDoc::is_empty) {
             return Err(CommandError::failed_to_parse(format!("{name} takes an empty object")));
         }
+        parser.mark_volatile();
         let (clock, started) = (parser.constants.clock.clone(), parser.constants.now_millis);
         Ok(ExpressionNode::operator(CurrentDate { clock, started }))
     }),

@@ -199,6 +199,21 @@ impl Expression {
         self.reads.below(field)
     }
 
+    /// Returns whether the value depends only on constants and variables.
+    pub(crate) fn is_same_for_all_documents(&self) -> bool {
+        self.reads.fields == FieldSet::NONE && !self.reads.is_volatile
+    }
+
+    /// Returns whether the expression reads a variable that is bound at execution time.
+    pub(crate) fn uses_variables(&self) -> bool {
+        self.reads.uses_variables
+    }
+
+    /// Evaluates the expression as a condition.
+    pub(crate) fn is_true_in(&self, env: Env<'_>) -> Result<bool> {
+        Ok(is_true(self.evaluate(env)?.as_ref()))
+    }
+
     pub fn as_constant(&self) -> Option<&Option<Bson>> {
         if let ExpressionNode::Constant(value) = &self.node { Some(value) } else { None }
     }

@@ -13,6 +13,7 @@ pub(super) const TABLE: Family = &[(
         if !operands.as_document().is_some_and(RawDoc::is_empty) {
             return Err(CommandError::failed_to_parse(format!("{name} takes an empty object")));
         }
+        parser.mark_volatile();
         let seconds = parser.constants.now_millis.div_euclid(1000);
         Ok(ExpressionNode::operator(CreateObjectId {
             // An ObjectId stores only the low 32 bits of the seconds.

@@ -81,6 +81,11 @@ impl<'c> Parser<'c> {
         self.reads.add_all();
     }
 
+    /// Marks the expression as one whose value may change between evaluations.
+    pub(super) fn mark_volatile(&mut self) {
+        self.reads.is_volatile = true;
+    }
+
     pub(super) fn order(&self) -> ValueOrder {
         self.constants.order.clone()
     }

@@ -9,11 +9,19 @@ pub(super) struct ExpressionReads {
     pub(super) fields: FieldSet,
     /// For each top-level field read, the subfields that are read.
     below: BTreeMap<Box<str>, FieldSet>,
+    /// True if the expression reads a variable that is bound at execution time.
+    pub(super) uses_variables: bool,
+    /// True if two evaluations with the same inputs may differ.
+    pub(super) is_volatile: bool,
 }
 
 impl ExpressionReads {
-    pub(super) const NONE: ExpressionReads =
-        ExpressionReads { fields: FieldSet::NONE, below: BTreeMap::new() };
+    pub(super) const NONE: ExpressionReads = ExpressionReads {
+        fields: FieldSet::NONE,
+        below: BTreeMap::new(),
+        uses_variables: false,
+        is_volatile: false,
+    };
 
     pub(super) fn add(&mut self, path: &ExpressionPath) {
         let Some(first) = path.first() else {

@@ -67,6 +67,7 @@ fn parse(
         ));
     }
     // Never constant-fold: a script may return a different value each time.
+    parser.mark_volatile();
     Ok(ExpressionNode::operator(Call { script: scripts.compile(body)?, arguments }))
 }
 

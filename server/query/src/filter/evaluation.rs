@@ -1,11 +1,10 @@
 //! `$expr`, `$jsonSchema`, `$sampleRate`, `$comment`, `$alwaysTrue` and `$alwaysFalse`.
 
 use super::context::FilterContext;
+use super::expr::ExprNode;
 use super::integer;
-use super::node::{ExprNode, FilterNode, SampleRate};
-use super::operand::Operand;
+use super::node::{FilterNode, SampleRate};
 use super::schema::Schema;
-use crate::expression::Expression;
 use quire_bson::{Number, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
@@ -17,8 +16,7 @@ pub(super) fn expr(
         return Err(CommandError::bad_value("$expr can only be applied to the top-level document"));
     }
     context.require_top_level("$expr")?;
-    let expression = Expression::parse(element.value(), context.constants)?;
-    Ok(Some(FilterNode::Expr(Box::new(ExprNode { expression, source: Operand::from(element) }))))
+    Ok(Some(FilterNode::Expr(Box::new(ExprNode::parse(element.value(), context.constants)?))))
 }
 
 pub(super) fn json_schema(

@@ -3,15 +3,15 @@
 //! A conjunction groups its predicates by top-level field at parse time. One pass over a document
 //! then evaluates them all, stopping at the first failure or once every field is found.
 
+use super::expr::ExprNode;
 use super::near::NearCondition;
-use super::operand::Operand;
 use super::predicate::{Predicate, PredicateTarget};
 use super::schema::Schema;
 use super::script::WhereClause;
 use super::text::TextCondition;
 use crate::RandomStream;
 use crate::document::path::FieldPath;
-use crate::expression::{Env, Expression, is_true};
+use crate::expression::Env;
 use crate::limits::interruption::checkpoint;
 use crate::limits::merge_sort::sorted;
 use quire_bson::{RawDoc, RawElement, key_word};
@@ -36,13 +36,6 @@ pub(crate) enum FilterNode {
 pub(crate) struct FieldPredicate {
     pub(crate) path: FieldPath,
     pub(crate) predicate: Predicate,
-}
-
-/// `$expr`: an expression whose value must be true.
-#[derive(Clone, Debug)]
-pub(crate) struct ExprNode {
-    pub(crate) expression: Expression,
-    pub(crate) source: Operand,
 }
 
 /// `$sampleRate`: matches a random fraction of documents.
@@ -77,7 +70,7 @@ impl FilterNode {
             FilterNode::Field(field) => {
                 field.predicate.matches(PredicateTarget::Document(env.root, &field.path))
             }
-            FilterNode::Expr(node) => Ok(is_true(node.expression.evaluate(*env)?.as_ref())),
+            FilterNode::Expr(node) => node.matches(env),
             FilterNode::Schema(schema) => schema.matches(env.root),
             FilterNode::Sample(sample) => Ok(sample.random.next_f64() < sample.rate),
             FilterNode::Where(script) => script.matches(env.root),

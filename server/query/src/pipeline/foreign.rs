@@ -16,7 +16,8 @@ pub enum ForeignSource<'a> {
     Collection(&'a str),
     /// The pipeline starts with its own source stage, such as `$documents`.
     Pipeline,
-    Documents(Vec<DocBuf>),
+    /// An array of documents that the stage holds in memory.
+    Documents(Arc<DocBuf>),
 }
 
 pub struct ForeignQuery<'a> {
@@ -41,11 +42,25 @@ pub struct ForeignSize {
     pub bytes: u64,
 }
 
+/// How a foreign query finds its documents.
+#[derive(Clone, Debug, Default)]
+pub struct ForeignPlan {
+    /// The key fields of each index that the query scans.
+    pub indexes: Vec<Vec<String>>,
+    /// True if the query has a blocking sort.
+    pub sorts: bool,
+}
+
 /// Runs queries on other collections for the stages of a pipeline.
 pub trait ForeignCollections {
     fn open(&mut self, query: ForeignQuery<'_>) -> Result<ForeignCursor>;
 
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>>;
+
+    /// Plans a query without running it.
+    fn describe(&mut self, _query: ForeignQuery<'_>) -> Result<ForeignPlan> {
+        Ok(ForeignPlan::default())
+    }
 
     /// Pushes the next documents into `output`. An exhausted cursor is closed automatically.
     fn read(&mut self, cursor: &ForeignCursor, output: &mut dyn Output) -> Result<Stopped>;

@@ -73,7 +73,8 @@ pub use documents::documents;
 pub use endpoint::Endpoint;
 pub use flow::{Input, Output, PartialResult, PartialStage, Stage, StageStep, Stopped};
 pub use foreign::{
-    ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, ForeignSource, NoCollections,
+    ForeignCollections, ForeignCursor, ForeignPlan, ForeignQuery, ForeignSize, ForeignSource,
+    NoCollections,
 };
 pub use group::accumulator_names;
 pub use morsel::MorselResult;

@@ -5,6 +5,7 @@ use super::stage::{StageKind, StageSpec};
 use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
 use crate::filter::Filter;
+use crate::projection::Projection;
 use quire_errors::Result;
 use std::sync::Arc;
 
@@ -60,18 +61,34 @@ impl Pipeline {
         Pipeline { variables, ..self }
     }
 
-    /// Prepares the pipeline for planning. If it starts with a `$near` filter whose centre point is
-    /// a variable, substitutes the variable's value.
-    pub fn resolve_near_point(mut self) -> Result<Pipeline> {
+    /// Prepares the pipeline for planning: gives its leading filters the values of the variables
+    /// that they use as a `$near` point or in `$expr` comparisons.
+    pub fn bind_parameters(mut self) -> Result<Pipeline> {
         for stage in &mut self.stages {
             // Check every leading filter, because `$lookup` may have put its join filter before the
             // `$near` filter.
             let StageKind::Match(filter) = &mut stage.kind else { break };
-            if let Some(resolve_near_point) = filter.resolved(&self.variables)? {
-                *filter = Arc::new(resolve_near_point);
+            if let Some(resolved) = filter.resolved(&self.variables)? {
+                *filter = Arc::new(resolved);
+            }
+            if let Some(bound) = filter.with_variables(&self.variables) {
+                *filter = Arc::new(bound);
             }
         }
         Ok(self)
+    }
+
+    /// Makes the blocking sort of a `find` hold only the fields that its projection needs.
+    #[must_use]
+    pub fn sorting_for(mut self, projection: &Projection) -> Pipeline {
+        // A positional projection evaluates the query filter again, on the whole document.
+        if let Some(StageSpec { kind: StageKind::Sort(sort), .. }) = self.stages.first_mut()
+            && !projection.needs_position()
+        {
+            sort.retained = FieldSet::ALL.without(&projection.writes());
+            sort.retained.extend(&projection.reads());
+        }
+        self
     }
 
     pub fn variables(&self) -> &Variables {

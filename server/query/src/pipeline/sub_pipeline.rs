@@ -90,7 +90,9 @@ pub fn nested_constants(constants: &Constants, stages: usize) -> Result<Constant
 /// Returns whether `stages` may reference a variable. The search is textual, so false positives are
 /// possible.
 pub(super) fn mentions(stages: RawDoc<'_>, variable: &str) -> bool {
-    memmem::find(stages.as_bytes(), format!("$${variable}").as_bytes()).is_some()
+    // Every field path refers to `$$CURRENT`.
+    variable == "CURRENT"
+        || memmem::find(stages.as_bytes(), format!("$${variable}").as_bytes()).is_some()
 }
 
 /// Returns the names of the foreign collections that the stages read in the same database.

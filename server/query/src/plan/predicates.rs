@@ -3,10 +3,10 @@
 //! A predicate records its enclosing `$elemMatch`, because only predicates in the same `$elemMatch`
 //! must match the same array element.
 
-use super::expr_bounds::{self, ExprComparison};
+use super::expr_bounds;
 use super::or_to_in;
 use crate::filter::{
-    ElemMatch, FieldPredicate, FilterNode, NearCondition, Predicate, TextCondition,
+    ElemMatch, ExprComparison, FieldPredicate, FilterNode, NearCondition, Predicate, TextCondition,
 };
 use quire_collation::ValueOrder;
 use std::borrow::Cow;
@@ -42,7 +42,7 @@ pub(crate) struct PlannerPredicates<'f> {
     pub(crate) text: Option<&'f TextCondition>,
     pub(crate) near: Option<&'f NearCondition>,
     /// Indexable comparisons from `$expr`.
-    pub(crate) expr_comparisons: Vec<ExprComparison>,
+    pub(crate) expr_comparisons: Vec<&'f ExprComparison>,
     pub(crate) order: ValueOrder,
     /// The branches of each `$or` in the conjunction.
     pub(crate) unions: Vec<&'f [FilterNode]>,
@@ -104,7 +104,10 @@ impl<'f> PlannerPredicates<'f> {
                 None => self.unions.push(branches),
             },
             FilterNode::Expr(expr) => {
-                expr_bounds::add(expr.source.value(), &mut self.expr_comparisons)
+                let bounded = expr.comparisons.iter().filter(|it| expr_bounds::has_bounds(it));
+                let room = CANDIDATES_MAX.saturating_sub(self.expr_comparisons.len());
+                self.expr_comparisons.extend(bounded.take(room));
+                self.unions.extend(expr.unions.iter().map(Vec::as_slice));
             }
             FilterNode::Text(text) => self.text = Some(text),
             FilterNode::Near(near) => self.near = Some(near),

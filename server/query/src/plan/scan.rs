@@ -7,6 +7,7 @@
 
 use super::bounds::{IndexedFieldInfo, is_unselective, of_predicate};
 use super::description::IndexDescription;
+use super::expr_bounds;
 use super::geospatial;
 use super::implication::implies;
 use super::interval::Intervals;
@@ -193,7 +194,8 @@ fn choose_bounds(
     }
     if !multikey && !field.is_geospatial() {
         let expressed = conditions.expr_comparisons.iter().filter(|it| *it.path == *field.path);
-        let expressed = expressed.filter_map(|it| it.intervals(field_info, &conditions.order));
+        let expressed =
+            expressed.filter_map(|it| expr_bounds::intervals(it, field_info, &conditions.order));
         choices.extend(expressed.map(|intervals| Choice { intervals, ..Choice::default() }));
     }
     let choices = if multikey { intersect_by_element(choices) } else { intersect_all(choices) };

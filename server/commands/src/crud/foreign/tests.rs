@@ -267,3 +267,95 @@ fn lookup_pipeline_uses_geo_and_text_indexes() {
         assert_eq!(found, [doc! {"_id": 1, "found": expected}], "{lookup}");
     }
 }
+
+/// Returns a server with 2,000 events of four users, and three probes of them.
+fn events(indexes: &[Document]) -> Rig {
+    let rig = Rig::new();
+    let events: Vec<Document> =
+        (0..2000).map(|n| doc! {"_id": n, "user": n % 4, "at": n}).collect();
+    rig.ok("db", doc! {"insert": "events", "documents": events});
+    for (n, key) in indexes.iter().enumerate() {
+        rig.index("db", "events", doc! {"key": key, "name": format!("i{n}")});
+    }
+    let probes: Vec<Document> = (0..3).map(|n| doc! {"_id": n, "from": 100 * (n + 1)}).collect();
+    rig.ok("db", doc! {"insert": "probes", "documents": probes});
+    rig
+}
+
+/// Joins the probes with the events. Returns each probe's event ids, and the documents examined.
+fn probe(rig: &Rig, mut options: Document) -> (Vec<Vec<i32>>, i64) {
+    options.extend(doc! {"from": "events", "let": {"u": "$_id", "from": "$from"}, "as": "found"});
+    let before = examined(rig);
+    let reply = rig.ok("db", aggregate("probes", vec![doc! {"$lookup": options}]));
+    let ids = |row: &Document| {
+        let found = row.get_array("found").unwrap().iter();
+        found.map(|event| event.as_document().unwrap().get_i32("_id").unwrap()).collect()
+    };
+    (first_batch(&reply).iter().map(ids).collect(), examined(rig) - before)
+}
+
+#[test]
+fn expr_comparisons_with_variables_use_index_bounds() {
+    let from = doc! {"$gte": ["$at", "$$from"]};
+    let until = |n: i32| doc! {"$gt": [{"$add": ["$$from", n]}, "$at"]};
+    let user = doc! {"$eq": ["$user", "$$u"]};
+    let either = [doc! {"$eq": ["$at", "$$from"]}, doc! {"$eq": ["$_id", "$$u"]}];
+    for (index, condition, expected) in [
+        (doc! {"at": 1}, doc! {"$and": [&from, until(2)]}, [[100, 101], [200, 201], [300, 301]]),
+        (doc! {"at": 1}, doc! {"$or": either.to_vec()}, [[0, 100], [1, 200], [2, 300]]),
+        (
+            doc! {"at": 1},
+            doc! {"$and": [&user, &from, until(8)]},
+            [[100, 104], [201, 205], [302, 306]],
+        ),
+        (
+            doc! {"user": 1, "at": 1},
+            doc! {"$and": [&user, &from, until(8)]},
+            [[100, 104], [201, 205], [302, 306]],
+        ),
+    ] {
+        let stages = [doc! {"$match": {"$expr": &condition}}, doc! {"$sort": {"_id": 1}}];
+        let options = doc! {"pipeline": stages.to_vec()};
+        assert_eq!(probe(&events(&[]), options.clone()).0, expected, "{condition}");
+        let (found, examined) = probe(&events(&[index]), options);
+        assert_eq!(found, expected, "{condition}");
+        assert!(examined < 40, "{condition} examined {examined}");
+    }
+}
+
+#[test]
+fn latest_document_per_key_reads_one_index_entry() {
+    let before = doc! {"$match": {"at": {"$lt": 1000}}};
+    let stages = vec![before, doc! {"$sort": {"at": -1}}, doc! {"$limit": 1}];
+    let options = doc! {"localField": "_id", "foreignField": "user", "pipeline": stages};
+    let (found, examined) = probe(&events(&[doc! {"user": 1, "at": 1}]), options.clone());
+    assert_eq!(found, [[996], [997], [998]]);
+    assert!(examined < 10, "{examined}");
+    // Without an index on the key, the index on `at` is scanned once and not for each row.
+    let (found, examined) = probe(&events(&[doc! {"at": 1}]), options);
+    assert_eq!(found, [[996], [997], [998]]);
+    assert!(examined < 1010, "{examined}");
+}
+
+#[test]
+fn uncorrelated_prefix_runs_once() {
+    let group = doc! {"$group": {"_id": "$user", "last": {"$max": "$at"}}};
+    let own = doc! {"$match": {"$expr": {"$eq": ["$last", {"$add": [1996, "$$u"]}]}}};
+    let (found, examined) = probe(&events(&[]), doc! {"pipeline": [group, own]});
+    assert_eq!(found, [[0], [1], [2]]);
+    assert!(examined < 2010, "{examined}");
+}
+
+#[test]
+fn expr_bounds_on_null_include_missing_fields() {
+    let rig = events(&[doc! {"at": 1}]);
+    let odd = [doc! {"_id": -1}, doc! {"_id": -2, "at": null}];
+    rig.ok("db", doc! {"insert": "events", "documents": odd.to_vec()});
+    for (op, expected) in [("$lt", -1), ("$eq", -2)] {
+        let absent = doc! {"$ifNull": ["$$u.x", null]};
+        let options = doc! {"pipeline": [{"$match": {"$expr": {op: ["$at", absent]}}}]};
+        let (found, examined) = probe(&rig, options);
+        assert_eq!(found, [[expected]; 3], "{op}");
+        assert!(examined < 20, "{examined}");
+    }
+}

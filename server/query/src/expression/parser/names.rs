@@ -52,7 +52,7 @@ impl Parser<'_> {
             _ => {}
         }
         if let Some(slot) = self.constants.slot(name) {
-            return Ok(ExpressionNode::EnvVariable(slot, path));
+            return Ok(self.env_variable(slot, path));
         }
         let value = variables::constant(name, self.constants)?;
         Ok(ExpressionNode::Constant(value.and_then(|value| path.in_value(&value))))
@@ -64,7 +64,7 @@ impl Parser<'_> {
             return ExpressionNode::Variable(slot, path);
         }
         if let Some(slot) = self.constants.slot("CURRENT") {
-            return ExpressionNode::EnvVariable(slot, path);
+            return self.env_variable(slot, path);
         }
         match self.constants.variable("CURRENT") {
             Some(bound) => {
@@ -78,6 +78,11 @@ impl Parser<'_> {
     fn field(&mut self, path: ExpressionPath) -> ExpressionNode {
         self.reads.add(&path);
         ExpressionNode::Field(path)
+    }
+
+    fn env_variable(&mut self, slot: usize, path: ExpressionPath) -> ExpressionNode {
+        self.reads.uses_variables = true;
+        ExpressionNode::EnvVariable(slot, path)
     }
 
     fn slot(&self, name: &str) -> Option<usize> {

@@ -16,9 +16,12 @@
 //! A join table that exceeds its memory limit spills its documents to disk. If even the keys do not
 //! fit, the collection is scanned again for each batch.
 //!
-//! Without a join key, the sub-pipeline runs once per input row, or once in total if it is
-//! uncorrelated. A following `$unwind` is absorbed into the stage, so matches are streamed as they
-//! are found and only the fields needed downstream are retained.
+//! Without a join key, or if an index also serves the sub-pipeline's filter or limit, the
+//! sub-pipeline is planned for each input row with the values of its variables. Leading stages that
+//! are uncorrelated run only once.
+//!
+//! A following `$unwind` is absorbed into the stage, so matches are streamed as they are found and
+//! only the fields needed downstream are retained.
 
 mod absorbed_unwind;
 mod document_arena;
@@ -27,7 +30,9 @@ mod joined;
 mod key_index;
 mod merge;
 mod parse;
+mod prefix_cache;
 mod range_kind;
+mod row_query;
 mod sorted_keys;
 mod spec;
 mod strategy;
@@ -46,11 +51,11 @@ use crate::document::field_set::{FieldPicker, FieldSet};
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Variables, collect_values};
 use absorbed_unwind::AbsorbedUnwind;
-use join::{Join, KeySearch};
 use joined::{KeyLookupResult, RowMatches};
 use key_index::JoinPositions;
 use merge::{MergeJoin, MergeProgress, MergedRows};
-use quire_bson::{ArrayBuilder, DocBuf, ScratchBuffer};
+use prefix_cache::PrefixCache;
+use quire_bson::{ArrayBuilder, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use spec::{LookupSpec, LookupStage};
 use std::sync::Arc;
@@ -76,6 +81,9 @@ struct Running {
     table: Option<JoinTable>,
     merge: Option<MergeJoin>,
     strategy: JoinStrategyChooser,
+    /// Whether each row of the current batch gets its own foreign query, once that is decided.
+    is_per_row: Option<bool>,
+    prefix: PrefixCache,
     /// Maximum number of input documents whose matches are loaded into one join table.
     table_rows: usize,
     /// True once the foreign collection has proved too large to cache.
@@ -119,7 +127,7 @@ impl Stage for Running {
     }
 
     fn on_idle(&mut self) -> usize {
-        self.memory.used() + self.table.as_ref().map_or(0, JoinTable::bytes)
+        self.memory.used() + self.prefix.bytes() + self.table.as_ref().map_or(0, JoinTable::bytes)
     }
 
     fn input_needed(&self, wanted: u64) -> u64 {
@@ -138,6 +146,8 @@ impl Running {
             table: None,
             merge: None,
             strategy: JoinStrategyChooser::default(),
+            is_per_row: None,
+            prefix: PrefixCache::new(&lookup.spec, &lookup.stages),
             table_rows: usize::MAX,
             is_too_large: false,
             inner: None,
@@ -186,6 +196,7 @@ impl Running {
                 return Ok(flow);
             }
         }
+        self.is_per_row = None;
         self.memory.release(self.waiting.reset());
         Ok(Flow::More)
     }
@@ -269,8 +280,12 @@ impl Running {
             return Ok(true);
         }
         if self.inner.is_none() {
-            let Some(matching) = self.matching(foreign)? else { return Ok(false) };
             let spec = self.spec.clone();
+            let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
+            if !self.prefix.fill(&spec, variables, foreign)? {
+                return Ok(false);
+            }
+            let Some(matching) = self.matching(foreign)? else { return Ok(false) };
             let (source, pipeline) = match matching {
                 KeyLookupResult::InTable(positions) => {
                     self.joined = Some(RowMatches::InTable(positions));
@@ -285,17 +300,16 @@ impl Running {
                     return Ok(true);
                 }
                 KeyLookupResult::Candidates(found) => {
-                    let documents = found.as_raw().iter().filter_map(|it| it.value().as_document());
-                    let documents = documents.map(DocBuf::from).collect();
-                    (ForeignSource::Documents(documents), self.stages.clone())
+                    (ForeignSource::Documents(Arc::new(found)), self.stages.clone())
                 }
                 KeyLookupResult::Query(search) => {
                     let found = spec.source.clone().then(search);
                     (spec.foreign(), found.then(self.stages.clone()))
                 }
-                KeyLookupResult::NoKey => {
-                    (spec.foreign(), spec.source.clone().then(self.stages.clone()))
-                }
+                KeyLookupResult::NoKey => match self.prefix.cached() {
+                    Some((documents, rest)) => (ForeignSource::Documents(documents), rest),
+                    None => (spec.foreign(), spec.source.clone().then(self.stages.clone())),
+                },
             };
             let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
             let pipeline = pipeline.with_variables(variables.clone());
@@ -370,10 +384,8 @@ impl Running {
         let Some(keys) = join.keys(first.row, first.variables, &spec.constants.order) else {
             return Ok(Some(KeyLookupResult::NoKey));
         };
-        if self.stages.requires_indexed_source() {
-            // The sub-pipeline needs an index, so it must run on the collection rather than on
-            // cached documents.
-            return self.search_for_first(join).map(Some);
+        if self.queries_per_row(join, foreign)? {
+            return Ok(Some(KeyLookupResult::Query(self.search_for_first(join)?)));
         }
         let full = match self.fill_table(join, foreign)? {
             TableProgress::Complete => {
@@ -402,16 +414,8 @@ impl Running {
         // the first input document.
         match spec.stages.is_empty() {
             true => Err(self.memory_error(full)),
-            false => self.search_for_first(join).map(Some),
+            false => Ok(Some(KeyLookupResult::Query(self.search_for_first(join)?))),
         }
-    }
-
-    /// Builds a foreign query for only the first waiting row.
-    fn search_for_first(&self, join: &Join) -> Result<KeyLookupResult> {
-        let constants = &self.spec.constants;
-        let first = self.waiting.first().map(|first| (first.row, first.variables));
-        let KeySearch { search, .. } = join.search(first.into_iter(), &constants.order);
-        Pipeline::parse(search.as_raw(), constants).map(KeyLookupResult::Query)
     }
 
     fn memory_error(&self, full: MemoryLimitHit) -> CommandError {

@@ -66,6 +66,7 @@ pub(in crate::pipeline) fn parse(
         into,
         join,
         variables,
+        names,
         is_correlated,
         source,
         stages: parsed.optimised()?,
@@ -101,6 +102,9 @@ fn read_variables(
 /// Derives a join key from a leading `$match` with `{$expr: {$eq: ["$field", "$$variable"]}}`, so
 /// that an index can narrow the candidates. The `$match` still rechecks them.
 fn equality(stages: RawDoc<'_>, constants: &Constants) -> Option<Join> {
+    if constants.slot("CURRENT").is_some() {
+        return None;
+    }
     let first = stages.nth(0)?.value().as_document()?;
     let expression = first.get("$match")?.as_document()?.get("$expr")?;
     let (field, variable) = compared(expression)?;

@@ -16,6 +16,7 @@ use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::expression::{Expression, Variables};
 use crate::filter::Filter;
+use crate::pipeline::sub_pipeline::mentions;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -28,6 +29,8 @@ pub(super) struct LookupSpec {
     pub(super) join: Option<Join>,
     /// The `let` expressions, in declaration order.
     pub(super) variables: Vec<Expression>,
+    /// The names of the `let` variables.
+    pub(super) names: Vec<String>,
     /// True if the sub-pipeline references a `let` variable.
     pub(super) is_correlated: bool,
     /// The sub-pipeline's own source stage, if any.
@@ -44,6 +47,14 @@ impl LookupSpec {
     /// Whether the inner pipeline runs again for each document. Otherwise its result is cached.
     pub(super) fn runs_per_row(&self) -> bool {
         self.is_correlated || self.join.is_some() || self.constants.is_random()
+    }
+
+    /// Returns the number of leading stages that use no `let` variable.
+    pub(super) fn uncorrelated_stages(&self, stages: &Pipeline) -> usize {
+        let is_correlated = |stage: &StageSpec| {
+            self.names.iter().any(|name| mentions(stage.to_bson().as_raw(), name))
+        };
+        stages.stages().iter().take_while(|stage| !is_correlated(stage)).count()
     }
 }
 

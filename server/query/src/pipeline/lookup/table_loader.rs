@@ -5,7 +5,7 @@ use super::merge::MergeJoin;
 use super::table::{JoinTable, TableProgress};
 use super::{RANGE_FACTOR, Running, SCAN_FACTOR};
 use crate::document::field_set::FieldSet;
-use crate::filter::Filter;
+use crate::filter::{Filter, has_expr};
 use crate::pipeline::foreign::{ForeignCollections, ForeignCursor, ForeignQuery};
 use crate::pipeline::parsed::Pipeline;
 use quire_errors::Result;
@@ -102,9 +102,21 @@ impl Running {
         // Cache the whole foreign collection: either every query would scan it anyway, or one scan
         // is cheaper than more index lookups.
         foreign.close(cursor);
-        let wanted = if spec.stages.is_empty() { self.stages.clone() } else { Pipeline::default() };
+        let wanted =
+            if spec.stages.is_empty() { self.stages.clone() } else { self.constant_filters() };
         let table = JoinTable::of_all(self.open(wanted, foreign)?, constants);
         Ok(Some(table.with_fields(&self.foreign_fields)))
+    }
+
+    /// Returns the sub-pipeline's leading filters that are the same for every input row. They may
+    /// use an index, and keep documents out of the table.
+    fn constant_filters(&self) -> Pipeline {
+        let is_repeatable = !self.spec.constants.is_random();
+        let stages = self.stages.stages().iter().take(self.spec.uncorrelated_stages(&self.stages));
+        let filters = stages.take_while(|stage| is_repeatable && stage.name() == "$match");
+        // `$expr` may fail on documents that no input row joins.
+        let filters = filters.filter(|stage| !stage.operand().as_document().is_some_and(has_expr));
+        Pipeline { stages: filters.cloned().collect(), ..Pipeline::default() }
     }
 
     /// Starts a merge join if the foreign field is `_id` and the input's join values are strictly

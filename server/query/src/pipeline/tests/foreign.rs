@@ -39,7 +39,8 @@ impl ForeignCollections for CollectionsInMemory {
                 self.collections.get(name).cloned().unwrap_or_default()
             }
             ForeignSource::Documents(docs) => {
-                docs.iter().map(|doc| doc.as_raw().to_document()).collect()
+                let docs = docs.as_raw().iter().filter_map(|doc| doc.value().as_document());
+                docs.map(|doc| doc.to_document()).collect()
             }
             ForeignSource::Pipeline => {
                 let source = query.pipeline.source().expect("a source stage");
