@@ -3,21 +3,23 @@
 //!
 //! On overflow an int widens to a long, and a long to a double.
 
-use super::numeric::{int_or_long, of_number};
-use super::syntax::{Family, Syntax};
-use super::value::{NULL, Value, date, is_nullish, long, present, type_name};
+use super::datum::Datum;
+use super::node::Operands;
+use super::numeric::of_number;
+use super::syntax::{ANY, Family, Syntax};
+use super::value::{NULL, Value, date, is_nullish, long, type_name};
 use quire_bson::decimal::Rounding;
-use quire_bson::{Bson, Number};
+use quire_bson::{Bson, Number, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::{Add, Mul};
 
 pub(super) const TABLE: Family = &[
     ("$abs", Syntax::Unary(absolute)),
-    ("$add", Syntax::Variadic(add)),
-    ("$divide", Syntax::Binary(divide)),
-    ("$mod", Syntax::Binary(modulo)),
-    ("$multiply", Syntax::Variadic(multiply)),
-    ("$subtract", Syntax::Binary(subtract)),
+    ("$add", Syntax::Function(ANY, add)),
+    ("$divide", Syntax::Function(2..=2, |it| binary(it, Number::divided_by, divide))),
+    ("$mod", Syntax::Function(2..=2, |it| binary(it, Number::modulo, modulo))),
+    ("$multiply", Syntax::Function(ANY, multiply)),
+    ("$subtract", Syntax::Function(2..=2, |it| binary(it, |a, b| Some(a - b), subtract))),
 ];
 
 /// The running result of `$add` or `$multiply`. Integers are combined as longs, and narrowed to an
@@ -37,42 +39,58 @@ impl Running {
         self.number = step(self.number, operand);
     }
 
-    fn result(&self) -> Bson {
+    fn result(&self) -> Number {
         match self.number {
-            Number::Int64(n) => int_or_long(n, !self.ints_only),
-            other => other.to_bson(),
+            Number::Int64(n) if self.ints_only => {
+                i32::try_from(n).map_or(self.number, Number::Int32)
+            }
+            other => other,
         }
     }
 }
 
-fn add(operands: Vec<Value>) -> Result<Value> {
+/// Applies `of_numbers` if both operands are numbers and it has a result, and otherwise `general`.
+#[inline]
+fn binary<'a>(
+    operands: Operands<'_, 'a>,
+    of_numbers: impl FnOnce(Number, Number) -> Option<Number>,
+    general: fn(Value, Value) -> Result<Value>,
+) -> Result<Datum<'a>> {
+    let [a, b] = operands.first();
+    match a.number().zip(b.number()).and_then(|(a, b)| of_numbers(a, b)) {
+        Some(number) => Ok(number.into()),
+        None => Datum::from_value(general(a.to_value()?, b.to_value()?)?),
+    }
+}
+
+fn add<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
     let mut sum = Running::from(0);
     let mut at: Option<i64> = None;
-    for operand in operands {
-        let Some(operand) = present(operand) else { return Ok(NULL) };
-        match (&operand, Number::from_bson(&operand), at) {
+    for operand in operands.all {
+        match (operand, operand.number(), at) {
             (_, Some(number), None) => sum.take(number, Number::add),
             (_, Some(number), Some(millis)) => {
                 at = Some(shifted(millis, number, i64::checked_add)?);
             }
-            (Bson::DateTime(when), _, None) => {
-                at = Some(shifted(when.timestamp_millis(), sum.number, i64::checked_add)?);
+            (Datum::Raw(RawValue::DateTime(when)), _, None) => {
+                at = Some(shifted(*when, sum.number, i64::checked_add)?);
             }
-            (Bson::DateTime(_), _, Some(_)) => {
+            (Datum::Raw(RawValue::DateTime(_)), _, Some(_)) => {
                 return Err(CommandError::location(
                     16612,
                     "only one date allowed in an $add expression",
                 ));
             }
+            _ if operand.is_nullish() => return Ok(Datum::NULL),
             _ => {
                 return Err(CommandError::type_mismatch(format!(
                     "$add only supports numeric or date types, not {}",
-                    type_name(Some(&operand))
+                    operand.type_name()
                 )));
             }
         }
     }
-    Ok(at.map_or_else(|| Some(sum.result()), date))
+    Ok(at.map_or_else(|| sum.result().into(), |at| Datum::Raw(RawValue::DateTime(at))))
 }
 
 /// Shifts a date by a number of milliseconds, rounding any fraction.
@@ -115,19 +133,21 @@ pub(crate) fn subtract(left: Value, right: Value) -> Result<Value> {
     )))
 }
 
-fn multiply(operands: Vec<Value>) -> Result<Value> {
+fn multiply<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
     let mut product = Running::from(1);
-    for operand in operands {
-        let Some(operand) = present(operand) else { return Ok(NULL) };
-        let factor = Number::from_bson(&operand).ok_or_else(|| {
+    for operand in operands.all {
+        if operand.is_nullish() {
+            return Ok(Datum::NULL);
+        }
+        let factor = operand.number().ok_or_else(|| {
             CommandError::type_mismatch(format!(
                 "$multiply only supports numeric types, not {}",
-                type_name(Some(&operand))
+                operand.type_name()
             ))
         })?;
         product.take(factor, Number::mul);
     }
-    Ok(Some(product.result()))
+    Ok(product.result().into())
 }
 
 fn divide(left: Value, right: Value) -> Result<Value> {

@@ -1,14 +1,15 @@
 //! `$and`, `$or`, `$not`.
 
-use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
+use super::datum::Datum;
+use super::node::{BorrowingOperator, EvaluationScope, ExpressionNode};
 use super::syntax::{Family, Syntax};
-use super::value::{Value, boolean, is_true};
+use super::value::{boolean, is_true};
 use quire_errors::Result;
 
 pub(super) const TABLE: Family = &[
     ("$and", Syntax::Custom(|parser, _, operands| Ok(Junction::of(parser.list(operands)?, false)))),
     ("$or", Syntax::Custom(|parser, _, operands| Ok(Junction::of(parser.list(operands)?, true)))),
-    ("$not", Syntax::Unary(|value| Ok(boolean(!is_true(value.as_ref()))))),
+    ("$not", Syntax::Function(1..=1, |it| Ok(Datum::boolean(!it.all.iter().any(Datum::is_true))))),
 ];
 
 /// Short-circuiting `$and` (stops at false) or `$or` (stops at true).
@@ -30,17 +31,17 @@ impl Junction {
         if operands.is_empty() {
             return ExpressionNode::Constant(boolean(!decider));
         }
-        ExpressionNode::operator(Junction { operands, decider })
+        ExpressionNode::borrowing(Junction { operands, decider })
     }
 }
 
-impl LazyOperator for Junction {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+impl BorrowingOperator for Junction {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
         for operand in &self.operands {
-            if is_true(operand.evaluate(scope)?.as_ref()) == self.decider {
-                return Ok(boolean(self.decider));
+            if operand.datum(scope)?.is_true() == self.decider {
+                return Ok(Datum::boolean(self.decider));
             }
         }
-        Ok(boolean(!self.decider))
+        Ok(Datum::boolean(!self.decider))
     }
 }

@@ -1,22 +1,23 @@
 //! Comparison operators `$cmp`, `$eq`, `$ne`, `$gt`, `$gte`, `$lt` and `$lte`, using BSON order
 //! across types.
 
+use super::datum::Datum;
+use super::node::Operands;
 use super::syntax::{Family, Syntax};
-use super::value::{Value, boolean, compare_values};
-use quire_bson::Bson;
-use quire_collation::ValueOrder;
+use quire_bson::RawValue;
 use std::cmp::Ordering;
 
 pub(super) const TABLE: Family = &[
-    ("$cmp", Syntax::BinaryBy(|by, a, b| Ok(Some(Bson::Int32(order(by, &a, &b) as i32))))),
-    ("$eq", Syntax::BinaryBy(|by, a, b| Ok(boolean(order(by, &a, &b).is_eq())))),
-    ("$gt", Syntax::BinaryBy(|by, a, b| Ok(boolean(order(by, &a, &b).is_gt())))),
-    ("$gte", Syntax::BinaryBy(|by, a, b| Ok(boolean(order(by, &a, &b).is_ge())))),
-    ("$lt", Syntax::BinaryBy(|by, a, b| Ok(boolean(order(by, &a, &b).is_lt())))),
-    ("$lte", Syntax::BinaryBy(|by, a, b| Ok(boolean(order(by, &a, &b).is_le())))),
-    ("$ne", Syntax::BinaryBy(|by, a, b| Ok(boolean(order(by, &a, &b).is_ne())))),
+    ("$cmp", Syntax::Function(2..=2, |it| Ok(Datum::Raw(RawValue::Int32(order(it) as i32))))),
+    ("$eq", Syntax::Function(2..=2, |it| Ok(Datum::boolean(order(it).is_eq())))),
+    ("$gt", Syntax::Function(2..=2, |it| Ok(Datum::boolean(order(it).is_gt())))),
+    ("$gte", Syntax::Function(2..=2, |it| Ok(Datum::boolean(order(it).is_ge())))),
+    ("$lt", Syntax::Function(2..=2, |it| Ok(Datum::boolean(order(it).is_lt())))),
+    ("$lte", Syntax::Function(2..=2, |it| Ok(Datum::boolean(order(it).is_le())))),
+    ("$ne", Syntax::Function(2..=2, |it| Ok(Datum::boolean(order(it).is_ne())))),
 ];
 
-fn order(by: &ValueOrder, a: &Value, b: &Value) -> Ordering {
-    compare_values(by, a.as_ref(), b.as_ref())
+fn order(operands: Operands<'_, '_>) -> Ordering {
+    let [a, b] = operands.first();
+    a.compare(b, operands.order)
 }

@@ -1,10 +1,11 @@
 //! Conditional operators `$cond`, `$ifNull` and `$switch`. Only the selected branch is evaluated.
 
 use super::arguments::named;
-use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
+use super::datum::Datum;
+use super::node::{BorrowingOperator, EvaluationScope, ExpressionNode};
 use super::parser::{Branch, Parser};
 use super::syntax::{Family, Syntax};
-use super::value::{Value, is_nullish, is_true};
+use super::value::is_true;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
@@ -21,15 +22,15 @@ struct Branches {
     default: Option<ExpressionNode>,
 }
 
-impl LazyOperator for Branches {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+impl BorrowingOperator for Branches {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
         for (case, then) in &self.branches {
-            if is_true(case.evaluate(scope)?.as_ref()) {
-                return then.evaluate(scope);
+            if case.datum(scope)?.is_true() {
+                return then.datum(scope);
             }
         }
         match &self.default {
-            Some(default) => default.evaluate(scope),
+            Some(default) => default.datum(scope),
             None => Err(CommandError::location(
                 40066,
                 "$switch could not find a matching branch for an input, and no default was \
@@ -58,7 +59,7 @@ fn parse_cond(
                 default
             }
         }
-        None => ExpressionNode::operator(Branches {
+        None => ExpressionNode::borrowing(Branches {
             branches: vec![(case, then)],
             default: Some(default),
         }),
@@ -88,12 +89,12 @@ fn parse_named_cond(
 #[derive(Debug)]
 struct IfNull(Vec<ExpressionNode>);
 
-impl LazyOperator for IfNull {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let mut last = None;
+impl BorrowingOperator for IfNull {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        let mut last = Datum::Missing;
         for operand in &self.0 {
-            last = operand.evaluate(scope)?;
-            if !is_nullish(&last) {
+            last = operand.datum(scope)?;
+            if !last.is_nullish() {
                 break;
             }
         }
@@ -114,7 +115,7 @@ fn parse_if_null(
         ));
     }
     let constant = operands.iter().all(ExpressionNode::is_constant);
-    Ok(parser.fold_operator(ExpressionNode::operator(IfNull(operands)), constant))
+    Ok(parser.fold_operator(ExpressionNode::borrowing(IfNull(operands)), constant))
 }
 
 fn parse_switch(
@@ -183,7 +184,7 @@ fn decide(
             ));
             ExpressionNode::Constant(None)
         }
-        default => ExpressionNode::operator(Branches { branches, default }),
+        default => ExpressionNode::borrowing(Branches { branches, default }),
     }
 }
 

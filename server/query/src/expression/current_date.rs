@@ -26,7 +26,7 @@ struct CurrentDate {
 }
 
 impl LazyOperator for CurrentDate {
-    fn evaluate(&self, _: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, _: &mut EvaluationScope<'a>) -> Result<Value> {
         Ok(date(self.clock.as_ref().map_or(self.started, TickingClock::now_millis)))
     }
 }

@@ -1,35 +1,40 @@
 //! `$bsonSize`, `$binarySize`.
 
+use super::datum::Datum;
+use super::node::Operands;
 use super::syntax::{Family, Syntax};
-use super::value::{NULL, Value, int, is_nullish, type_name};
-use quire_bson::{Bson, DocBuf};
+use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
-pub(super) const TABLE: Family =
-    &[("$binarySize", Syntax::Unary(binary_size)), ("$bsonSize", Syntax::Unary(bson_size))];
+pub(super) const TABLE: Family = &[
+    ("$binarySize", Syntax::Function(1..=1, binary_size)),
+    ("$bsonSize", Syntax::Function(1..=1, bson_size)),
+];
 
-fn binary_size(value: Value) -> Result<Value> {
-    match &value {
-        value if is_nullish(value) => Ok(NULL),
-        Some(Bson::String(text)) => Ok(int(text.len())),
-        Some(Bson::Binary(binary)) => Ok(int(binary.bytes.len())),
+fn binary_size<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [value] = operands.first();
+    value.with_raw(|value| match value {
+        RawValue::Null | RawValue::Undefined => Ok(Datum::NULL),
+        RawValue::String(text) => Ok(Datum::int(text.len())),
+        RawValue::Binary { bytes, .. } => Ok(Datum::int(bytes.len())),
         other => Err(CommandError::location(
             51276,
             format!(
                 "$binarySize requires a string or BinData argument, found: {}",
-                type_name(other.as_ref())
+                other.type_name()
             ),
         )),
-    }
+    })
 }
 
-fn bson_size(value: Value) -> Result<Value> {
-    match &value {
-        value if is_nullish(value) => Ok(NULL),
-        Some(Bson::Document(doc)) => Ok(int(DocBuf::from(doc).as_bytes().len())),
+fn bson_size<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [value] = operands.first();
+    value.with_raw(|value| match value {
+        RawValue::Null | RawValue::Undefined => Ok(Datum::NULL),
+        RawValue::Document(doc) => Ok(Datum::int(doc.as_bytes().len())),
         other => Err(CommandError::location(
             31393,
-            format!("$bsonSize requires a document input, found: {}", type_name(other.as_ref())),
+            format!("$bsonSize requires a document input, found: {}", other.type_name()),
         )),
-    }
+    })
 }

@@ -1,7 +1,9 @@
 //! Expression results that borrow from the document where possible, to avoid copies.
 
+use super::datum::Datum;
 use super::value::Value;
 use quire_bson::{Bson, DocBuf, Number, RawValue};
+use quire_errors::Result;
 
 /// The result of evaluating an expression: missing, borrowed or owned.
 #[derive(Debug)]
@@ -9,20 +11,36 @@ pub enum Evaluated<'d> {
     Missing,
     Borrowed(RawValue<'d>),
     Owned(Bson),
+    /// A computed string, array or object, which is encoded or decoded on demand.
+    Computed(Datum<'d>),
 }
 
-impl Evaluated<'_> {
+impl<'d> Evaluated<'d> {
+    #[inline]
+    pub(super) fn of(value: Datum<'d>) -> Result<Evaluated<'d>> {
+        Ok(match value {
+            Datum::Missing => Evaluated::Missing,
+            Datum::Raw(value) => Evaluated::Borrowed(value),
+            computed => {
+                computed.check_decoded_size()?;
+                computed.check_depth()?;
+                Evaluated::Computed(computed)
+            }
+        })
+    }
+
     pub fn into_value(self) -> Value {
         match self {
             Evaluated::Missing => None,
             Evaluated::Borrowed(value) => Some(value.to_bson()),
             Evaluated::Owned(value) => Some(value),
+            Evaluated::Computed(value) => value.decoded(),
         }
     }
 
     pub fn number(&self) -> Option<Number> {
         match self {
-            Evaluated::Missing => None,
+            Evaluated::Missing | Evaluated::Computed(_) => None,
             Evaluated::Borrowed(value) => Number::from_raw(*value),
             Evaluated::Owned(value) => Number::from_bson(value),
         }
@@ -33,6 +51,7 @@ impl Evaluated<'_> {
         match self {
             Evaluated::Missing => with_raw(RawValue::Null),
             Evaluated::Borrowed(value) => with_raw(*value),
+            Evaluated::Computed(value) => value.with_raw(with_raw),
             Evaluated::Owned(value) => match RawValue::from_scalar(value) {
                 Some(value) => with_raw(value),
                 None => {

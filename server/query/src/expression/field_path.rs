@@ -1,15 +1,15 @@
 //! Field path expressions such as `$a.b.c`.
 //!
-//! Traverses raw BSON and decodes only the final value. Unlike in a filter's path, a number is
+//! The result borrows from the document. Unlike in a filter's path, a number is
 //! always a field name rather than an array index, and an array along the path yields an array of
 //! its documents' values.
 
-use crate::limits::working_memory::WorkingMemory;
-use quire_bson::validate::BYTES_MAX;
-use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
+use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::Result;
 
 use super::Value;
+use super::container::ComputedArray;
+use super::datum::Datum;
 use super::environment::Env;
 use crate::document::field_path;
 
@@ -46,13 +46,10 @@ impl ExpressionPath {
         }
     }
 
-    pub(super) fn found_in(&self, env: Env<'_>) -> Result<Value> {
+    #[inline]
+    pub(super) fn found_in<'d>(&self, env: Env<'d>) -> Result<Datum<'d>> {
         let (doc, parts) = self.begin(env);
-        let _memory = match doc.as_bytes().len() > BYTES_MAX {
-            true => Some(charge_decoding(doc, parts)?),
-            false => None,
-        };
-        Ok(in_raw(RawValue::Document(doc), parts))
+        select(&Datum::Raw(RawValue::Document(doc)), parts)
     }
 
     /// Borrows the value at the path. Returns `None` if it is missing or the path crosses an array.
@@ -74,50 +71,32 @@ impl ExpressionPath {
         }
     }
 
-    pub(crate) fn in_value(&self, value: &Bson) -> Value {
-        in_bson(value, &self.parts)
+    #[inline]
+    pub(super) fn in_datum<'d>(&self, value: &Datum<'d>) -> Result<Datum<'d>> {
+        select(value, &self.parts)
+    }
+
+    pub(super) fn in_value(&self, value: &Value) -> Result<Value> {
+        self.in_datum(&Datum::of(value.as_ref()))?.to_value()
     }
 }
 
-/// Reserves the memory needed to decode the top-level field of `path`.
-#[cold]
-fn charge_decoding(doc: RawDoc<'_>, path: &[Box<str>]) -> Result<WorkingMemory> {
-    match path.first().map_or(Some(RawValue::Document(doc)), |first| doc.get(first)) {
-        Some(RawValue::Document(nested) | RawValue::Array(nested)) => {
-            WorkingMemory::for_decoding(nested)
-        }
-        _ => Ok(WorkingMemory::default()),
-    }
-}
-
-fn in_raw(value: RawValue<'_>, path: &[Box<str>]) -> Value {
-    let Some((first, rest)) = path.split_first() else {
-        return Some(value.to_bson());
+fn select<'d>(value: &Datum<'d>, path: &[Box<str>]) -> Result<Datum<'d>> {
+    let Some((first, rest)) = path.split_first() else { return Ok(value.clone()) };
+    let Some(items) = value.items() else {
+        return match value.field(first) {
+            found if rest.is_empty() => Ok(found),
+            found => select(&found, rest),
+        };
     };
-    match value {
-        RawValue::Document(doc) => in_raw(doc.get(first)?, rest),
-        RawValue::Array(items) => {
-            let documents = items.iter().filter_map(|e| e.value().as_document());
-            let found = documents.filter_map(|doc| in_raw(doc.get(first)?, rest));
-            Some(Bson::Array(found.collect()))
+    let mut found = ComputedArray::with_capacity(items.size_hint().0);
+    for item in items.filter(Datum::is_object) {
+        match select(&item, path)? {
+            Datum::Missing => {}
+            value => _ = found.push(value)?,
         }
-        _ => None,
     }
-}
-
-fn in_bson(value: &Bson, path: &[Box<str>]) -> Value {
-    let Some((first, rest)) = path.split_first() else {
-        return Some(value.clone());
-    };
-    let inside = |doc: &Document| in_bson(doc.get(&**first)?, rest);
-    match value {
-        Bson::Document(doc) => inside(doc),
-        Bson::Array(items) => {
-            let documents = items.iter().filter_map(Bson::as_document);
-            Some(Bson::Array(documents.filter_map(inside).collect()))
-        }
-        _ => None,
-    }
+    Ok(found.finish())
 }
 
 /// Rejects an invalid field name in an object literal.

@@ -1,10 +1,10 @@
 //! `$literal`, `$const` and `$let`.
 
 use super::arguments::named;
-use super::node::{EvaluationScope, ExpressionNode, LazyOperator, evaluate_all};
+use super::datum::Datum;
+use super::node::{BorrowingOperator, EvaluationScope, ExpressionNode};
 use super::parser::Parser;
 use super::syntax::{Family, Syntax};
-use super::value::Value;
 use super::variables;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
@@ -29,11 +29,12 @@ struct Let {
     body: ExpressionNode,
 }
 
-impl LazyOperator for Let {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+impl BorrowingOperator for Let {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
         // Evaluate all values before binding any, since they cannot refer to each other.
-        let values = evaluate_all(&self.values, scope)?;
-        scope.with_all(values, &self.body)
+        let values = self.values.iter().map(|value| scope.operand(value));
+        let values = values.collect::<Result<Vec<_>>>()?;
+        scope.with(values, &self.body)
     }
 }
 
@@ -68,5 +69,5 @@ fn parse_let(
     if body.is_constant() {
         return Ok(body);
     }
-    Ok(ExpressionNode::operator(Let { values, body }))
+    Ok(ExpressionNode::borrowing(Let { values, body }))
 }

@@ -10,36 +10,45 @@ use quire_errors::{Code, CommandError, Result};
 /// BSON, and an array from a 16 MiB document must still fit.
 const BYTES_MAX: usize = 256 * 1024 * 1024;
 
+/// The size of a decoded array element or field, excluding its contents.
+pub(super) const ELEMENT_BYTES: usize = size_of::<Bson>();
+
+#[inline]
 pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
-    if bytes <= BYTES_MAX {
-        return Ok(());
-    }
-    Err(CommandError::new(
+    if bytes <= BYTES_MAX { Ok(()) } else { Err(too_large(bytes, what)) }
+}
+
+#[cold]
+fn too_large(bytes: usize, what: &str) -> CommandError {
+    CommandError::new(
         Code::ExceededMemoryLimit,
         format!(
             "{what} would use too much memory ({bytes} bytes) and cannot spill to disk. Memory \
              limit: {BYTES_MAX} bytes"
         ),
-    ))
+    )
 }
 
 /// Fails if an array of `len` elements would exceed the memory limit.
 pub(crate) fn check_elements(len: usize, what: &str) -> Result<()> {
-    check(len.saturating_mul(size_of::<Bson>()), what)
+    check(len.saturating_mul(ELEMENT_BYTES), what)
 }
 
 /// Maximum nesting depth of a value. Expressions, `$reduce` steps and stages can each add nesting,
 /// and values are traversed recursively.
-const LEVELS_MAX: usize = 200;
+pub(super) const LEVELS_MAX: usize = 200;
 
 /// Returns a value's approximate size in memory. Fails if it is nested too deeply.
 pub(crate) fn measure(value: &Bson) -> Result<usize> {
-    size_within(value, LEVELS_MAX).ok_or_else(|| {
-        CommandError::new(
-            Code::Overflow,
-            format!("a computed value exceeds the maximum nesting depth of {LEVELS_MAX}"),
-        )
-    })
+    size_within(value, LEVELS_MAX).ok_or_else(too_deep)
+}
+
+#[cold]
+pub(super) fn too_deep() -> CommandError {
+    CommandError::new(
+        Code::Overflow,
+        format!("a computed value exceeds the maximum nesting depth of {LEVELS_MAX}"),
+    )
 }
 
 /// Collects the values of a list of expressions, with their total size. Fails as soon as they
@@ -63,7 +72,7 @@ pub(crate) fn size_of_value(value: &Bson) -> usize {
 }
 
 /// Returns a value's size, or `None` if it is nested deeper than `levels`.
-fn size_within(value: &Bson, levels: usize) -> Option<usize> {
+pub(super) fn size_within(value: &Bson, levels: usize) -> Option<usize> {
     let own = size_of::<Bson>();
     let content = match value {
         Bson::String(text) | Bson::Symbol(text) | Bson::JavaScriptCode(text) => text.len(),

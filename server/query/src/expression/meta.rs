@@ -46,7 +46,7 @@ const PROVIDED_METADATA: &[(&str, &str, MetadataKind)] = &[
 struct Meta(&'static str);
 
 impl LazyOperator for Meta {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         Ok(scope.env().meta(self.0).map(RawValue::to_bson))
     }
 }

@@ -4,6 +4,8 @@
 //! folded. It is then evaluated against an [`Env`]: a raw document and the values of late-bound
 //! variables. Each operator family has a table that maps names to functions or parsers.
 //!
+//! During evaluation, values borrow from the document (`datum`), and results are encoded directly.
+//!
 //! Evaluation is pure: the time, `let` variables and random seed come from [`Constants`]. The
 //! parser limits tree depth, which bounds recursion.
 
@@ -15,10 +17,12 @@ mod bitwise;
 mod boolean;
 mod comparison;
 mod conditional;
+mod container;
 mod convert;
 mod current_date;
 mod data_size;
 mod date;
+mod datum;
 mod environment;
 mod evaluated;
 mod extended_json;
@@ -59,7 +63,7 @@ use crate::document::field_set::FieldSet;
 use crate::limits::working_memory::WorkingMemory;
 use node::{EvaluationScope, ExpressionNode};
 use parser::Parser;
-use quire_bson::{Bson, Number, RawDoc, RawElement, RawValue};
+use quire_bson::{Bson, DocBuilder, Number, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use reads::ExpressionReads;
 use std::sync::Arc;
@@ -156,12 +160,24 @@ impl Expression {
         {
             return Ok(Evaluated::Borrowed(value));
         }
-        if let ExpressionNode::Constant(Some(value)) = &self.node
-            && let Some(value) = RawValue::from_scalar(value)
-        {
-            return Ok(Evaluated::Borrowed(value));
+        match self.node.is_owning() {
+            true => self.evaluate(env).map(Evaluated::from),
+            false => Evaluated::of(self.node.datum(&mut EvaluationScope::new(env))?),
         }
-        self.evaluate(env).map(Evaluated::from)
+    }
+
+    /// Evaluates the expression and encodes the result as a field, unless it is missing.
+    pub(crate) fn append_to(&self, name: &str, env: Env<'_>, out: &mut DocBuilder) -> Result<()> {
+        if self.node.is_owning() {
+            if let Some(value) = self.evaluate(env)? {
+                out.append_bson(name, &value);
+            }
+            return Ok(());
+        }
+        let value = self.node.datum(&mut EvaluationScope::new(env))?;
+        value.check_depth()?;
+        value.append_to(name, out);
+        Ok(())
     }
 
     /// Fast path: returns the field if the expression is a reference to an existing top-level
@@ -211,7 +227,7 @@ impl Expression {
 
     /// Evaluates the expression as a condition.
     pub(crate) fn is_true_in(&self, env: Env<'_>) -> Result<bool> {
-        Ok(is_true(self.evaluate(env)?.as_ref()))
+        Ok(self.node.datum(&mut EvaluationScope::new(env))?.is_true())
     }
 
     pub fn as_constant(&self) -> Option<&Option<Bson>> {

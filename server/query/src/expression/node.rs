@@ -1,20 +1,26 @@
 //! The expression tree and its evaluation.
+//!
+//! Operators that navigate or build arrays and objects work on a [`Datum`], which borrows. The
+//! others take and return an owned [`Value`]. A value is converted only where the two kinds meet.
 
+use super::container::{ComputedArray, ComputedObject};
+use super::datum::Datum;
 use super::environment::Env;
 use super::field_path::ExpressionPath;
 use super::memory;
 use super::value::Value;
 use crate::limits::interruption::checkpoint;
-use quire_bson::{Bson, RawDoc};
+use quire_bson::RawDoc;
 use quire_collation::ValueOrder;
 use quire_errors::Result;
+use smallvec::SmallVec;
 use std::sync::Arc;
 
 /// The state of one evaluation: the environment and the expression's local variables.
 #[derive(Debug)]
 pub(crate) struct EvaluationScope<'a> {
     env: Env<'a>,
-    slots: Vec<Value>,
+    slots: Vec<Datum<'a>>,
     /// Total size of the intermediate values currently held.
     held_bytes: usize,
 }
@@ -28,12 +34,13 @@ impl<'a> EvaluationScope<'a> {
         self.env
     }
 
-    pub(crate) fn of_constants() -> EvaluationScope<'static> {
+    pub(crate) fn of_constants() -> EvaluationScope<'a> {
         EvaluationScope::new(Env::of(RawDoc::EMPTY))
     }
 
-    pub(crate) fn with_variables(env: Env<'a>, variables: &[Value]) -> EvaluationScope<'a> {
-        EvaluationScope { env, slots: variables.to_vec(), held_bytes: 0 }
+    pub(crate) fn with_variables(env: Env<'a>, variables: &'a [Value]) -> EvaluationScope<'a> {
+        let slots = variables.iter().map(|value| Datum::of(value.as_ref())).collect();
+        EvaluationScope { env, slots, held_bytes: 0 }
     }
 
     /// Counts an intermediate value against the memory limit until the current operator finishes.
@@ -44,34 +51,41 @@ impl<'a> EvaluationScope<'a> {
             Some(value) if memory::is_of_variable_size(value) => memory::measure(value)?,
             _ => return Ok(()),
         };
+        self.hold_bytes(bytes)
+    }
+
+    #[inline]
+    pub(super) fn hold_bytes(&mut self, bytes: usize) -> Result<()> {
         self.held_bytes = self.held_bytes.saturating_add(bytes);
         memory::check(self.held_bytes, "the expression")
     }
 
     /// Evaluates `node` while counting `value` against the memory limit.
-    pub(crate) fn holding(&mut self, value: &Value, node: &ExpressionNode) -> Result<Value> {
+    pub(crate) fn holding(&mut self, value: &Value, node: &'a ExpressionNode) -> Result<Value> {
         self.hold(value)?;
         node.evaluate(self)
     }
 
-    /// Evaluates `node` with additional local variables, given in the order in which the parser
-    /// declared them.
-    pub(crate) fn with<const N: usize>(
-        &mut self,
-        values: [Value; N],
-        node: &ExpressionNode,
-    ) -> Result<Value> {
-        let depth = self.slots.len();
-        self.slots.extend(values);
-        let result = node.evaluate(self);
-        self.slots.truncate(depth);
-        result
+    /// Evaluates `node` and counts its value against the memory limit until the current operator
+    /// finishes.
+    #[inline]
+    pub(super) fn operand(&mut self, node: &'a ExpressionNode) -> Result<Datum<'a>> {
+        let value = node.datum(self)?;
+        self.hold_bytes(value.own_bytes())?;
+        Ok(value)
     }
 
-    pub(crate) fn with_all(&mut self, values: Vec<Value>, node: &ExpressionNode) -> Result<Value> {
+    /// Evaluates `node` with additional local variables, given in the order in which the parser
+    /// declared them.
+    #[inline]
+    pub(super) fn with(
+        &mut self,
+        values: impl IntoIterator<Item = Datum<'a>>,
+        node: &'a ExpressionNode,
+    ) -> Result<Datum<'a>> {
         let depth = self.slots.len();
         self.slots.extend(values);
-        let result = node.evaluate(self);
+        let result = node.datum(self);
         self.slots.truncate(depth);
         result
     }
@@ -79,9 +93,31 @@ impl<'a> EvaluationScope<'a> {
 
 /// An operator that controls which of its operands are evaluated, and in which scope.
 pub(crate) trait LazyOperator: std::fmt::Debug + Send + Sync {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value>;
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value>;
 }
 
+/// Like [`LazyOperator`], for an operator whose result may borrow from its operands.
+pub(crate) trait BorrowingOperator: std::fmt::Debug + Send + Sync {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>>;
+}
+
+/// The evaluated operands of a [`Function`], and the collation.
+#[derive(Clone, Copy)]
+pub(crate) struct Operands<'s, 'a> {
+    pub(super) all: &'s [Datum<'a>],
+    pub(super) order: &'s ValueOrder,
+}
+
+impl<'s, 'a> Operands<'s, 'a> {
+    /// Returns the first operands. Any that the operator was not given are missing.
+    #[inline]
+    pub(super) fn first<const N: usize>(self) -> [&'s Datum<'a>; N] {
+        std::array::from_fn(|n| self.all.get(n).unwrap_or(&Datum::Missing))
+    }
+}
+
+/// A pure function whose result may borrow from its operands.
+pub(crate) type Function = for<'s, 'a> fn(Operands<'s, 'a>) -> Result<Datum<'a>>;
 pub(crate) type Unary = fn(Value) -> Result<Value>;
 pub(crate) type Binary = fn(Value, Value) -> Result<Value>;
 pub(crate) type Ternary = fn(Value, Value, Value) -> Result<Value>;
@@ -108,11 +144,32 @@ pub(crate) enum ExpressionNode {
     BinaryBy(BinaryBy, ValueOrder, Box<[ExpressionNode; 2]>),
     VariadicBy(VariadicBy, ValueOrder, Vec<ExpressionNode>),
     Operator(Arc<dyn LazyOperator>),
+    Function(Function, ValueOrder, Vec<ExpressionNode>),
+    Borrowing(Arc<dyn BorrowingOperator>),
 }
 
 impl ExpressionNode {
     pub(crate) fn operator(operator: impl LazyOperator + 'static) -> ExpressionNode {
         ExpressionNode::Operator(Arc::new(operator))
+    }
+
+    pub(super) fn borrowing(operator: impl BorrowingOperator + 'static) -> ExpressionNode {
+        ExpressionNode::Borrowing(Arc::new(operator))
+    }
+
+    /// Returns whether the node computes an owned [`Value`] rather than a [`Datum`].
+    pub(super) fn is_owning(&self) -> bool {
+        use ExpressionNode::{Binary, BinaryBy, Operator, Ternary, Unary, Variadic, VariadicBy};
+        matches!(
+            self,
+            Unary(..)
+                | Binary(..)
+                | Ternary(..)
+                | Variadic(..)
+                | BinaryBy(..)
+                | VariadicBy(..)
+                | Operator(_)
+        )
     }
 
     pub(crate) fn as_constant(&self) -> Option<&Value> {
@@ -123,7 +180,7 @@ impl ExpressionNode {
         self.as_constant().is_some()
     }
 
-    pub(crate) fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    pub(crate) fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         checkpoint()?;
         let held_before = scope.held_bytes;
         let value = self.compute(scope);
@@ -131,24 +188,47 @@ impl ExpressionNode {
         value
     }
 
-    fn compute(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        match self {
-            ExpressionNode::Constant(value) => Ok(value.clone()),
-            ExpressionNode::Field(path) => path.found_in(scope.env),
+    /// Evaluates the node without copying what it can borrow.
+    pub(super) fn datum<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        checkpoint()?;
+        let held_before = scope.held_bytes;
+        let value = match self {
+            ExpressionNode::Constant(value) => return Ok(Datum::of(value.as_ref())),
+            ExpressionNode::Field(path) => return path.found_in(scope.env),
             ExpressionNode::Variable(slot, path) => {
-                let value = scope.slots.get(*slot).and_then(Option::as_ref);
-                Ok(value.and_then(|value| path.in_value(value)))
+                return path.in_datum(scope.slots.get(*slot).unwrap_or(&Datum::Missing));
             }
             ExpressionNode::EnvVariable(slot, path) => {
-                Ok(scope.env.variable(*slot).and_then(|value| path.in_value(value)))
+                return path.in_datum(&Datum::of(scope.env.variable(*slot)));
             }
             ExpressionNode::Object(fields) => evaluate_object(fields, scope),
-            ExpressionNode::Array(items) => {
-                let items = evaluate_all(items, scope)?;
-                // Missing array elements become null.
-                let items = items.into_iter().map(|item| item.unwrap_or(Bson::Null));
-                Ok(Some(Bson::Array(items.collect())))
+            ExpressionNode::Array(items) => evaluate_array(items, scope),
+            ExpressionNode::Function(function, order, operands) => {
+                call(*function, order, operands, scope)
             }
+            ExpressionNode::Borrowing(operator) => operator.evaluate(scope),
+            ExpressionNode::Unary(..)
+            | ExpressionNode::Binary(..)
+            | ExpressionNode::Ternary(..)
+            | ExpressionNode::Variadic(..)
+            | ExpressionNode::BinaryBy(..)
+            | ExpressionNode::VariadicBy(..)
+            | ExpressionNode::Operator(_) => self.compute(scope).and_then(Datum::from_value),
+        };
+        scope.held_bytes = held_before;
+        value
+    }
+
+    fn compute<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
+        match self {
+            ExpressionNode::Constant(value) => Ok(value.clone()),
+            ExpressionNode::Field(_)
+            | ExpressionNode::Variable(..)
+            | ExpressionNode::EnvVariable(..)
+            | ExpressionNode::Object(_)
+            | ExpressionNode::Array(_)
+            | ExpressionNode::Function(..)
+            | ExpressionNode::Borrowing(_) => self.datum(scope)?.to_value(),
             ExpressionNode::Unary(function, operand) => function(operand.evaluate(scope)?),
             ExpressionNode::Binary(function, operands) => {
                 let [a, b] = &**operands;
@@ -179,31 +259,31 @@ impl ExpressionNode {
 
 /// Evaluates a collation-aware binary operator. Separate from [`ExpressionNode::compute`] to keep
 /// that recursive function's stack frame small.
-fn evaluate_by(
+fn evaluate_by<'a>(
     function: BinaryBy,
     order: &ValueOrder,
-    [a, b]: &[ExpressionNode; 2],
-    scope: &mut EvaluationScope<'_>,
+    [a, b]: &'a [ExpressionNode; 2],
+    scope: &mut EvaluationScope<'a>,
 ) -> Result<Value> {
     let a = a.evaluate(scope)?;
     let b = scope.holding(&a, b)?;
     function(order, a, b)
 }
 
-fn evaluate_all_by(
+fn evaluate_all_by<'a>(
     function: VariadicBy,
     order: &ValueOrder,
-    operands: &[ExpressionNode],
-    scope: &mut EvaluationScope<'_>,
+    operands: &'a [ExpressionNode],
+    scope: &mut EvaluationScope<'a>,
 ) -> Result<Value> {
     function(order, evaluate_all(operands, scope)?)
 }
 
 /// Evaluates all operands, counting their values against the memory limit until the parent node
 /// finishes.
-pub(crate) fn evaluate_all(
-    nodes: &[ExpressionNode],
-    scope: &mut EvaluationScope<'_>,
+pub(crate) fn evaluate_all<'a>(
+    nodes: &'a [ExpressionNode],
+    scope: &mut EvaluationScope<'a>,
 ) -> Result<Vec<Value>> {
     let mut values = Vec::with_capacity(nodes.len());
     for node in nodes {
@@ -214,17 +294,40 @@ pub(crate) fn evaluate_all(
     Ok(values)
 }
 
-fn evaluate_object(
-    fields: &[(String, ExpressionNode)],
-    scope: &mut EvaluationScope<'_>,
-) -> Result<Value> {
-    let mut doc = quire_bson::Document::new();
-    for (name, node) in fields {
-        let value = node.evaluate(scope)?;
-        scope.hold(&value)?;
-        if let Some(value) = value {
-            doc.insert(name.clone(), value);
-        }
+#[inline(never)]
+fn call<'a>(
+    function: Function,
+    order: &ValueOrder,
+    operands: &'a [ExpressionNode],
+    scope: &mut EvaluationScope<'a>,
+) -> Result<Datum<'a>> {
+    let mut all = SmallVec::<[Datum<'a>; 4]>::new();
+    for operand in operands {
+        all.push(scope.operand(operand)?);
     }
-    Ok(Some(Bson::Document(doc)))
+    function(Operands { all: &all, order })
+}
+
+fn evaluate_array<'a>(
+    items: &'a [ExpressionNode],
+    scope: &mut EvaluationScope<'a>,
+) -> Result<Datum<'a>> {
+    let mut array = ComputedArray::with_capacity(items.len());
+    for item in items {
+        let bytes = array.push(item.datum(scope)?)?;
+        scope.hold_bytes(bytes)?;
+    }
+    Ok(array.finish())
+}
+
+fn evaluate_object<'a>(
+    fields: &'a [(String, ExpressionNode)],
+    scope: &mut EvaluationScope<'a>,
+) -> Result<Datum<'a>> {
+    let mut object = ComputedObject::with_capacity(fields.len());
+    for (name, node) in fields {
+        let bytes = object.push(name.into(), node.datum(scope)?)?;
+        scope.hold_bytes(bytes)?;
+    }
+    Ok(object.finish())
 }

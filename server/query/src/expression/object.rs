@@ -1,32 +1,41 @@
 //! `$mergeObjects`, `$getField`, `$setField`, `$unsetField`.
 
 use super::arguments::named;
-use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
+use super::container::{ComputedObject, Items, ObjectMerger};
+use super::datum::Datum;
+use super::node::{BorrowingOperator, EvaluationScope, ExpressionNode, Operands};
 use super::parser::Parser;
-use super::syntax::{Family, Syntax};
-use super::value::{NULL, Value, is_nullish, type_name};
+use super::syntax::{ANY, Family, Syntax};
+use super::value::{Value, type_name};
 use quire_bson::{Bson, Document, RawValue};
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
     ("$getField", Syntax::Custom(parse_get_field)),
-    ("$mergeObjects", Syntax::Variadic(merge)),
+    ("$mergeObjects", Syntax::Function(ANY, merge)),
     ("$setField", Syntax::Custom(parse_set_field)),
     ("$unsetField", Syntax::Custom(parse_unset_field)),
 ];
 
-fn merge(operands: Vec<Value>) -> Result<Value> {
-    let mut merged = Document::new();
-    // A single array operand is treated as the list of operands.
-    let operands = match <[Value; 1]>::try_from(operands) {
-        Ok([Some(Bson::Array(items))]) => items.into_iter().map(Some).collect(),
-        Ok([single]) => vec![single],
-        Err(several) => several,
-    };
-    for operand in operands {
-        merge_into(&mut merged, operand)?;
+fn merge<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let mut merged = ObjectMerger::new();
+    for operand in Items::of_operands(operands.all) {
+        if !operand.is_nullish() && !merged.merge(&operand)? {
+            return Err(not_mergeable(&operand));
+        }
     }
-    Ok(Some(Bson::Document(merged)))
+    Ok(merged.finish())
+}
+
+fn not_mergeable(found: &Datum<'_>) -> CommandError {
+    CommandError::location(
+        40400,
+        format!(
+            "$mergeObjects requires object inputs, but input {} is of type {}",
+            found.show(),
+            found.type_name()
+        ),
+    )
 }
 
 /// Merges one operand of `$mergeObjects` into `merged`, overwriting existing fields.
@@ -37,14 +46,7 @@ pub(crate) fn merge_into(merged: &mut Document, operand: Value) -> Result<()> {
             merged.extend(doc);
             Ok(())
         }
-        other => Err(CommandError::location(
-            40400,
-            format!(
-                "$mergeObjects requires object inputs, but input {} is of type {}",
-                super::show(other.as_ref()),
-                type_name(other.as_ref())
-            ),
-        )),
+        other => Err(not_mergeable(&Datum::of(other.as_ref()))),
     }
 }
 
@@ -102,27 +104,24 @@ struct GetField {
     input: ExpressionNode,
 }
 
-impl LazyOperator for GetField {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let field = match self.field.evaluate(scope)? {
-            Some(Bson::String(field)) => field,
-            other => return Err(not_a_field_name(other.as_ref())),
-        };
-        let input = self.input.evaluate(scope)?;
-        Ok(match input {
-            Some(Bson::Document(mut doc)) => doc.remove(field),
-            input if is_nullish(&input) => input.and(NULL),
-            _ => None,
+impl BorrowingOperator for GetField {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        let field = scope.operand(&self.field)?;
+        let name = field.as_str().ok_or_else(|| not_a_field_name(&field))?;
+        Ok(match self.input.datum(scope)? {
+            Datum::Missing => Datum::Missing,
+            input if input.is_nullish() => Datum::NULL,
+            input => input.field(name),
         })
     }
 }
 
-fn not_a_field_name(found: Option<&Bson>) -> CommandError {
+fn not_a_field_name(found: &Datum<'_>) -> CommandError {
     CommandError::location(
         3_041_704,
         format!(
             "$getField requires 'field' to evaluate to type String, but got {}",
-            type_name(found)
+            found.type_name()
         ),
     )
 }
@@ -164,7 +163,7 @@ fn parse_get_field(
     };
     let field = parser.operand(field)?;
     let constant = field.is_constant() && input.is_constant();
-    Ok(parser.fold_operator(ExpressionNode::operator(GetField { field, input }), constant))
+    Ok(parser.fold_operator(ExpressionNode::borrowing(GetField { field, input }), constant))
 }
 
 #[derive(Debug)]
@@ -174,26 +173,27 @@ struct SetField {
     value: ExpressionNode,
 }
 
-impl LazyOperator for SetField {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let input = self.input.evaluate(scope)?;
-        if is_nullish(&input) {
-            return Ok(NULL);
+impl BorrowingOperator for SetField {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        let input = scope.operand(&self.input)?;
+        if input.is_nullish() {
+            return Ok(Datum::NULL);
         }
-        scope.hold(&input)?;
-        let (Some(Bson::Document(mut doc)), Some(Bson::String(field))) =
-            (input, self.field.evaluate(scope)?)
+        let (Some(fields), Some(name)) = (input.fields(), self.field.datum(scope)?.to_name())
         else {
             return Err(CommandError::location(
                 4_161_105,
                 "$setField requires 'input' to evaluate to type Object",
             ));
         };
-        match self.value.evaluate(scope)? {
-            Some(value) => doc.insert(field, value),
-            None => doc.remove(field),
-        };
-        Ok(Some(Bson::Document(doc)))
+        let mut value = self.value.datum(scope)?;
+        let mut object = ComputedObject::with_capacity(8);
+        for (known, old) in fields {
+            let value = if known == name { std::mem::take(&mut value) } else { old };
+            object.push(known, value)?;
+        }
+        object.push(name, value)?;
+        Ok(object.finish())
     }
 }
 
@@ -238,7 +238,7 @@ fn parse_assignment(
     let input = parser.required(input, required(name, 4_161_109, "input"))?;
     let field = parse_name(parser, name, field)?;
     let constant = input.is_constant() && value.is_constant();
-    Ok(parser.fold_operator(ExpressionNode::operator(SetField { field, input, value }), constant))
+    Ok(parser.fold_operator(ExpressionNode::borrowing(SetField { field, input, value }), constant))
 }
 
 fn not_an_object(name: &str) -> CommandError {

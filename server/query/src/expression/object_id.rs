@@ -30,7 +30,7 @@ struct CreateObjectId {
 }
 
 impl LazyOperator for CreateObjectId {
-    fn evaluate(&self, _: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, _: &mut EvaluationScope<'a>) -> Result<Value> {
         let [a, b, c, d] = self.seconds.to_be_bytes();
         let [e, f, g, h, i, j, k, l] = self.random.next_u64().to_be_bytes();
         Ok(Some(Bson::ObjectId(ObjectId::from_bytes([a, b, c, d, e, f, g, h, i, j, k, l]))))

@@ -184,7 +184,7 @@ impl<'c> Parser<'c> {
                 ExpressionNode::Variadic(function, self.between(name, operands, least, most)?)
             }
             Syntax::Variadic(function) => ExpressionNode::Variadic(function, self.list(operands)?),
-            Syntax::BinaryBy(_) | Syntax::BetweenBy(..) | Syntax::VariadicBy(_) => {
+            Syntax::BinaryBy(_) | Syntax::VariadicBy(_) | Syntax::Function(..) => {
                 self.by_order(name, syntax, operands)?
             }
             Syntax::Custom(parse) => return self.parse_custom(parse, name, operands),
@@ -205,11 +205,10 @@ impl<'c> Parser<'c> {
             Syntax::BinaryBy(function) => {
                 ExpressionNode::BinaryBy(function, order, Box::new(self.exactly(name, operands)?))
             }
-            Syntax::BetweenBy(least, most, function) => ExpressionNode::VariadicBy(
-                function,
-                order,
-                self.between(name, operands, least, most)?,
-            ),
+            Syntax::Function(ref count, function) => {
+                let operands = self.between(name, operands, *count.start(), *count.end())?;
+                ExpressionNode::Function(function, order, operands)
+            }
             Syntax::VariadicBy(function) => {
                 ExpressionNode::VariadicBy(function, order, self.list(operands)?)
             }
@@ -236,12 +235,7 @@ impl<'c> Parser<'c> {
     ) -> Result<[ExpressionNode; N]> {
         let list = self.list(operands)?;
         let given = list.len();
-        list.try_into().map_err(|_| {
-            CommandError::location(
-                16020,
-                format!("Expression {name} takes exactly {N} arguments. {given} were passed in."),
-            )
-        })
+        list.try_into().map_err(|_| wrong_count(name, N, given))
     }
 
     pub(super) fn between(
@@ -255,6 +249,9 @@ impl<'c> Parser<'c> {
         let given = list.len();
         if (least..=most).contains(&given) {
             return Ok(list);
+        }
+        if least == most {
+            return Err(wrong_count(name, least, given));
         }
         Err(CommandError::location(
             28667,
@@ -279,6 +276,13 @@ impl<'c> Parser<'c> {
     ) -> Result<ExpressionNode> {
         self.operand(operand.ok_or_else(missing)?)
     }
+}
+
+fn wrong_count(name: &str, expected: usize, given: usize) -> CommandError {
+    CommandError::location(
+        16020,
+        format!("Expression {name} takes exactly {expected} arguments. {given} were passed in."),
+    )
 }
 
 fn unrecognized(name: &str) -> CommandError {

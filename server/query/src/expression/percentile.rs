@@ -26,11 +26,11 @@ struct Percentile {
 }
 
 impl LazyOperator for Percentile {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let (ranks, input) = (self.ranks.clone(), self.input.evaluate(scope)?);
-        match input.as_ref().and_then(Number::from_bson) {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
+        let (ranks, input) = (self.ranks.clone(), self.input.datum(scope)?);
+        match input.number() {
             Some(number) => Ok(Percentiles::of_one(ranks, number.to_f64()).finish()),
-            None => gather(Percentiles::of(ranks), vec![input]),
+            None => gather(Percentiles::of(ranks), &[input]),
         }
     }
 }

@@ -14,7 +14,7 @@ pub(super) const TABLE: Family = &[("$rand", Syntax::Custom(parse))];
 struct Rand(RandomStream);
 
 impl LazyOperator for Rand {
-    fn evaluate(&self, _: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, _: &mut EvaluationScope<'a>) -> Result<Value> {
         Ok(Some(Bson::Double(self.0.next_f64())))
     }
 }

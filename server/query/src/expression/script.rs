@@ -19,7 +19,7 @@ struct Call {
 }
 
 impl LazyOperator for Call {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let arguments = self.arguments.evaluate(scope)?;
         scope.hold(&arguments)?;
         match &arguments {

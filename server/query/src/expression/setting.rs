@@ -74,7 +74,7 @@ impl<T: Clone> OperandSetting<T> {
     }
 
     /// Evaluates the option for a document. Returns `None` if it is null.
-    pub(crate) fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Option<T>> {
+    pub(crate) fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Option<T>> {
         match &self.source {
             Source::Fixed(fixed) => Ok(fixed.clone()),
             Source::Invalid(error) => Err(error.clone()),

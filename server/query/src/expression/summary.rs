@@ -2,35 +2,29 @@
 //! operands within one document.
 
 use super::accumulator::{Accumulator, Average, Deviation, Extreme, Sum};
+use super::container::Items;
+use super::datum::Datum;
 use super::evaluated::Evaluated;
-use super::syntax::{Family, Syntax};
+use super::syntax::{ANY, Family, Syntax};
 use super::value::Value;
-use quire_bson::Bson;
 use quire_errors::Result;
 
 pub(super) const TABLE: Family = &[
-    ("$avg", Syntax::Variadic(|operands| gather(Average::default(), operands))),
-    ("$max", Syntax::VariadicBy(|order, operands| gather(Extreme::max(order), operands))),
-    ("$min", Syntax::VariadicBy(|order, operands| gather(Extreme::min(order), operands))),
-    ("$stdDevPop", Syntax::Variadic(|operands| gather(Deviation::of_population(), operands))),
-    ("$stdDevSamp", Syntax::Variadic(|operands| gather(Deviation::of_sample(), operands))),
-    ("$sum", Syntax::Variadic(|operands| gather(Sum::default(), operands))),
+    ("$avg", Syntax::Function(ANY, |it| summarise(Average::default(), it.all))),
+    ("$max", Syntax::Function(ANY, |it| summarise(Extreme::max(it.order), it.all))),
+    ("$min", Syntax::Function(ANY, |it| summarise(Extreme::min(it.order), it.all))),
+    ("$stdDevPop", Syntax::Function(ANY, |it| summarise(Deviation::of_population(), it.all))),
+    ("$stdDevSamp", Syntax::Function(ANY, |it| summarise(Deviation::of_sample(), it.all))),
+    ("$sum", Syntax::Function(ANY, |it| summarise(Sum::default(), it.all))),
 ];
 
-pub(super) fn gather(mut accumulator: impl Accumulator, operands: Vec<Value>) -> Result<Value> {
-    // A single array operand is treated as the list of operands.
-    match <[Value; 1]>::try_from(operands) {
-        Ok([Some(Bson::Array(items))]) => {
-            for item in items {
-                accumulator.add(Evaluated::Owned(item))?;
-            }
-        }
-        Ok([single]) => accumulator.add(single.into())?,
-        Err(several) => {
-            for operand in several {
-                accumulator.add(operand.into())?;
-            }
-        }
+fn summarise<'a>(accumulator: impl Accumulator, operands: &[Datum<'a>]) -> Result<Datum<'a>> {
+    Datum::from_value(gather(accumulator, operands)?)
+}
+
+pub(super) fn gather(mut accumulator: impl Accumulator, operands: &[Datum<'_>]) -> Result<Value> {
+    for value in Items::of_operands(operands) {
+        accumulator.add(Evaluated::of(value)?)?;
     }
     Ok(accumulator.finish())
 }

@@ -1,9 +1,15 @@
 //! Operator signatures: how each operator takes its operands.
 
-use super::node::{Binary, BinaryBy, ExpressionNode, Ternary, Unary, Variadic, VariadicBy};
+use super::node::{
+    Binary, BinaryBy, ExpressionNode, Function, Ternary, Unary, Variadic, VariadicBy,
+};
 use super::parser::Parser;
 use quire_bson::RawValue;
 use quire_errors::Result;
+use std::ops::RangeInclusive;
+
+/// Any number of operands.
+pub(super) const ANY: RangeInclusive<usize> = 0..=usize::MAX;
 
 pub(crate) type ParseOperands =
     fn(&mut Parser<'_>, &'static str, RawValue<'_>) -> Result<ExpressionNode>;
@@ -18,10 +24,9 @@ pub(crate) enum Syntax {
     Between(usize, usize, Variadic),
     Variadic(Variadic),
     BinaryBy(BinaryBy),
-    /// An operator whose operand count must lie between a minimum and a maximum, and which compares
-    /// values using the query's collation.
-    BetweenBy(usize, usize, VariadicBy),
     VariadicBy(VariadicBy),
+    /// An operator that borrows its operands, of which it takes a number in the range.
+    Function(RangeInclusive<usize>, Function),
     Custom(ParseOperands),
 }
 

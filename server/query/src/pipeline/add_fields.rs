@@ -209,9 +209,7 @@ impl AssignedFields {
 
 fn append(name: &str, expression: &Expression, env: &Env<'_>, out: &mut DocBuilder) -> Result<()> {
     // An expression that evaluates to missing removes the field.
-    if let Some(value) = expression.evaluate(*env)? {
-        out.append_bson(name, &value);
-    }
+    expression.append_to(name, *env, out)?;
     check_row_size(out.buffer_len())
 }
 

@@ -36,7 +36,13 @@ pub(super) fn set_with<'s>(
     scratch.make(|out| write(doc, path, put, out))
 }
 
-fn write(doc: RawDoc<'_>, path: &[String], put: &mut PutField<'_>, out: &mut DocBuilder) {
+/// Appends the fields of `doc` to `out`, with the callback writing the field at `path`.
+pub(super) fn write(
+    doc: RawDoc<'_>,
+    path: &[String],
+    put: &mut PutField<'_>,
+    out: &mut DocBuilder,
+) {
     let Some((name, rest)) = path.split_first() else { return };
     let mut found = false;
     let mut write_here = |below: RawDoc<'_>, out: &mut DocBuilder| {

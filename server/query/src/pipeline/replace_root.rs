@@ -6,7 +6,8 @@ use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::PipelineRow;
 use crate::expression::{Env, Expression, Variables, show, type_name};
-use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
+use crate::limits::working_memory::WorkingMemory;
+use quire_bson::{Bson, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ struct Replace {
     label: &'static str,
     root: Arc<Expression>,
     variables: Variables,
-    output: Option<DocBuf>,
+    scratch: ScratchBuffer,
 }
 
 impl StageDefinition for Replace {
@@ -39,12 +40,15 @@ impl Stage for Replace {
     }
 
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        // Encode now, so that the much larger decoded document is freed before later stages run.
-        let root = match self.root.evaluate(Env::new(row, &self.variables))? {
-            Some(Bson::Document(root)) => DocBuf::from(&root),
-            other => return Err(self.not_an_object_error(other.as_ref(), row.doc)),
-        };
-        Ok(StageStep::Row(row.with(self.output.insert(root).as_raw())))
+        let env = Env::new(row, &self.variables);
+        let holder = self.scratch.try_make(|out| self.root.append_to("", env, out))?;
+        match holder.nth(0).map(|root| root.value()) {
+            Some(RawValue::Document(root)) => Ok(StageStep::Row(row.with(root))),
+            other => {
+                let _memory = WorkingMemory::for_decoding(holder)?;
+                Err(not_an_object_error(self.label, other.map(RawValue::to_bson).as_ref(), row.doc))
+            }
+        }
     }
 
     fn input_needed(&self, wanted: u64) -> u64 {
@@ -55,22 +59,26 @@ impl Stage for Replace {
 impl Replace {
     fn by(label: &'static str, root: RawValue<'_>, constants: &Arc<Constants>) -> Result<Replace> {
         let root = Arc::new(Expression::parse_in_pipeline(root, constants)?);
-        Ok(Replace { label, root, variables: Variables::default(), output: None })
+        Ok(Replace {
+            label,
+            root,
+            variables: Variables::default(),
+            scratch: ScratchBuffer::default(),
+        })
     }
+}
 
-    fn not_an_object_error(&self, value: Option<&Bson>, input: RawDoc<'_>) -> CommandError {
-        CommandError::location(
-            40228,
-            format!(
-                "{} must evaluate to an object, but resulting value was: {}. Type of resulting \
+fn not_an_object_error(label: &str, value: Option<&Bson>, input: RawDoc<'_>) -> CommandError {
+    CommandError::location(
+        40228,
+        format!(
+            "{label} must evaluate to an object, but resulting value was: {}. Type of resulting \
                  value: '{}'. Input document: {}",
-                self.label,
-                show(value),
-                type_name(value),
-                show(Some(&Bson::Document(input.to_document())))
-            ),
-        )
-    }
+            show(value),
+            type_name(value),
+            show(Some(&Bson::Document(input.to_document())))
+        ),
+    )
 }
 
 pub(super) fn parse_root(

@@ -137,9 +137,7 @@ impl ProjectionRun<'_> {
             checkpoint()?;
             match node {
                 Node::Computed(expression) => {
-                    if let Some(value) = expression.evaluate(*self.env)? {
-                        out.append_bson(name, &value);
-                    }
+                    expression.append_to(name, *self.env, out)?;
                     check_row_size(out.buffer_len())?;
                 }
                 Node::ElemMatch(filter) => {

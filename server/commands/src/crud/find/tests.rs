@@ -1,5 +1,8 @@
 use quire_bson::{Document, doc};
+use quire_memory::MemoryBudget;
+use quire_query::{DiskUse, Workspace};
 use quire_rig::Rig;
+use std::sync::Arc;
 
 fn with(documents: Vec<Document>) -> Rig {
     let rig = Rig::new();
@@ -179,4 +182,23 @@ fn min_and_max_bound_hinted_index() {
     assert_eq!(found(&rig, keys).0, [doc! {"a": 5}]);
     let numbered = doc! {"find": "c", "sort": {"$natural": 1}, "hint": "a_1"};
     assert_eq!(rig.rejected("db", numbered).0, 2);
+}
+
+#[test]
+fn blocking_sort_holds_only_projected_fields() {
+    let memory = Arc::new(MemoryBudget::new(1 << 20));
+    let rig = Rig::with(Workspace { memory, disk: DiskUse::NoDisk });
+    for n in 0..40 {
+        let document = doc! {"_id": n, "rank": -n, "a": [n, 0], "pad": "x".repeat(100_000)};
+        rig.ok("db", doc! {"insert": "c", "documents": [document]});
+    }
+    let find =
+        |projection: Document| doc! {"find": "c", "sort": {"rank": 1}, "projection": projection};
+    for (projection, first) in [
+        (doc! {"a": {"$slice": 1}, "b": "$rank"}, doc! {"_id": 39, "a": [39], "b": -39}),
+        (doc! {"pad": 0, "rank": 0}, doc! {"_id": 39, "a": [39, 0]}),
+    ] {
+        assert_eq!(found(&rig, find(projection)).0[0], first);
+    }
+    rig.rejected("db", find(doc! {"pad": 1}));
 }

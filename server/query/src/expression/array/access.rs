@@ -1,50 +1,54 @@
 //! Array access operators: `$arrayElemAt`, `$first`, `$last`, `$in`, `$indexOfArray`, `$isArray`,
 //! `$size` and `$slice`.
 
-use super::elements;
+use super::items;
+use crate::expression::container::{ComputedArray, Items};
+use crate::expression::datum::Datum;
+use crate::expression::node::Operands;
 use crate::expression::numeric::exact_i32;
 use crate::expression::syntax::{Family, Syntax};
-use crate::expression::value::{
-    NULL, Value, boolean, compare_values, int, is_nullish, is_number, show, type_name,
-};
-use quire_bson::Bson;
+use crate::expression::value::{Value, is_number, show, type_name};
+use quire_bson::Number;
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$arrayElemAt", Syntax::Binary(element_at)),
-    ("$first", Syntax::Unary(|value| end_of(value, "$first", |items| items.into_iter().next()))),
-    ("$in", Syntax::BinaryBy(contains)),
-    ("$indexOfArray", Syntax::BetweenBy(2, 4, index_of)),
-    ("$isArray", Syntax::Unary(|value| Ok(boolean(matches!(value, Some(Bson::Array(_))))))),
-    ("$last", Syntax::Unary(|value| end_of(value, "$last", |mut items| items.pop()))),
-    ("$size", Syntax::Unary(size)),
-    ("$slice", Syntax::Between(2, 3, slice)),
+    ("$arrayElemAt", Syntax::Function(2..=2, element_at)),
+    (
+        "$first",
+        Syntax::Function(1..=1, |it| end_of(it, "$first's argument must be an array, but is", 0)),
+    ),
+    ("$in", Syntax::Function(2..=2, contains)),
+    ("$indexOfArray", Syntax::Function(2..=4, index_of)),
+    ("$isArray", Syntax::Function(1..=1, is_array)),
+    (
+        "$last",
+        Syntax::Function(1..=1, |it| end_of(it, "$last's argument must be an array, but is", -1)),
+    ),
+    ("$size", Syntax::Function(1..=1, size)),
+    ("$slice", Syntax::Function(2..=3, slice)),
 ];
 
-fn end_of(value: Value, name: &str, pick: fn(Vec<Bson>) -> Value) -> Result<Value> {
-    if is_nullish(&value) {
-        return Ok(NULL);
-    }
-    let items = elements(value, |found| {
-        CommandError::location(
-            28689,
-            format!("{name}'s argument must be an array, but is {}", type_name(found)),
-        )
-    })?;
-    Ok(pick(items))
+fn is_array<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [value] = operands.first();
+    Ok(Datum::boolean(value.items().is_some()))
 }
 
-fn element_at(array: Value, index: Value) -> Result<Value> {
-    if is_nullish(&array) || is_nullish(&index) {
-        return Ok(NULL);
+fn end_of<'a>(operands: Operands<'_, 'a>, message: &str, index: i32) -> Result<Datum<'a>> {
+    let [array] = operands.first();
+    if array.is_nullish() {
+        return Ok(Datum::NULL);
     }
-    let items = elements(array, |found| {
-        CommandError::location(
-            28689,
-            format!("$arrayElemAt's first argument must be an array, but is {}", type_name(found)),
-        )
-    })?;
+    Ok(item_at(items(array, 28689, message)?, index))
+}
+
+fn element_at<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [array, index] = operands.first();
+    if array.is_nullish() || index.is_nullish() {
+        return Ok(Datum::NULL);
+    }
+    let items = items(array, 28689, "$arrayElemAt's first argument must be an array, but is")?;
+    let index = index.to_value()?;
     if !index.as_ref().is_some_and(is_number) {
         return Err(CommandError::location(
             28690,
@@ -63,53 +67,45 @@ fn element_at(array: Value, index: Value) -> Result<Value> {
             ),
         )
     })?;
-    Ok(position(index, items.len()).and_then(|at| items.into_iter().nth(at)))
+    Ok(item_at(items, index))
 }
 
-/// Resolves an array index, counting from the end if negative. Returns `None` if it is out of
-/// bounds.
-fn position(index: i32, len: usize) -> Option<usize> {
-    let from = usize::try_from(index.unsigned_abs()).ok()?;
-    if index >= 0 { (from < len).then_some(from) } else { len.checked_sub(from) }
-}
-
-fn contains(order: &ValueOrder, item: Value, array: Value) -> Result<Value> {
-    let items = elements(array, |found| {
-        CommandError::location(
-            40081,
-            format!("$in requires an array as a second argument, found: {}", type_name(found)),
-        )
-    })?;
-    let found = items.iter().any(|other| compare_values(order, Some(other), item.as_ref()).is_eq());
-    Ok(boolean(found))
-}
-
-fn index_of(order: &ValueOrder, operands: Vec<Value>) -> Result<Value> {
-    let mut operands = operands.into_iter();
-    let array = operands.next().flatten();
-    let item = operands.next().flatten();
-    if is_nullish(&array) {
-        return Ok(NULL);
-    }
-    let items = elements(array, |found| {
-        CommandError::location(
-            40090,
-            format!(
-                "$indexOfArray requires an array as a first argument, found: {}",
-                type_name(found)
-            ),
-        )
-    })?;
-    let mut bound = |which: &str, default: usize| match operands.next() {
-        None => Ok(default),
-        Some(value) => index_operand(&value, "$indexOfArray", which),
+/// Returns the element at an index, which counts from the end if it is negative.
+fn item_at<'a>(mut items: Items<'_, 'a>, index: i32) -> Datum<'a> {
+    let at = match index >= 0 {
+        true => Some(to_usize(index)),
+        false => items.clone().count().checked_sub(to_usize(index)),
     };
-    let start = bound("starting", 0)?;
-    let end = bound("ending", items.len())?.min(items.len());
-    let window = items.get(start..end.max(start)).unwrap_or_default();
-    let found =
-        window.iter().position(|other| compare_values(order, Some(other), item.as_ref()).is_eq());
-    Ok(found.map_or(Some(Bson::Int32(-1)), |at| int(start.saturating_add(at))))
+    at.and_then(|at| items.nth(at)).unwrap_or_default()
+}
+
+fn contains<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [item, array] = operands.first();
+    let items = items(array, 40081, "$in requires an array as a second argument, found:")?;
+    Ok(Datum::boolean(position(items, item, operands.order).is_some()))
+}
+
+fn position<'a>(
+    mut items: impl Iterator<Item = Datum<'a>>,
+    item: &Datum<'_>,
+    order: &ValueOrder,
+) -> Option<usize> {
+    item.with_raw(|item| items.position(|other| other.compare(&Datum::Raw(item), order).is_eq()))
+}
+
+fn index_of<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [array, item] = operands.first();
+    if array.is_nullish() {
+        return Ok(Datum::NULL);
+    }
+    let items = items(array, 40090, "$indexOfArray requires an array as a first argument, found:")?;
+    let bound = |at: usize, which: &str, default: usize| match operands.all.get(at) {
+        None => Ok(default),
+        Some(value) => index_operand(&value.to_value()?, "$indexOfArray", which),
+    };
+    let (start, end) = (bound(2, "starting", 0)?, bound(3, "ending", usize::MAX)?);
+    let found = position(items.take(end).skip(start), item, operands.order);
+    Ok(found.map_or(Number::Int32(-1).into(), |at| Datum::int(start.saturating_add(at))))
 }
 
 /// Validates the start or end operand of an `$indexOf…` operator.
@@ -133,43 +129,28 @@ pub(crate) fn index_operand(value: &Value, name: &str, which: &str) -> Result<us
     })
 }
 
-fn size(array: Value) -> Result<Value> {
-    let items = elements(array, |found| {
-        CommandError::location(
-            17124,
-            format!(
-                "The argument to $size must be an array, but was of type: {}",
-                type_name(found)
-            ),
-        )
-    })?;
-    Ok(int(items.len()))
+fn size<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [array] = operands.first();
+    let items = items(array, 17124, "The argument to $size must be an array, but was of type:")?;
+    Ok(Datum::int(items.count()))
 }
 
-fn slice(operands: Vec<Value>) -> Result<Value> {
+fn slice<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
     // A null third operand makes `$slice` return null, but only after the first two operands are
     // validated.
-    if operands.iter().take(2).any(is_nullish) {
-        return Ok(NULL);
+    let [array, second] = operands.first();
+    if array.is_nullish() || second.is_nullish() {
+        return Ok(Datum::NULL);
     }
-    let mut operands = operands.into_iter();
-    let items = elements(operands.next().flatten(), |found| {
-        CommandError::location(
-            28724,
-            format!(
-                "First argument to $slice must be an array, but is of type: {}",
-                type_name(found)
-            ),
-        )
-    })?;
-    let len = items.len();
-    let second = slice_operand(&operands.next().flatten(), "Second", 28725)?;
-    let range = match operands.next() {
+    let items = items(array, 28724, "First argument to $slice must be an array, but is of type:")?;
+    let len = items.clone().count();
+    let second = slice_operand(&second.to_value()?, "Second", 28725)?;
+    let range = match operands.all.get(2) {
         None if second >= 0 => 0..to_usize(second).min(len),
         None => len.saturating_sub(to_usize(second))..len,
-        Some(count) if is_nullish(&count) => return Ok(NULL),
+        Some(count) if count.is_nullish() => return Ok(Datum::NULL),
         Some(count) => {
-            let count = slice_operand(&count, "Third", 28727)?;
+            let count = slice_operand(&count.to_value()?, "Third", 28727)?;
             if count <= 0 {
                 return Err(CommandError::location(
                     28729,
@@ -184,8 +165,7 @@ fn slice(operands: Vec<Value>) -> Result<Value> {
             start..start.saturating_add(to_usize(count)).min(len)
         }
     };
-    let taken = items.into_iter().skip(range.start).take(range.len());
-    Ok(Some(Bson::Array(taken.collect())))
+    ComputedArray::collect(items.skip(range.start).take(range.len()))
 }
 
 fn to_usize(n: i32) -> usize {

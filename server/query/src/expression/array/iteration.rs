@@ -1,15 +1,17 @@
 //! Array iteration operators: `$map`, `$filter` and `$reduce`.
 
-use super::elements;
+use super::items;
 use crate::Vocabulary;
 use crate::expression::arguments::named;
-use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
+use crate::expression::container::ComputedArray;
+use crate::expression::datum::Datum;
+use crate::expression::node::{BorrowingOperator, EvaluationScope, ExpressionNode};
 use crate::expression::numeric::exact_i32;
 use crate::expression::parser::Parser;
 use crate::expression::syntax::{Family, Syntax};
-use crate::expression::value::{NULL, Value, int, is_nullish, is_true, show, type_name};
-use crate::expression::{memory, variables};
-use quire_bson::{Bson, RawValue};
+use crate::expression::value::{Value, is_nullish, show};
+use crate::expression::variables;
+use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
@@ -20,15 +22,6 @@ pub(crate) const TABLE: Family = &[
 
 fn missing(number: i32, name: &'static str, field: &'static str) -> impl Fn() -> CommandError {
     move || CommandError::location(number, format!("Missing '{field}' parameter to {name}"))
-}
-
-fn not_an_array(number: i32, name: &str) -> impl FnOnce(Option<&Bson>) -> CommandError {
-    move |found| {
-        CommandError::location(
-            number,
-            format!("input to {name} must be an array not {}", type_name(found)),
-        )
-    }
 }
 
 /// Returns the name of the element variable, `this` by default.
@@ -66,10 +59,17 @@ impl ElementExpression {
         Ok(ElementExpression { node, has_index })
     }
 
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>, item: Bson, at: usize) -> Result<Value> {
+    /// Evaluates the expression for the element at index `at`, with the given variables.
+    #[inline]
+    fn evaluate<'a, const N: usize>(
+        &'a self,
+        scope: &mut EvaluationScope<'a>,
+        variables: [Datum<'a>; N],
+        at: usize,
+    ) -> Result<Datum<'a>> {
         match self.has_index {
-            true => scope.with([Some(item), int(at)], &self.node),
-            false => scope.with([Some(item)], &self.node),
+            true => scope.with(variables.into_iter().chain([Datum::int(at)]), &self.node),
+            false => scope.with(variables, &self.node),
         }
     }
 }
@@ -102,21 +102,19 @@ struct Map {
     each: ElementExpression,
 }
 
-impl LazyOperator for Map {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let input = self.input.evaluate(scope)?;
-        if is_nullish(&input) {
-            return Ok(NULL);
+impl BorrowingOperator for Map {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        let input = scope.operand(&self.input)?;
+        if input.is_nullish() {
+            return Ok(Datum::NULL);
         }
-        scope.hold(&input)?;
-        let items = elements(input, not_an_array(16883, "$map"))?;
-        let mut mapped = Vec::with_capacity(items.len());
-        for (at, item) in items.into_iter().enumerate() {
-            let value = self.each.evaluate(scope, item, at)?;
-            scope.hold(&value)?;
-            mapped.push(value.unwrap_or(Bson::Null));
+        let items = items(&input, 16883, "input to $map must be an array not")?;
+        let mut mapped = ComputedArray::with_capacity(items.size_hint().0.max(8));
+        for (at, item) in items.enumerate() {
+            let bytes = mapped.push(self.each.evaluate(scope, [item], at)?)?;
+            scope.hold_bytes(bytes)?;
         }
-        Ok(Some(Bson::Array(mapped)))
+        Ok(mapped.finish())
     }
 }
 
@@ -140,7 +138,7 @@ fn parse_map(
     let variable = element_name(variable)?;
     check_index(9_375_801, index, variable)?;
     let each = ElementExpression::parse(parser, each, &[variable], index)?;
-    Ok(ExpressionNode::operator(Map { input, each }))
+    Ok(ExpressionNode::borrowing(Map { input, each }))
 }
 
 #[derive(Debug)]
@@ -150,28 +148,28 @@ struct Filter {
     limit: Option<ExpressionNode>,
 }
 
-impl LazyOperator for Filter {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let input = self.input.evaluate(scope)?;
-        if is_nullish(&input) {
-            return Ok(NULL);
+impl BorrowingOperator for Filter {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        let input = scope.operand(&self.input)?;
+        if input.is_nullish() {
+            return Ok(Datum::NULL);
         }
-        scope.hold(&input)?;
-        let items = elements(input, not_an_array(28651, "$filter"))?;
+        let items = items(&input, 28651, "input to $filter must be an array not")?;
         let limit = match &self.limit {
             Some(limit) => filter_limit(&limit.evaluate(scope)?)?,
             None => usize::MAX,
         };
-        let mut kept = Vec::new();
-        for (at, item) in items.into_iter().enumerate() {
-            if kept.len() >= limit {
+        let mut kept = ComputedArray::with_capacity(0);
+        for (at, item) in items.enumerate() {
+            if kept.entries().len() >= limit {
                 break;
             }
-            if is_true(self.condition.evaluate(scope, item.clone(), at)?.as_ref()) {
-                kept.push(item);
+            if self.condition.evaluate(scope, [item.clone()], at)?.is_true() {
+                kept.push(item)?;
+                scope.hold_bytes(size_of::<Datum<'_>>())?;
             }
         }
-        Ok(Some(Bson::Array(kept)))
+        Ok(kept.finish())
     }
 }
 
@@ -218,7 +216,7 @@ fn parse_filter(
     check_index(9_375_802, index, variable)?;
     let condition = ElementExpression::parse(parser, condition, &[variable], index)?;
     let limit = parser.optional(limit)?;
-    Ok(ExpressionNode::operator(Filter { input, condition, limit }))
+    Ok(ExpressionNode::borrowing(Filter { input, condition, limit }))
 }
 
 #[derive(Debug)]
@@ -228,30 +226,21 @@ struct Reduce {
     step: ElementExpression,
 }
 
-impl LazyOperator for Reduce {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let input = self.input.evaluate(scope)?;
-        if is_nullish(&input) {
-            return Ok(NULL);
+impl BorrowingOperator for Reduce {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Datum<'a>> {
+        let input = scope.operand(&self.input)?;
+        if input.is_nullish() {
+            return Ok(Datum::NULL);
         }
-        scope.hold(&input)?;
-        let items = elements(input, |found| {
+        let items = input.items().ok_or_else(|| {
             CommandError::location(
                 40080,
-                format!("$reduce requires that 'input' be an array, found: {}", show(found)),
+                format!("$reduce requires that 'input' be an array, found: {}", input.show()),
             )
         })?;
-        let mut value = self.initial.evaluate(scope)?;
-        for (at, item) in items.into_iter().enumerate() {
-            value = match self.step.has_index {
-                true => scope.with([Some(item), value, int(at)], &self.step.node)?,
-                false => scope.with([Some(item), value], &self.step.node)?,
-            };
-            // Check the size after each step, because any operator can nest or double the
-            // accumulated value.
-            if let Some(nested @ (Bson::Array(_) | Bson::Document(_))) = &value {
-                memory::check(memory::measure(nested)?, "$reduce")?;
-            }
+        let mut value = self.initial.datum(scope)?;
+        for (at, item) in items.enumerate() {
+            value = self.step.evaluate(scope, [item, value], at)?;
         }
         Ok(value)
     }
@@ -286,5 +275,5 @@ fn parse_reduce(
     let initial = parser.required(initial, absent(40078, "initialValue"))?;
     let step = step.ok_or_else(absent(40079, "in"))?;
     let step = ElementExpression::parse(parser, step, &["this", "value"], index)?;
-    Ok(ExpressionNode::operator(Reduce { input, initial, step }))
+    Ok(ExpressionNode::borrowing(Reduce { input, initial, step }))
 }

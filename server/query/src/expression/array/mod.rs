@@ -13,6 +13,8 @@ pub(super) use selection::TABLE as SELECTION;
 pub(crate) use selection::{count_of, n_and_input};
 pub(super) use zip::TABLE as ZIP;
 
+use super::container::Items;
+use super::datum::Datum;
 use super::value::Value;
 use quire_bson::Bson;
 use quire_errors::{CommandError, Result};
@@ -23,4 +25,11 @@ fn elements(value: Value, reject: impl FnOnce(Option<&Bson>) -> CommandError) ->
         Some(Bson::Array(items)) => Ok(items),
         other => Err(reject(other.as_ref())),
     }
+}
+
+/// Like [`elements`], for a borrowed operand. The error message is `text` and the operand's type.
+fn items<'s, 'a>(value: &'s Datum<'a>, code: i32, text: &str) -> Result<Items<'s, 'a>> {
+    value
+        .items()
+        .ok_or_else(|| CommandError::location(code, format!("{text} {}", value.type_name())))
 }

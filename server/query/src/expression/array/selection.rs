@@ -54,7 +54,7 @@ struct PickN {
 }
 
 impl LazyOperator for PickN {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let n = self.n.evaluate(scope)?;
         let n = count_of(n.as_ref())?;
         let items = elements(self.input.evaluate(scope)?, |found| {
@@ -140,7 +140,7 @@ struct SortArray {
 }
 
 impl LazyOperator for SortArray {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let input = self.input.evaluate(scope)?;
         if is_nullish(&input) {
             return Ok(NULL);

@@ -20,7 +20,7 @@ struct Zip {
 }
 
 impl LazyOperator for Zip {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let mut columns = Vec::with_capacity(self.inputs.len());
         for input in &self.inputs {
             let value = input.evaluate(scope)?;

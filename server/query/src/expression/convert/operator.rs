@@ -5,11 +5,12 @@ use super::target::ConversionTarget;
 use super::{convert, subtype};
 use crate::Vocabulary;
 use crate::expression::arguments::named;
-use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
+use crate::expression::datum::Datum;
+use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator, Operands};
 use crate::expression::parser::Parser;
 use crate::expression::setting::OperandSetting;
 use crate::expression::syntax::{Family, Syntax};
-use crate::expression::value::{NULL, Value, boolean, is_number, present, show, text, type_name};
+use crate::expression::value::{NULL, Value, boolean, is_number, present, show, text};
 use quire_bson::{Bson, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
@@ -70,7 +71,7 @@ pub(crate) const TABLE: Family = &[
             parse_short(parser, name, input, ConversionTarget::Binary(subtype::uuid()))
         }),
     ),
-    ("$type", Syntax::Unary(|value| Ok(text(type_name(value.as_ref()))))),
+    ("$type", Syntax::Function(1..=1, type_of)),
 ];
 
 pub(crate) const SINCE_8_3: Family = &[
@@ -116,13 +117,13 @@ struct Convert {
 }
 
 impl LazyOperator for Convert {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let to = self.to.evaluate(scope)?;
         let Some(input) = present(self.input.evaluate(scope)?) else {
             return self.on_null.as_ref().map_or(Ok(NULL), |node| node.evaluate(scope));
         };
         let Some(to) = to else { return Ok(NULL) };
-        let mut read = |node: &Option<ExpressionNode>| match node {
+        let mut read = |node: &'a Option<ExpressionNode>| match node {
             Some(node) => node.evaluate(scope).map(present),
             None => Ok(None),
         };
@@ -223,4 +224,9 @@ fn parse(
     };
     let constant = convert.is_constant();
     Ok(parser.fold_operator(ExpressionNode::operator(convert), constant))
+}
+
+fn type_of<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [value] = operands.first();
+    Ok(Datum::Raw(RawValue::String(value.type_name())))
 }

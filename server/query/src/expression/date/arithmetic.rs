@@ -32,7 +32,7 @@ struct Shift {
 }
 
 impl LazyOperator for Shift {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let name = self.name;
         let Some(start) = present(self.start.evaluate(scope)?) else { return Ok(NULL) };
         let Some(unit) = self.unit.evaluate(scope)? else { return Ok(NULL) };

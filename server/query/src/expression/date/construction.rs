@@ -34,7 +34,7 @@ const ISO: [&str; 3] = ["isoWeekYear", "isoWeek", "isoDayOfWeek"];
 const CLOCK: [&str; 4] = ["hour", "minute", "second", "millisecond"];
 
 impl LazyOperator for FromParts {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let Some(clock) = parts(&self.clock, CLOCK, 0, scope)? else { return Ok(NULL) };
         let Some(zone) = self.zone.evaluate(scope)? else { return Ok(NULL) };
         let names = if self.calendar == Calendar::Iso { ISO } else { NATURAL };
@@ -76,11 +76,11 @@ impl FromParts {
 }
 
 /// Evaluates date parts in order. Returns `None` if any is null.
-fn parts<const N: usize>(
-    nodes: &[Option<ExpressionNode>; N],
+fn parts<'a, const N: usize>(
+    nodes: &'a [Option<ExpressionNode>; N],
     names: [&str; N],
     default: i64,
-    scope: &mut EvaluationScope<'_>,
+    scope: &mut EvaluationScope<'a>,
 ) -> Result<Option<[i64; N]>> {
     let mut values = [default; N];
     for ((node, name), slot) in nodes.iter().zip(names).zip(&mut values) {

@@ -22,7 +22,7 @@ struct Difference {
 }
 
 impl LazyOperator for Difference {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let Some(start) = present(self.start.evaluate(scope)?) else { return Ok(NULL) };
         let Some(end) = present(self.end.evaluate(scope)?) else { return Ok(NULL) };
         let Some((unit, zone, week)) = self.by.evaluate(scope)? else { return Ok(NULL) };

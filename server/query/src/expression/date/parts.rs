@@ -50,7 +50,7 @@ struct Part {
 }
 
 impl LazyOperator for Part {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let Some(date) = present(self.date.evaluate(scope)?) else { return Ok(NULL) };
         let utc = require_date(Some(&date))?;
         let Some(zone) = self.zone.evaluate(scope)? else { return Ok(NULL) };
@@ -128,7 +128,7 @@ fn read_iso(value: &Bson, _: &str) -> Result<bool> {
 }
 
 impl LazyOperator for AllParts {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let date = self.date.evaluate(scope)?;
         let Some(zone) = self.zone.evaluate(scope)? else { return Ok(NULL) };
         let Some(iso) = self.iso.evaluate(scope)? else { return Ok(NULL) };

@@ -30,7 +30,7 @@ struct ToString {
 }
 
 impl LazyOperator for ToString {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let when = self.date.evaluate(scope)?;
         // An invalid format or time zone is an error even if the date is null.
         let format = self.format.as_ref().map(|format| format.evaluate(scope)).transpose()?;
@@ -46,7 +46,7 @@ impl LazyOperator for ToString {
     }
 }
 
-fn on_null(node: Option<&ExpressionNode>, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+fn on_null<'a>(node: Option<&'a ExpressionNode>, scope: &mut EvaluationScope<'a>) -> Result<Value> {
     node.map_or(Ok(NULL), |node| node.evaluate(scope))
 }
 
@@ -104,7 +104,7 @@ struct FromString {
 }
 
 impl LazyOperator for FromString {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let input = self.text.evaluate(scope)?;
         let format = self.format.as_ref().map(|format| format.evaluate(scope)).transpose()?;
         let zone = self.zone.evaluate(scope)?;

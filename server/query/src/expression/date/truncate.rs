@@ -34,7 +34,7 @@ struct Truncate {
 }
 
 impl LazyOperator for Truncate {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let Some(when) = present(self.date.evaluate(scope)?) else { return Ok(NULL) };
         let Some(bin) = self.bin.evaluate(scope)? else { return Ok(NULL) };
         let Some((unit, zone, week)) = self.by.evaluate(scope)? else { return Ok(NULL) };

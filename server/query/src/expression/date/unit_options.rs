@@ -40,9 +40,9 @@ impl DateUnitOptions {
     }
 
     /// Evaluates the arguments for a document. Returns `None` if any is null.
-    pub(super) fn evaluate(
-        &self,
-        scope: &mut EvaluationScope<'_>,
+    pub(super) fn evaluate<'a>(
+        &'a self,
+        scope: &mut EvaluationScope<'a>,
     ) -> Result<Option<(Unit, Zone, Weekday)>> {
         let Some(unit) = self.unit.evaluate(scope)? else { return Ok(None) };
         // `startOfWeek` is evaluated only if the unit is weeks.

@@ -26,7 +26,7 @@ struct Write {
 }
 
 impl LazyOperator for Write {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let input = self.input.evaluate(scope)?;
         let notation = match &self.relaxed {
             None => Notation::Relaxed,
@@ -53,16 +53,16 @@ struct Read {
 }
 
 impl LazyOperator for Read {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let Some(input) = self.input.evaluate(scope)? else { return Ok(NULL) };
         or_on_error(read::value(input, 0).and_then(checked), self.on_error.as_ref(), scope)
     }
 }
 
-fn or_on_error(
+fn or_on_error<'a>(
     converted: Result<Bson>,
-    on_error: Option<&ExpressionNode>,
-    scope: &mut EvaluationScope<'_>,
+    on_error: Option<&'a ExpressionNode>,
+    scope: &mut EvaluationScope<'a>,
 ) -> Result<Value> {
     match (converted, on_error) {
         (Err(error), Some(on_error)) if error.code() == Code::ConversionFailure => {

@@ -33,7 +33,7 @@ struct Hash {
 }
 
 impl LazyOperator for Hash {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let Some(input) = present(self.input.evaluate(scope)?) else { return Ok(NULL) };
         let bytes = match &input {
             Bson::String(text) => text.as_bytes(),

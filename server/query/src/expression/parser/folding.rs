@@ -54,6 +54,7 @@ impl Parser<'_> {
             ExpressionNode::Object(fields) => fields.iter().all(|(_, node)| node.is_constant()),
             ExpressionNode::Array(items)
             | ExpressionNode::Variadic(_, items)
+            | ExpressionNode::Function(_, _, items)
             | ExpressionNode::VariadicBy(_, _, items) => {
                 items.iter().all(ExpressionNode::is_constant)
             }
@@ -68,6 +69,7 @@ impl Parser<'_> {
             | ExpressionNode::Field(_)
             | ExpressionNode::Variable(..)
             | ExpressionNode::EnvVariable(..)
+            | ExpressionNode::Borrowing(_)
             | ExpressionNode::Operator(_) => false,
         };
         if constant { self.compute(node) } else { node }
@@ -108,7 +110,8 @@ impl Parser<'_> {
     }
 
     fn compute(&mut self, node: ExpressionNode) -> ExpressionNode {
-        match node.evaluate(&mut EvaluationScope::of_constants()) {
+        let value = node.evaluate(&mut EvaluationScope::of_constants());
+        match value {
             Ok(value) => ExpressionNode::Constant(value),
             Err(error) => {
                 self.fail(error);

@@ -33,7 +33,7 @@ impl Parser<'_> {
                 ));
             }
             // `$a` means `$$CURRENT.a`.
-            return Ok(self.current(ExpressionPath::parse(path)?));
+            return self.current(ExpressionPath::parse(path)?);
         };
         let (name, path) = match variable.split_once('.') {
             // Parse the whole text, so that the error reports the trailing dot rather than an empty
@@ -48,30 +48,28 @@ impl Parser<'_> {
         }
         match name {
             "ROOT" => return Ok(self.field(path)),
-            "CURRENT" => return Ok(self.current(path)),
+            "CURRENT" => return self.current(path),
             _ => {}
         }
         if let Some(slot) = self.constants.slot(name) {
             return Ok(self.env_variable(slot, path));
         }
         let value = variables::constant(name, self.constants)?;
-        Ok(ExpressionNode::Constant(value.and_then(|value| path.in_value(&value))))
+        Ok(ExpressionNode::Constant(path.in_value(&value)?))
     }
 
     /// Resolves a path from `$$CURRENT`, which is the document unless it has been rebound.
-    fn current(&mut self, path: ExpressionPath) -> ExpressionNode {
+    fn current(&mut self, path: ExpressionPath) -> Result<ExpressionNode> {
         if let Some(slot) = self.slot("CURRENT") {
-            return ExpressionNode::Variable(slot, path);
+            return Ok(ExpressionNode::Variable(slot, path));
         }
         if let Some(slot) = self.constants.slot("CURRENT") {
-            return self.env_variable(slot, path);
+            return Ok(self.env_variable(slot, path));
         }
-        match self.constants.variable("CURRENT") {
-            Some(bound) => {
-                ExpressionNode::Constant(bound.as_ref().and_then(|value| path.in_value(value)))
-            }
+        Ok(match self.constants.variable("CURRENT") {
+            Some(bound) => ExpressionNode::Constant(path.in_value(bound)?),
             None => self.field(path),
-        }
+        })
     }
 
     /// Resolves a path in the document and records the field as read.

@@ -2,50 +2,66 @@
 //! `$toLower` and `$toUpper`.
 
 use super::{check_length, coerce};
-use crate::expression::memory::check_elements;
-use crate::expression::syntax::{Family, Syntax};
-use crate::expression::value::{NULL, Value, int, is_nullish, text, type_name};
-use quire_bson::Bson;
+use crate::expression::container::ComputedArray;
+use crate::expression::datum::Datum;
+use crate::expression::node::Operands;
+use crate::expression::syntax::{ANY, Family, Syntax};
+use crate::expression::value::{Value, text};
+use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$concat", Syntax::Variadic(concatenate)),
-    ("$split", Syntax::Binary(split)),
-    ("$strLenBytes", Syntax::Unary(|value| length(value, "$strLenBytes", 34473, |s| s.len()))),
-    ("$strLenCP", Syntax::Unary(|value| length(value, "$strLenCP", 34471, |s| s.chars().count()))),
+    ("$concat", Syntax::Function(ANY, concatenate)),
+    ("$split", Syntax::Function(2..=2, split)),
+    ("$strLenBytes", Syntax::Function(1..=1, |it| length(it, "$strLenBytes", 34473, str::len))),
+    (
+        "$strLenCP",
+        Syntax::Function(1..=1, |it| length(it, "$strLenCP", 34471, |s| s.chars().count())),
+    ),
     ("$strcasecmp", Syntax::Binary(compare_ignoring_case)),
-    ("$toLower", Syntax::Unary(|value| Ok(text(coerce(value)?.to_ascii_lowercase())))),
-    ("$toUpper", Syntax::Unary(|value| Ok(text(coerce(value)?.to_ascii_uppercase())))),
+    ("$toLower", Syntax::Unary(|value| with_case(value, str::make_ascii_lowercase))),
+    ("$toUpper", Syntax::Unary(|value| with_case(value, str::make_ascii_uppercase))),
 ];
 
-fn concatenate(operands: Vec<Value>) -> Result<Value> {
-    let mut all = String::new();
-    for operand in operands {
-        match operand {
-            operand if is_nullish(&operand) => return Ok(NULL),
-            Some(Bson::String(part)) => {
-                check_length(all.len().saturating_add(part.len()))?;
-                all.push_str(&part);
-            }
-            other => {
-                return Err(CommandError::location(
-                    16702,
-                    format!("$concat only supports strings, not {}", type_name(other.as_ref())),
-                ));
-            }
-        }
-    }
-    Ok(text(all))
+fn with_case(value: Value, change: fn(&mut str)) -> Result<Value> {
+    let mut changed = coerce(value)?;
+    change(&mut changed);
+    Ok(text(changed))
 }
 
-fn length(value: Value, name: &str, number: i32, count: fn(&str) -> usize) -> Result<Value> {
-    match value {
-        Some(Bson::String(text)) => Ok(int(count(&text))),
-        other => Err(CommandError::location(
-            number,
-            format!("{name} requires a string argument, found: {}", type_name(other.as_ref())),
-        )),
+fn concatenate<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let mut length = 0_usize;
+    for operand in operands.all {
+        if operand.is_nullish() {
+            return Ok(Datum::NULL);
+        }
+        let part = operand.as_str().ok_or_else(|| {
+            CommandError::location(
+                16702,
+                format!("$concat only supports strings, not {}", operand.type_name()),
+            )
+        })?;
+        length = length.saturating_add(part.len());
+        check_length(length)?;
     }
+    let mut all = String::with_capacity(length);
+    all.extend(operands.all.iter().filter_map(Datum::as_str));
+    Ok(Datum::text(all))
+}
+
+fn length<'a>(
+    operands: Operands<'_, 'a>,
+    name: &str,
+    number: i32,
+    count: fn(&str) -> usize,
+) -> Result<Datum<'a>> {
+    let [value] = operands.first();
+    value.as_str().map(|text| Datum::int(count(text))).ok_or_else(|| {
+        CommandError::location(
+            number,
+            format!("{name} requires a string argument, found: {}", value.type_name()),
+        )
+    })
 }
 
 fn compare_ignoring_case(a: Value, b: Value) -> Result<Value> {
@@ -54,29 +70,30 @@ fn compare_ignoring_case(a: Value, b: Value) -> Result<Value> {
     Ok(Some(Bson::Int32(a.cmp(&b) as i32)))
 }
 
-fn split(value: Value, separator: Value) -> Result<Value> {
-    if is_nullish(&value) || is_nullish(&separator) {
-        return Ok(NULL);
+fn split<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
+    let [value, separator] = operands.first();
+    if value.is_nullish() || separator.is_nullish() {
+        return Ok(Datum::NULL);
     }
-    let operand = |value: Value, number, which: &str| match value {
-        Some(Bson::String(text)) => Ok(text),
-        other => Err(CommandError::location(
+    let reject = |found: &Datum<'_>, number, which: &str| {
+        CommandError::location(
             number,
             format!(
                 "$split requires an expression that evaluates to a string as a {which} argument, \
                  found: {}",
-                type_name(other.as_ref())
+                found.type_name()
             ),
-        )),
+        )
     };
-    let value = operand(value, 40085, "first")?;
-    let separator = operand(separator, 40086, "second")?;
+    let text = value.as_str().ok_or_else(|| reject(value, 40085, "first"))?;
+    let separator = separator.as_str().ok_or_else(|| reject(separator, 40086, "second"))?;
     if separator.is_empty() {
         return Err(CommandError::location(40087, "$split requires a non-empty separator"));
     }
-    if check_elements(value.len() / separator.len(), "$split").is_err() {
-        check_elements(value.matches(separator.as_str()).count(), "$split")?;
+    match value {
+        Datum::Raw(RawValue::String(text)) => {
+            ComputedArray::collect(text.split(separator).map(RawValue::String).map(Datum::Raw))
+        }
+        _ => ComputedArray::collect(text.split(separator).map(str::to_owned).map(Datum::text)),
     }
-    let parts = value.split(separator.as_str()).map(|part| Bson::String(part.to_owned()));
-    Ok(Some(Bson::Array(parts.collect())))
 }

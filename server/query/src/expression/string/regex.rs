@@ -45,7 +45,7 @@ struct Find {
 }
 
 impl LazyOperator for Find {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let input = self.input.evaluate(scope)?;
         // Pattern errors take precedence over input errors.
         let pattern;
@@ -79,7 +79,7 @@ impl LazyOperator for Find {
 
 impl Find {
     /// Evaluates and compiles `regex` and `options`. Returns `None` if the regex is null.
-    fn pattern(&self, scope: &mut EvaluationScope<'_>) -> Result<Option<RegexPattern>> {
+    fn pattern<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Option<RegexPattern>> {
         let name = self.name;
         let regex = self.regex.evaluate(scope)?;
         let options = match &self.options {

@@ -31,7 +31,7 @@ struct Trim {
 }
 
 impl LazyOperator for Trim {
-    fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
+    fn evaluate<'a>(&'a self, scope: &mut EvaluationScope<'a>) -> Result<Value> {
         let input = match self.input.evaluate(scope)? {
             value if is_nullish(&value) => return Ok(NULL),
             Some(Bson::String(input)) => input,

@@ -125,3 +125,24 @@ fn unset_field_requires_constant_name() {
     assert_eq!(code(bson!({ "$unsetField": { "field": null } })), 4_161_109);
     assert_eq!(code(bson!({ "$unsetField": { "field": "$x", "input": { "$x": 1 } } })), 168);
 }
+
+#[test]
+fn merging_many_fields_keeps_first_position_and_last_value() {
+    let fields = |range: std::ops::Range<i32>, value: i32| -> Document {
+        range.map(|n| (format!("f{n}"), Bson::Int32(value))).collect()
+    };
+    let computed = bson!({ "$arrayToObject": { "$objectToArray": "$a" } });
+    let document = doc! { "a": fields(0..100, 1), "b": fields(50..150, 2) };
+    let merged = evaluate(bson!({ "$mergeObjects": [computed, "$b"] }), document).unwrap();
+    let expected = fields(0..50, 1).into_iter().chain(fields(50..150, 2));
+    assert!(merged.unwrap().as_document().unwrap().clone().into_iter().eq(expected));
+}
+
+#[test]
+fn borrowed_arrays_count_their_decoded_size_only_when_decoded() {
+    let document = || doc! { "a": vec![Bson::Null; 10_000] };
+    let repeated = bson!({ "$map": { "input": { "$range": [0, 300] }, "in": "$a" } });
+    let size = evaluate(bson!({ "$size": &repeated }), document()).unwrap();
+    assert_eq!(size, Some(Bson::Int32(300)));
+    assert_eq!(failure(bson!({ "$setUnion": [repeated] }), document()).code().number(), 146);
+}

@@ -6,6 +6,7 @@
 use super::super::memory::{MemoryLimitHit, StageMemory};
 use super::super::value_search::{JoinKey, ValueSearch, join_key, visit_join_values};
 use crate::Constants;
+use crate::document::field_set::FieldPicker;
 use crate::document::path::{FieldPath, LeafArrays};
 use hashbrown::HashMap;
 use quire_bson::{DocBuf, RawDoc, RawValue};
@@ -116,7 +117,7 @@ impl Graph {
 
     /// Adds a foreign document to the graph if its `connectToField` matches a queried value.
     /// Returns false if it has no `_id`, which deduplication requires.
-    pub(super) fn add(&mut self, edges: &Edges, doc: RawDoc<'_>) -> bool {
+    pub(super) fn add(&mut self, edges: &Edges, doc: RawDoc<'_>, picker: &mut FieldPicker) -> bool {
         let Some(id) = doc.get("_id") else { return false };
         let mut incoming_edge = IdList::new();
         let mut visit = |value: Option<RawValue<'_>>, _| {
@@ -133,7 +134,7 @@ impl Graph {
         let id = join_key(&mut self.scratch, id, &ValueOrder::BYTES);
         let node = match self.by_id.get(&id) {
             Some(known) => *known,
-            None => self.add_node(edges, id, doc),
+            None => self.add_node(edges, id, doc, picker),
         };
         for value in incoming_edge {
             if let Some(found) = self.found.get_mut(value).filter(|it| it.last() != Some(&node)) {
@@ -155,9 +156,16 @@ impl Graph {
         known.filter(|number| self.searched.contains(number))
     }
 
-    fn add_node(&mut self, edges: &Edges, id: JoinKey, doc: RawDoc<'_>) -> usize {
+    fn add_node(
+        &mut self,
+        edges: &Edges,
+        id: JoinKey,
+        doc: RawDoc<'_>,
+        picker: &mut FieldPicker,
+    ) -> usize {
         let mut next = IdList::new();
         visit_join_values(&edges.from, doc, &mut |value| next.push(self.value(value)));
+        let doc = picker.pick(doc);
         let bytes = doc.as_bytes().len() + id.len() + next.len() * size_of::<usize>();
         self.charge(bytes + ENTRY_BYTES);
         let number = self.nodes.len();

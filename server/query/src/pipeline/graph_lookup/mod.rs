@@ -19,23 +19,21 @@ pub(super) use parse::parse;
 use super::flow::{Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::memory::{MemoryLimitHit, StageMemory};
-use super::nested_field::set;
+use super::nested_field::{set_with, write};
+use super::optimise::needed_below;
 use super::parsed::Pipeline;
 use super::row_batch::LookupRowBatch;
-use super::stage::{RowMapping, StageDefinition};
+use super::stage::{RowMapping, StageDefinition, StageSpec, WantedFields};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::{Expression, Variables};
 use graph::Edges;
-use quire_bson::{ArrayBuilder, ScratchBuffer};
+use quire_bson::{ArrayBuilder, DocBuilder, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 use traversal::Traversal;
 use walk::GraphWalk;
-
-const ARRAY: u8 = 0x04;
-const LONG: u8 = 0x12;
 
 #[derive(Debug)]
 struct Spec {
@@ -53,17 +51,20 @@ struct Spec {
 }
 
 #[derive(Debug)]
-struct GraphLookup(Arc<Spec>);
+struct GraphLookup {
+    spec: Arc<Spec>,
+    /// The fields of the found documents that later stages need.
+    found_fields: FieldSet,
+}
 
 impl StageDefinition for GraphLookup {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
-            spec: self.0.clone(),
+            spec: self.spec.clone(),
             waiting: LookupRowBatch::new(variables),
-            walk: GraphWalk::new(&self.0, variables),
+            walk: GraphWalk::new(&self.spec, &self.found_fields, variables),
             scratch: ScratchBuffer::default(),
-            with_depth: ScratchBuffer::default(),
-            memory: StageMemory::new(&self.0.constants.workspace),
+            memory: StageMemory::new(&self.spec.constants.workspace),
         })
     }
 
@@ -72,13 +73,27 @@ impl StageDefinition for GraphLookup {
     }
 
     fn writes(&self) -> FieldSet {
-        FieldSet::of(self.0.into.first().map(String::as_str))
+        FieldSet::of(self.spec.into.first().map(String::as_str))
     }
 
     fn reads(&self) -> FieldSet {
         let mut reads = self.writes();
-        reads.extend(self.0.start.reads());
+        reads.extend(self.spec.start.reads());
         reads
+    }
+
+    fn buffers_documents(&self) -> bool {
+        true
+    }
+
+    fn with_needed_fields(
+        &self,
+        _: &WantedFields,
+        later_stages: &[StageSpec],
+    ) -> Option<Arc<dyn StageDefinition>> {
+        let [into] = self.spec.into.as_slice() else { return None };
+        let found_fields = needed_below(later_stages, into);
+        Some(Arc::new(GraphLookup { spec: self.spec.clone(), found_fields }))
     }
 }
 
@@ -87,7 +102,6 @@ struct Running {
     waiting: LookupRowBatch,
     walk: GraphWalk,
     scratch: ScratchBuffer,
-    with_depth: ScratchBuffer,
     memory: StageMemory,
 }
 
@@ -156,21 +170,29 @@ impl Running {
         traversal: &Traversal,
         output: &mut dyn Output,
     ) -> Result<Flow> {
-        let mut found = ArrayBuilder::detached();
-        for (node, depth) in &traversal.found {
-            let doc = self.walk.graph().document(*node);
-            found.push_doc(match &self.spec.depth_field {
-                None => doc,
-                Some(path) => {
-                    set(&mut self.with_depth, doc, path, Some((LONG, &depth.to_le_bytes()[..])))
+        let (spec, graph) = (&self.spec, self.walk.graph());
+        let mut bytes = 0;
+        let mut outcome = Ok(());
+        let mut fill = |found: &mut ArrayBuilder| {
+            for (node, depth) in &traversal.found {
+                let (doc, before) = (graph.document(*node), found.len());
+                let mut put = |name: &str, out: &mut DocBuilder| _ = out.append_i64(name, *depth);
+                match &spec.depth_field {
+                    None => found.push_doc(doc),
+                    Some(path) => found.push_with(|out| write(doc, path, &mut put, out)),
+                };
+                let added = found.len().saturating_sub(before);
+                bytes += added;
+                outcome = self.memory.take(added);
+                if outcome.is_err() {
+                    return;
                 }
-            });
-        }
-        let found = found.finish();
-        let bytes = found.as_bytes().len();
-        self.charge(bytes)?;
-        let value = Some((ARRAY, found.as_bytes()));
-        let flow = output.push(row.with(set(&mut self.scratch, row.doc, &self.spec.into, value)));
+            }
+        };
+        let mut put = |name: &str, out: &mut DocBuilder| _ = out.append_array(name, &mut fill);
+        let joined = set_with(&mut self.scratch, row.doc, &spec.into, &mut put);
+        outcome.map_err(|full| memory_error(&self.memory, full))?;
+        let flow = output.push(row.with(joined));
         self.memory.release(bytes);
         flow
     }

@@ -3,6 +3,7 @@
 use super::graph::Edges;
 use super::{GraphLookup, Spec};
 use crate::Constants;
+use crate::document::field_set::FieldSet;
 use crate::document::path::FieldPath;
 use crate::document::{field_path, render};
 use crate::expression::Expression;
@@ -60,7 +61,8 @@ pub(in crate::pipeline) fn parse(
         restrict,
         constants: inner,
     };
-    Ok(vec![StageSpec::new(name, spec, StageKind::other(GraphLookup(Arc::new(lookup))))])
+    let lookup = GraphLookup { spec: Arc::new(lookup), found_fields: FieldSet::ALL };
+    Ok(vec![StageSpec::new(name, spec, StageKind::other(lookup))])
 }
 
 fn path(text: &str) -> Result<FieldPath> {

@@ -4,6 +4,7 @@
 use super::graph::Graph;
 use super::traversal::Traversal;
 use super::{Spec, memory_error};
+use crate::document::field_set::{FieldPicker, FieldSet};
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Evaluated, Variables};
 use crate::pipeline::flow::Stopped;
@@ -26,6 +27,8 @@ pub(super) struct GraphWalk {
     in_progress: bool,
     depth: i64,
     graph: Graph,
+    /// Selects the fields of each document that the graph stores.
+    picker: FieldPicker,
     /// The open query on the `from` collection for the current depth level.
     cursor: Option<ForeignCursor>,
     /// True once the foreign collection has proved too large to load into memory.
@@ -33,7 +36,7 @@ pub(super) struct GraphWalk {
 }
 
 impl GraphWalk {
-    pub(super) fn new(spec: &Arc<Spec>, variables: &Variables) -> GraphWalk {
+    pub(super) fn new(spec: &Arc<Spec>, fields: &FieldSet, variables: &Variables) -> GraphWalk {
         GraphWalk {
             spec: spec.clone(),
             variables: variables.clone(),
@@ -42,6 +45,7 @@ impl GraphWalk {
             in_progress: false,
             depth: 0,
             graph: Graph::new(&spec.constants),
+            picker: FieldPicker::new(fields),
             cursor: None,
             is_too_large: false,
         }
@@ -142,7 +146,7 @@ impl GraphWalk {
             };
             let (spec, graph) = (&self.spec, &mut self.graph);
             let mut keep = |row: PipelineRow<'_>| {
-                if !graph.add(&spec.edges, row.doc) {
+                if !graph.add(&spec.edges, row.doc, &mut self.picker) {
                     return Err(spec.missing_id_error());
                 }
                 Ok(if graph.full().is_some() { Flow::End } else { Flow::More })
