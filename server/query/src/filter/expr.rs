@@ -17,6 +17,9 @@ use std::sync::Arc;
 /// The maximum number of comparisons in one `$expr` that are used for index bounds.
 const COMPARISONS_MAX: usize = 100;
 
+/// Larger operands give no index bounds, because one variable can be copied into many comparisons.
+const OPERAND_BYTES_MAX: usize = 4 << 10;
+
 /// An expression whose value must be true.
 #[derive(Clone, Debug)]
 pub(crate) struct ExprNode {
@@ -36,7 +39,7 @@ pub(crate) struct ExprNode {
 pub(crate) struct ExprComparison {
     pub(crate) path: Arc<str>,
     pub(crate) op: Op,
-    /// `None` if the value is missing, an array, an object, or not yet known.
+    /// `None` if the value is missing, an array, very large, or not yet known.
     pub(crate) operand: Option<Operand>,
     parameter: Option<Arc<Expression>>,
 }
@@ -122,7 +125,7 @@ impl ComparisonSearch<'_> {
         }
         let (operand, parameter) = match value.uses_variables() {
             true => (None, Some(Arc::new(value))),
-            false => (Some(scalar(&value, &Variables::default())?), None),
+            false => (Some(operand_of(&value, &Variables::default())?), None),
         };
         Some(ExprComparison { path: path.into(), op, operand, parameter })
     }
@@ -135,12 +138,14 @@ impl ComparisonSearch<'_> {
 }
 
 /// Evaluates an operand. An error is left for the filter to report, if it reaches the comparison.
-fn scalar(value: &Expression, variables: &Variables) -> Option<Operand> {
+fn operand_of(value: &Expression, variables: &Variables) -> Option<Operand> {
     match value.look_up(Env::new(RawDoc::EMPTY, variables)).ok()? {
         Evaluated::Missing => None,
-        value => value.with_raw(|value| match value {
-            RawValue::Array(_) | RawValue::Document(_) => None,
-            value => Some(value.into()),
+        value => value.with_raw(|value| {
+            let is_indexable = value.as_array().is_none();
+            is_indexable
+                .then(|| Operand::from(value))
+                .filter(|it| it.bytes().len() <= OPERAND_BYTES_MAX)
         }),
     }
 }
@@ -185,7 +190,7 @@ fn bind(node: &mut FilterNode, variables: &Variables) {
         FilterNode::Expr(expr) => {
             for comparison in &mut expr.comparisons {
                 if let Some(parameter) = &comparison.parameter {
-                    comparison.operand = scalar(parameter, variables);
+                    comparison.operand = operand_of(parameter, variables);
                 }
             }
             expr.unions.iter_mut().flatten().for_each(|it| bind(it, variables));

@@ -13,7 +13,7 @@ use quire_collation::ValueOrder;
 pub(super) fn has_bounds(comparison: &ExprComparison) -> bool {
     comparison.operand.as_ref().is_some_and(|operand| match operand.value() {
         RawValue::Null => !matches!(comparison.op, Op::Gt | Op::Gte),
-        RawValue::Binary { .. } | RawValue::Timestamp { .. } => true,
+        RawValue::Binary { .. } | RawValue::Timestamp { .. } | RawValue::Document(_) => true,
         value => is_plain(value),
     })
 }

@@ -570,6 +570,9 @@ fn expr_comparisons_with_constants_get_bounds() {
     let expression = |expression: Document| doc! {"$expr": expression};
     for (compared, bounds) in [
         (doc! {"$eq": ["$a", 5]}, "[5, 5]"),
+        (doc! {"$eq": ["$a", {"$add": [2, 3]}]}, "[5, 5]"),
+        (doc! {"$eq": ["$a", null]}, "[null, null]"),
+        (doc! {"$lt": ["$a", null]}, "[MinKey, null]"),
         (doc! {"$gt": [3, "$a"]}, "[MinKey, 3)"),
         (doc! {"$gte": ["$a", {"$literal": "$x"}]}, "[\"$x\", MaxKey]"),
         (doc! {"$and": [{"$gt": ["$a", 1]}, {"$lte": ["$a", "x"]}]}, "(1, \"x\"]"),
@@ -579,10 +582,12 @@ fn expr_comparisons_with_constants_get_bounds() {
         check(expression(compared), &[multikey(doc! {"a": 1}, 1)], "rows");
     }
     for unbounded in [
-        doc! {"$eq": ["$a", null]},
+        doc! {"$eq": ["$a", [1]]},
+        doc! {"$eq": ["$a", "$$REMOVE"]},
+        doc! {"$eq": ["$a", {"$rand": {}}]},
         doc! {"$eq": ["$a", "$b"]},
         doc! {"$ne": ["$a", 1]},
-        doc! {"$or": [{"$eq": ["$a", 1]}]},
+        doc! {"$or": [{"$eq": ["$a", 1]}, {"$eq": ["$b", 1]}]},
     ] {
         check(expression(unbounded), &a, "rows");
     }

@@ -273,10 +273,11 @@ fn events(indexes: &[Document]) -> Rig {
     let rig = Rig::new();
     let events: Vec<Document> =
         (0..2000).map(|n| doc! {"_id": n, "user": n % 4, "at": n}).collect();
-    rig.ok("db", doc! {"insert": "events", "documents": events});
+    rig.create("db", "events", doc! {});
     for (n, key) in indexes.iter().enumerate() {
         rig.index("db", "events", doc! {"key": key, "name": format!("i{n}")});
     }
+    rig.ok("db", doc! {"insert": "events", "documents": events});
     let probes: Vec<Document> = (0..3).map(|n| doc! {"_id": n, "from": 100 * (n + 1)}).collect();
     rig.ok("db", doc! {"insert": "probes", "documents": probes});
     rig
