@@ -45,7 +45,12 @@ impl ForeignCollections for InMemoryForeignCollections {
     fn open(&mut self, query: ForeignQuery<'_>) -> Result<ForeignCursor> {
         let documents = match query.source {
             ForeignSource::Collection(name) => self.stored.get(name).cloned().unwrap_or_default(),
-            ForeignSource::Documents(documents) => documents,
+            ForeignSource::Documents(array) => array
+                .as_raw()
+                .iter()
+                .filter_map(|it| it.value().as_document())
+                .map(DocBuf::from)
+                .collect(),
             ForeignSource::Pipeline => {
                 let source = query.pipeline.source();
                 let options = source.map_or(RawValue::Null, |source| source.options());
