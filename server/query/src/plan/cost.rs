@@ -208,8 +208,10 @@ fn counting_budget(
     // Stop counting at `sqrt(limit * documents)` keys. With more matches, scanning an index in sort
     // order is cheaper.
     let is_enough = wanted.map_or(u64::MAX, |wanted| wanted.saturating_mul(documents).isqrt());
-    let affordable = usual_work.map_or(COUNTED_MAX, |work| work.min(COUNTED_MAX));
-    let each = affordable / u64::try_from(plans).unwrap_or(u64::MAX).max(1);
+    let plans = u64::try_from(plans).unwrap_or(u64::MAX).max(1);
+    // A query shape does not include the skip and the limit, so its history may be of smaller pages.
+    let page = wanted.unwrap_or(0).saturating_mul(KEYS_FOR_DOCUMENT);
+    let each = usual_work.map_or(u64::MAX, |work| page.max(work / plans)).min(COUNTED_MAX / plans);
     each.min(is_enough).max(FEW)
 }
 
