@@ -131,14 +131,48 @@ async fn edit_by_key(
     collection.id_index().iter().for_each(|index| writer.watch.uses(index));
     let located = writer.locate(collection, id_key)?;
     let Some(row_key) = located.row_key else { return Ok(Attempt::Unmatched(located.depends_on)) };
-    let found = writer.look_up(collection, &row_key)?;
+    let (row_key, found) = look_up_document(writer, collection, id_key, row_key)?;
     let examined = u64::from(found.row.is_some());
     writer.watch.examined(examined, examined);
-    let outcome = attempt(writer, collection, row_key.clone(), found, false, editor).await?;
-    // A transaction may have deleted the row meanwhile and inserted its `_id` as a new row.
-    let has_moved = matches!(outcome, Attempt::Unmatched(_))
-        && writer.locate(collection, id_key)?.row_key.is_some_and(|now| now != row_key);
-    Ok(if has_moved { Attempt::Replan } else { outcome })
+    attempt(writer, collection, row_key, found, false, editor).await
+}
+
+/// Looks up a document that was last seen at `row_key`, and returns its current row key. The key
+/// changes if another writer deletes the document and inserts its `_id` again. A transaction does
+/// that atomically, so the statement must not conclude that the document is missing.
+fn look_up_document(
+    writer: &WriteContext<'_>,
+    collection: &Collection,
+    id_key: &[u8],
+    mut row_key: Vec<u8>,
+) -> Result<(Vec<u8>, Lookup)> {
+    loop {
+        let found = writer.look_up(collection, &row_key)?;
+        if found.row.is_some() {
+            return Ok((row_key, found));
+        }
+        let located = writer.locate(collection, id_key)?;
+        match located.row_key {
+            Some(moved) if moved != row_key => row_key = moved,
+            Some(_) | None => {
+                let depends_on = found.depends_on.max(located.depends_on);
+                return Ok((row_key, Lookup { row: None, depends_on }));
+            }
+        }
+    }
+}
+
+/// Looks up a document again after a write conflict.
+fn look_up_again(
+    writer: &WriteContext<'_>,
+    collection: &Collection,
+    row_key: Vec<u8>,
+    seen: &CurrentRow,
+) -> Result<(Vec<u8>, Lookup)> {
+    match seen.doc.as_raw().get("_id") {
+        Some(id) => look_up_document(writer, collection, &collection.id_key(id), row_key),
+        None => writer.look_up(collection, &row_key).map(|found| (row_key, found)),
+    }
 }
 
 async fn edit_first(
@@ -192,7 +226,7 @@ async fn attempt_found(
 async fn attempt(
     writer: &WriteContext<'_>,
     collection: &Collection,
-    row_key: Vec<u8>,
+    mut row_key: Vec<u8>,
     mut found: Lookup,
     mut matched: bool,
     editor: &dyn Editor,
@@ -242,7 +276,8 @@ async fn attempt(
             | None => {}
         }
         writer.watch.check()?;
-        (found, matched) = (writer.look_up(collection, &row_key)?, false);
+        (row_key, found) = look_up_again(writer, collection, row_key, &row)?;
+        matched = false;
     }
 }
 
@@ -418,12 +453,14 @@ impl EditAll<'_, '_> {
                 }
                 ChangeVerdict::Skipped | ChangeVerdict::Deferred => again.push_back(candidate),
                 ChangeVerdict::Stale => {
-                    let found = self.writer.look_up(&self.collection, &candidate.row_key)?;
+                    let Candidate { row_key, row: seen, .. } = candidate;
+                    let (row_key, found) =
+                        look_up_again(self.writer, &self.collection, row_key, &seen)?;
                     if let Some(backlog) = self.writer.backlog {
                         backlog.depend_on(found.depends_on);
                     }
                     if let Some(row) = found.row {
-                        again.push_back(Candidate { row, matched: false, ..candidate });
+                        again.push_back(Candidate { row_key, row, matched: false });
                     }
                 }
             }

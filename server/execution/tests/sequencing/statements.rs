@@ -169,6 +169,26 @@ fn no_match_waits_for_pending_write() {
     }
 }
 
+/// A document with `_id` 1 exists in every state, although its record id changes.
+#[test]
+fn statement_finds_atomically_reinserted_document() {
+    for statement in STATEMENTS {
+        for filter in [doc! {"_id": 1, "v": 1}, doc! {"v": 1}] {
+            let node = node();
+            let (seen, again) = (node.current("c", 1).unwrap(), doc! {"_id": 1, "v": 1, "n": 1});
+            let sequenced = node.sequence("c", vec![crate::node::delete(seen), insert(&again)]);
+            let mut pending = node.wait_for(sequenced.unwrap());
+            let mut output = pin!(statement.run(&node, filter.clone(), None));
+            let early = poll(&mut output);
+            block_on(&mut pending).unwrap();
+            let (matched, before) = early.unwrap_or_else(|| block_on(output)).unwrap();
+            assert!(matched == 1 || before == Some(again), "{statement:?} {filter}");
+            let left = node.current("c", 1).map(|row| row.doc.as_raw().to_document());
+            assert!(left.is_none_or(|left| left == doc! {"_id": 1, "v": 1, "n": 0}));
+        }
+    }
+}
+
 #[test]
 fn statement_is_reevaluated_after_lost_write() {
     for statement in STATEMENTS {
