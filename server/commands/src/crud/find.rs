@@ -16,7 +16,7 @@ use super::preparation::{
     PreparedQuery, hint, key_fields, needs_row_location, needs_scan_metadata,
 };
 use crate::crud::query_settings::store::apply;
-use quire_bson::{ArrayBuilder, RawDoc};
+use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_compat::stable_api::Api;
 use quire_context::views::{self, ResolvedNamespace};
 use quire_context::{Command, Context, Handler};
@@ -24,7 +24,8 @@ use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{
-    BY_ID, COVERED, FindOutput, Hint, PlanNode, PlanRequest, choose_with, filter_for, series_fields,
+    BY_ID, COVERED, ChosenPlan, FindOutput, Hint, PlanNode, PlanRequest, choose_with, filter_for,
+    series_fields,
 };
 use quire_query::filter::Filter;
 use quire_query::pipeline::Pipeline;
@@ -174,7 +175,10 @@ pub fn prepare(
         allowed: resolved.allowed_indexes(),
         ..PlanRequest::default()
     };
-    let choice = choose_with(collection, &filter, &sort, plan_request)?;
+    let choice = match request.tailable {
+        true => tailable_plan(collection, &filter, hint.as_ref(), constants)?,
+        false => choose_with(collection, &filter, &sort, plan_request)?,
+    };
     // A `$near` query can search the index in rings of increasing distance, unless it asks for
     // record ids or index keys, or specifies `min` or `max`.
     let is_nearest = filter.is_near()
@@ -205,6 +209,20 @@ pub fn prepare(
         prepared.query.show(FindOutput { filter, projection, return_key, record_id });
     }
     Ok(prepared)
+}
+
+/// Plans a collection scan, because in an index a new document can precede the cursor's position.
+/// As in MongoDB, a tailable cursor ignores every hint except `$natural`.
+fn tailable_plan(
+    collection: &Collection,
+    filter: &Filter,
+    hint: Option<&Hint>,
+    constants: &Arc<Constants>,
+) -> Result<ChosenPlan> {
+    let direction = if matches!(hint, Some(Hint::Natural { backwards: true })) { -1 } else { 1 };
+    let natural = DocBuf::from(&doc! {"$natural": direction});
+    let natural = SortPattern::parse_with(natural.as_raw(), constants)?;
+    choose_with(collection, filter, &natural, PlanRequest::default())
 }
 
 fn projection(request: &FindRequest<'_>, constants: &Arc<Constants>) -> Result<Option<Projection>> {

@@ -119,6 +119,24 @@ fn tailable_cursor_returns_new_documents() {
 }
 
 #[test]
+fn tailable_cursor_with_id_filter_returns_each_document_once() {
+    for (filter, first, later) in [
+        (doc! {"_id": 1}, vec![1], vec![]),
+        (doc! {"_id": {"$in": [0, 1, 2]}}, vec![2, 1], vec![0]),
+        (doc! {"_id": {"$lt": 5}}, vec![2, 1], vec![0]),
+    ] {
+        let rig = capped();
+        let (ids, id) =
+            batch(&rig.ok("db", doc! {"find": "c", "filter": filter, "tailable": true}));
+        assert_eq!(ids, first);
+        rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 0}]});
+        let next = doc! {"getMore": id, "collection": "c"};
+        assert_eq!(batch(&rig.ok("db", next.clone())), (later, id));
+        assert_eq!(batch(&rig.ok("db", next)), (vec![], id));
+    }
+}
+
+#[test]
 fn overtaken_tailable_cursor_fails() {
     let rig = capped();
     let id = open(&rig, doc! {"find": "c", "tailable": true, "batchSize": 1});
