@@ -6,7 +6,8 @@
 
 use super::value::Value;
 use crate::document::row::PipelineRow;
-use quire_bson::{Bson, RawDoc, RawValue};
+use quire_bson::{Bson, RawDoc, RawElement, RawValue};
+use std::fmt;
 use std::sync::Arc;
 
 /// Variable values, indexed by the number that the parser assigned to each variable. Cheap to
@@ -56,12 +57,20 @@ pub(crate) struct FieldOverlay<'a> {
 }
 
 /// The document, metadata and variables that an expression is evaluated against.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Env<'a> {
     pub(crate) root: RawDoc<'a>,
     pub(super) overlay: Option<&'a FieldOverlay<'a>>,
+    /// If set, these are all the fields of `root` that the expression can read.
+    extracted: Option<&'a [RawElement<'a>]>,
     meta: RawDoc<'a>,
     pub(crate) variables: &'a Variables,
+}
+
+impl fmt::Debug for Env<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Env").field("root", &self.root).finish_non_exhaustive()
+    }
 }
 
 impl<'a> Env<'a> {
@@ -71,13 +80,26 @@ impl<'a> Env<'a> {
 
     pub fn new(row: impl Into<PipelineRow<'a>>, variables: &'a Variables) -> Env<'a> {
         let PipelineRow { doc, meta } = row.into();
-        Env { root: doc, overlay: None, meta, variables }
+        Env { root: doc, overlay: None, extracted: None, meta, variables }
     }
 
     /// Overrides one field of the root document. Must not be used if the expression reads `$$ROOT`
     /// as a whole.
     pub(crate) fn with_overlay(self, overlay: &'a FieldOverlay<'a>) -> Env<'a> {
         Env { overlay: Some(overlay), ..self }
+    }
+
+    /// Supplies every field of the root document that the expression reads, so that a reference
+    /// need not search the document.
+    pub(crate) fn with_extracted(self, fields: &'a [RawElement<'a>]) -> Env<'a> {
+        Env { extracted: Some(fields), ..self }
+    }
+
+    /// Returns a field of the root document. `word` is the `key_word` of its name.
+    #[inline]
+    pub(super) fn field(&self, name: &str, word: u64) -> Option<RawElement<'a>> {
+        let Some(fields) = self.extracted else { return self.root.find(name) };
+        fields.iter().find(|it| it.key_word() == word && it.has_key(name.as_bytes())).copied()
     }
 
     /// Returns the document's metadata with this `$meta` name.

@@ -4,7 +4,7 @@
 //! always a field name rather than an array index, and an array along the path yields an array of
 //! its documents' values.
 
-use quire_bson::{RawDoc, RawElement, RawValue};
+use quire_bson::{RawElement, RawValue, key_word};
 use quire_errors::Result;
 
 use super::Value;
@@ -17,11 +17,15 @@ use crate::document::field_path;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ExpressionPath {
     parts: Box<[Box<str>]>,
+    /// The [`key_word`] of the first component.
+    first_word: u64,
 }
 
 impl ExpressionPath {
     pub(crate) fn parse(path: &str) -> Result<ExpressionPath> {
-        Ok(ExpressionPath { parts: field_path::components(path)?.map(Box::from).collect() })
+        let parts: Box<[Box<str>]> = field_path::components(path)?.map(Box::from).collect();
+        let first_word = parts.first().map_or(0, |first| key_word(first.as_bytes()));
+        Ok(ExpressionPath { parts, first_word })
     }
 
     pub(crate) fn first(&self) -> Option<&str> {
@@ -36,37 +40,41 @@ impl ExpressionPath {
         self.parts.join(".")
     }
 
+    /// Resolves the first component, if any. Returns its value and the other components.
     #[inline]
-    fn begin<'d>(&self, env: Env<'d>) -> (RawDoc<'d>, &[Box<str>]) {
-        match (env.overlay, self.parts.split_first()) {
-            (Some(beside), Some((first, rest))) if **first == *beside.name => {
-                (beside.document, rest)
-            }
-            _ => (env.root, &*self.parts),
-        }
+    fn begin<'d>(&self, env: Env<'d>) -> Option<(RawValue<'d>, &[Box<str>])> {
+        let Some((first, rest)) = self.parts.split_first() else {
+            return Some((RawValue::Document(env.root), &[]));
+        };
+        let value = match env.overlay {
+            Some(beside) if **first == *beside.name => RawValue::Document(beside.document),
+            _ => env.field(first, self.first_word)?.value(),
+        };
+        Some((value, rest))
     }
 
     #[inline]
     pub(super) fn found_in<'d>(&self, env: Env<'d>) -> Result<Datum<'d>> {
-        let (doc, parts) = self.begin(env);
-        select(&Datum::Raw(RawValue::Document(doc)), parts)
+        match self.begin(env) {
+            None => Ok(Datum::Missing),
+            Some((value, [])) => Ok(Datum::Raw(value)),
+            Some((value, rest)) => select(&Datum::Raw(value), rest),
+        }
     }
 
     /// Borrows the value at the path. Returns `None` if it is missing or the path crosses an array.
     pub(super) fn stored_in<'d>(&self, env: Env<'d>) -> Option<RawValue<'d>> {
-        let (mut doc, parts) = self.begin(env);
-        let Some((last, parts)) = parts.split_last() else { return Some(RawValue::Document(doc)) };
-        for part in parts {
-            doc = doc.get(part)?.as_document()?;
-        }
-        doc.get(last)
+        let (value, rest) = self.begin(env)?;
+        rest.iter().try_fold(value, |value, part| value.as_document()?.get(part))
     }
 
     /// Returns the element if the path is a single top-level field that exists.
     #[inline]
     pub(super) fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
-        match self.begin(env) {
-            (doc, [only]) => doc.find(only),
+        let (first, rest) = self.parts.split_first()?;
+        match (env.overlay.filter(|beside| **first == *beside.name), rest) {
+            (None, []) => env.field(first, self.first_word),
+            (Some(beside), [only]) => beside.document.find(only),
             _ => None,
         }
     }

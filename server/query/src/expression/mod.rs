@@ -187,6 +187,18 @@ impl Expression {
         if let ExpressionNode::Field(path) = &self.node { path.field_in(env) } else { None }
     }
 
+    /// For an object expression, applies [`Expression::field_in`] to each of its fields.
+    pub(crate) fn fields_in<'d>(
+        &self,
+        env: Env<'d>,
+    ) -> Option<impl Iterator<Item = Option<RawElement<'d>>>> {
+        let ExpressionNode::Object(fields) = &self.node else { return None };
+        Some(fields.iter().map(move |(_, node)| match node {
+            ExpressionNode::Field(path) => path.field_in(env),
+            _ => None,
+        }))
+    }
+
     /// Fast path: returns the number if the expression is a numeric top-level field or constant.
     /// `None` means that the caller must evaluate it normally.
     #[inline]

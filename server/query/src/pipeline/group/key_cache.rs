@@ -1,4 +1,4 @@
-//! A direct-mapped cache from the raw bytes of a grouping field to its group.
+//! A direct-mapped cache from the raw bytes of the grouping fields to its group.
 //!
 //! With few groups, most documents repeat an earlier value byte for byte. A hit skips decoding the
 //! value, encoding its key and probing the hash table.
@@ -27,21 +27,58 @@ struct CacheSlot {
     group: usize,
 }
 
-impl GroupKeyCache {
-    /// Returns the cached group for the field's value. Bypasses the cache if there are many groups.
-    #[inline]
-    pub(super) fn find(&self, field: RawElement<'_>, groups: usize) -> Option<usize> {
+/// The stored bytes that determine a group key.
+#[derive(Clone, Copy)]
+pub(super) struct StoredKey<'a> {
+    tag: u8,
+    value: &'a [u8],
+}
+
+/// The type tag of a key that consists of several fields. No BSON type has it.
+const COMPOUND: u8 = 0x80;
+
+pub(super) type CompoundKeyBuffer = SmallVec<[u8; VALUE_BYTES_MAX]>;
+
+impl<'a> StoredKey<'a> {
+    pub(super) fn of(field: RawElement<'a>) -> StoredKey<'a> {
+        StoredKey { tag: field.tag(), value: field.value_bytes() }
+    }
+
+    /// Concatenates the fields in the empty `buffer`. Returns `None` if one is unknown or the key
+    /// cannot be cached.
+    pub(super) fn of_all<'d>(
+        fields: impl Iterator<Item = Option<RawElement<'d>>>,
+        groups: usize,
+        buffer: &'a mut CompoundKeyBuffer,
+    ) -> Option<StoredKey<'a>> {
         if groups > GROUPS_MAX {
             return None;
         }
-        let cached = self.slots.get(slot_of(field.value_bytes()))?;
-        let is_same = cached.tag == field.tag() && cached.value.as_slice() == field.value_bytes();
+        for field in fields {
+            let field =
+                field.filter(|it| buffer.len() + it.value_bytes().len() < VALUE_BYTES_MAX)?;
+            buffer.push(field.tag());
+            buffer.extend_from_slice(field.value_bytes());
+        }
+        Some(StoredKey { tag: COMPOUND, value: buffer })
+    }
+}
+
+impl GroupKeyCache {
+    /// Returns the cached group for the key. Bypasses the cache if there are many groups.
+    #[inline]
+    pub(super) fn find(&self, key: StoredKey<'_>, groups: usize) -> Option<usize> {
+        if groups > GROUPS_MAX {
+            return None;
+        }
+        let cached = self.slots.get(slot_of(key.value))?;
+        let is_same = cached.tag == key.tag && cached.value.as_slice() == key.value;
         is_same.then_some(cached.group)
     }
 
-    /// Caches the group of a field value, unless the value is long or there are many groups.
-    pub(super) fn insert(&mut self, field: RawElement<'_>, group: usize, groups: usize) {
-        let value = field.value_bytes();
+    /// Caches the group of a key, unless the value is long or there are many groups.
+    pub(super) fn insert(&mut self, key: StoredKey<'_>, group: usize, groups: usize) {
+        let value = key.value;
         if groups > GROUPS_MAX || value.len() > VALUE_BYTES_MAX {
             return;
         }
@@ -49,7 +86,7 @@ impl GroupKeyCache {
             self.slots.resize(SLOTS, CacheSlot::default());
         }
         if let Some(cached) = self.slots.get_mut(slot_of(value)) {
-            *cached = CacheSlot { tag: field.tag(), value: SmallVec::from_slice(value), group };
+            *cached = CacheSlot { tag: key.tag, value: SmallVec::from_slice(value), group };
         }
     }
 
@@ -60,16 +97,18 @@ impl GroupKeyCache {
 }
 
 fn slot_of(value: &[u8]) -> usize {
-    let word = |bytes: Option<&[u8; 8]>| bytes.map(|bytes| u64::from_le_bytes(*bytes));
+    let mix =
+        |hash: u64, word: u64| (hash.rotate_left(29) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let few = || value.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
-    let (first, last) = (word(value.first_chunk()), word(value.last_chunk()));
-    let mixed = first.unwrap_or_else(few) ^ last.unwrap_or(0).rotate_left(29);
-    (mixed.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 57) as usize
+    let last = value.last_chunk().map_or_else(few, |last| u64::from_le_bytes(*last));
+    let head = value.get(..value.len().min(VALUE_BYTES_MAX)).unwrap_or_default();
+    let words = head.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
+    (mix(words.fold(0, mix), last) >> 57) as usize
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{GROUPS_MAX, GroupKeyCache, SLOTS, slot_of};
+    use super::{GROUPS_MAX, GroupKeyCache, SLOTS, StoredKey, slot_of};
     use quire_bson::{Bson, DocBuf, doc};
 
     #[test]
@@ -83,7 +122,7 @@ mod tests {
             Bson::Null,
         ];
         let documents = values.map(|value| DocBuf::from(&doc! { "k": value }));
-        let fields = || documents.iter().filter_map(|doc| doc.as_raw().nth(0));
+        let fields = || documents.iter().filter_map(|doc| doc.as_raw().nth(0)).map(StoredKey::of);
         let mut recent = GroupKeyCache::default();
         for (group, field) in fields().enumerate() {
             assert_eq!(recent.find(field, 1), None);

@@ -48,6 +48,7 @@ use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use super::stage::{DistinctInput, RenamedField, RowMapping, StageDefinition};
 use crate::context::workspace::Workspace;
+use crate::document::field_extractor::{ExtractedFields, FieldExtractor};
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Evaluated, Expression, Variables};
@@ -62,6 +63,9 @@ use ranges::ValueRanges;
 use state::{AccumulatorSlot, AccumulatorState};
 use std::sync::Arc;
 use table::GroupTable;
+
+/// With fewer field references per document, searching the document for each is faster.
+const EXTRACTED_REFERENCES_MIN: usize = 3;
 
 #[derive(Debug)]
 pub(super) struct GroupSpec {
@@ -167,6 +171,7 @@ impl StageDefinition for Group {
         Box::new(Running {
             spec: Arc::clone(&self.spec),
             needs_whole_document: has_ranking || matches!(self.reads(), FieldSet::AllBut(_)),
+            extractor: self.spec.extractor(),
             variables: variables.clone(),
             groups: GroupTable::new(&self.spec.workspace),
             emitting: None,
@@ -215,6 +220,7 @@ struct Running {
     /// True if accumulators read the whole document, so a `$lookup` + `$unwind` result must be
     /// built in full before grouping.
     needs_whole_document: bool,
+    extractor: Option<FieldExtractor>,
     variables: Variables,
     groups: GroupTable,
     /// The completed in-memory groups that remain to be emitted.
@@ -227,8 +233,10 @@ struct Running {
 
 impl Stage for Running {
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        let mut fields = ExtractedFields::new();
+        let env = environment(row, &self.variables, self.extractor.as_ref(), &mut fields);
         self.groups
-            .add(&self.spec, Env::new(row, &self.variables))
+            .add(&self.spec, env)
             .map(|()| StageStep::NoRow(Flow::More))
             .map_err(with_sbe_error_code)
     }
@@ -308,6 +316,20 @@ impl Running {
     }
 }
 
+/// Returns the environment in which a row's key and accumulator arguments are evaluated.
+#[inline]
+fn environment<'a, 'd: 'a>(
+    row: PipelineRow<'d>,
+    variables: &'a Variables,
+    extractor: Option<&FieldExtractor>,
+    fields: &'a mut ExtractedFields<'d>,
+) -> Env<'a> {
+    let env = Env::new(row, variables);
+    let Some(extractor) = extractor else { return env };
+    extractor.extract(row.doc, fields);
+    env.with_extracted(fields.as_slice())
+}
+
 /// Maps error codes to those of MongoDB's slot-based engine, which executes `$group` and numbers
 /// the same errors differently.
 fn with_sbe_error_code(error: CommandError) -> CommandError {
@@ -322,6 +344,21 @@ fn with_sbe_error_code(error: CommandError) -> CommandError {
 }
 
 impl GroupSpec {
+    /// Returns an extractor of the fields that the expressions read, if that saves time.
+    fn extractor(&self) -> Option<FieldExtractor> {
+        let mut reads = self.id.reads();
+        let count = |fields: &FieldSet| match fields {
+            FieldSet::Of(names) => names.len(),
+            FieldSet::AllBut(_) => 0,
+        };
+        let mut references = count(&reads);
+        for (_, field) in &self.fields {
+            references = references.saturating_add(count(field.argument.reads()));
+            reads.extend(field.argument.reads());
+        }
+        if references < EXTRACTED_REFERENCES_MIN { None } else { FieldExtractor::of(&reads) }
+    }
+
     /// Evaluates the argument of each accumulator.
     fn arguments<'d>(&'d self, env: Env<'d>) -> impl Iterator<Item = Result<Evaluated<'d>>> {
         self.fields.iter().map(move |(_, field)| field.argument.look_up(env))

@@ -5,11 +5,12 @@
 //! arguments are computed. Merging the states and then these records preserves both the order of
 //! the groups and the order of the input within each group.
 
-use super::GroupSpec;
 use super::records::RecordEncoder;
 use super::table::{GroupTable, Located};
+use super::{GroupSpec, environment};
+use crate::document::field_extractor::{ExtractedFields, FieldExtractor};
 use crate::document::row::PipelineRow;
-use crate::expression::{Env, Variables};
+use crate::expression::Variables;
 use crate::limits::interruption::checkpoint;
 use crate::pipeline::flow::{PartialResult, PartialStage};
 use crate::pipeline::row_buffer::RowBuffer;
@@ -21,6 +22,7 @@ const VALUES_MAX: usize = 512;
 
 pub(super) struct PartialGroup {
     spec: Arc<GroupSpec>,
+    extractor: Option<FieldExtractor>,
     variables: Variables,
     groups: GroupTable,
     groups_max: usize,
@@ -41,6 +43,7 @@ impl PartialGroup {
         let is_mergeable = spec.fields.iter().all(|(_, field)| field.is_mergeable());
         PartialGroup {
             spec: Arc::clone(spec),
+            extractor: spec.extractor(),
             variables: variables.clone(),
             groups: GroupTable::in_memory(&spec.workspace),
             groups_max: if is_mergeable { VALUES_MAX.div_ceil(spec.fields.len() + 1) } else { 0 },
@@ -53,7 +56,8 @@ impl PartialGroup {
 
 impl PartialStage for PartialGroup {
     fn push(&mut self, row: PipelineRow<'_>) -> Result<()> {
-        let (spec, env) = (&*self.spec, Env::new(row, &self.variables));
+        let (spec, mut fields) = (&*self.spec, ExtractedFields::new());
+        let env = environment(row, &self.variables, self.extractor.as_ref(), &mut fields);
         match self.groups.locate(spec, env)? {
             Located::New(id) if self.groups.len() >= self.groups_max => {
                 let record = self.encoder.input(row.doc, &id, spec.arguments(env))?;

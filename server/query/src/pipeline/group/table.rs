@@ -6,11 +6,11 @@
 //! At the memory limit the table stops creating groups: documents of new groups are spilled, while
 //! existing groups continue to accumulate. If those keep growing, they are all spilled too.
 
-use super::GroupSpec;
-use super::key_cache::GroupKeyCache;
+use super::key_cache::{CompoundKeyBuffer, GroupKeyCache, StoredKey};
 use super::records::argument;
 use super::spill::GroupSpill;
 use super::state::{AccumulatorSlot, AccumulatorState, Growth, heap_bytes};
+use super::{GroupKey, GroupSpec};
 use crate::context::workspace::{DiskUse, Workspace};
 use crate::document::row::PipelineRow;
 use crate::expression::value_key::append_evaluated_key;
@@ -96,7 +96,15 @@ impl GroupTable {
             return Ok(Located::Existing(0));
         }
         let field = spec.id.field_in(env);
-        if let Some(at) = field.and_then(|field| self.recent.find(field, self.ids.len())) {
+        let mut buffer = CompoundKeyBuffer::new();
+        let stored = match (field, &spec.id) {
+            (Some(field), _) => Some(StoredKey::of(field)),
+            (None, GroupKey::Value(id)) => id
+                .fields_in(env)
+                .and_then(|fields| StoredKey::of_all(fields, self.ids.len(), &mut buffer)),
+            (None, _) => None,
+        };
+        if let Some(at) = stored.and_then(|stored| self.recent.find(stored, self.ids.len())) {
             return Ok(Located::Existing(at));
         }
         let id = match field {
@@ -108,8 +116,8 @@ impl GroupTable {
         let Some(at) = self.by_key.get(self.key.as_slice()).copied() else {
             return Ok(Located::New(id));
         };
-        if let Some(field) = field {
-            self.recent.insert(field, at, self.ids.len());
+        if let Some(stored) = stored {
+            self.recent.insert(stored, at, self.ids.len());
         }
         Ok(Located::Existing(at))
     }

@@ -249,3 +249,26 @@ fn group_over_memory_limit_fails() {
     assert_eq!(error.code().number(), 292);
     assert!(error.message().contains("$group"), "{error}");
 }
+
+#[test]
+fn compound_keys_distinguish_types_and_missing_fields() {
+    let docs = [
+        doc! { "a": 1, "b": "x", "v": { "n": 1 } },
+        doc! { "b": "x", "v": [{ "n": 2 }], "a": 1.0 },
+        doc! { "a": Bson::Null, "b": "x" },
+        doc! { "b": "x" },
+        doc! { "a": "x", "b": 1, "v": { "n": 3 } },
+    ];
+    let group =
+        doc! { "_id": { "a": "$a", "b": "$b" }, "n": { "$sum": 1 }, "v": { "$last": "$v.n" } };
+    let thrice = docs.iter().cycle().take(3 * docs.len()).cloned();
+    assert_eq!(
+        run([doc! { "$group": group }], thrice).unwrap(),
+        [
+            doc! { "_id": { "a": 1, "b": "x" }, "n": 6, "v": [2] },
+            doc! { "_id": { "a": Bson::Null, "b": "x" }, "n": 3, "v": Bson::Null },
+            doc! { "_id": { "b": "x" }, "n": 3, "v": Bson::Null },
+            doc! { "_id": { "a": "x", "b": 1 }, "n": 3, "v": 3 },
+        ]
+    );
+}
