@@ -113,7 +113,7 @@ pub(super) fn run(
     let docs: Vec<Document> = docs.into_iter().collect();
     let start = || parse(stages.clone()).map(|pipeline| pipeline.start());
     let found = run_both(start()?, start()?, docs.clone())?;
-    let merged = morsels::run_in_morsels(start()?, &docs, 2, &constants().workspace)?;
+    let merged = morsels::run_in_morsels(start()?, &docs, 2, None)?;
     assert_eq!(DocBuf::from(&doc! { "r": &found }), DocBuf::from(&doc! { "r": merged }));
     Ok(found)
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::context::workspace::{DiskUse, Workspace};
-use crate::pipeline::RunningStages;
+use crate::pipeline::{MorselStages, RunningStages};
 use crate::spill::testing::MemoryStore;
 use quire_bson::bson;
 use quire_memory::MemoryBudget;
@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 struct Morsels<'a> {
     first: Option<&'a Document>,
     rest: std::slice::Chunks<'a, Document>,
-    workspace: &'a Workspace,
+    forked: Option<MorselStages>,
 }
 
 impl Input for Morsels<'_> {
@@ -26,7 +26,7 @@ impl Input for Morsels<'_> {
         if self.first.is_some() {
             return self.produce(stages.as_output());
         }
-        let mut forked = stages.fork(self.workspace);
+        let forked = self.forked.get_or_insert_with(|| stages.fork(&Workspace::default()));
         for morsel in self.rest.by_ref() {
             for doc in morsel {
                 forked.push(DocBuf::from(doc).as_raw().into())?;
@@ -40,14 +40,15 @@ impl Input for Morsels<'_> {
 }
 
 /// Runs a pipeline on morsels of `size` documents, with a batch that is full after every result.
+/// The morsels run in `forked`, or else in a fork of `chain`.
 pub(super) fn run_in_morsels(
     mut chain: StageChain,
     docs: &[Document],
     size: usize,
-    workspace: &Workspace,
+    forked: Option<MorselStages>,
 ) -> Result<Vec<Document>> {
     let rest = docs.get(1..).unwrap_or_default().chunks(size);
-    let mut source = Morsels { first: docs.first(), rest, workspace };
+    let mut source = Morsels { first: docs.first(), rest, forked };
     let mut out = Vec::new();
     let mut keep = |row: PipelineRow<'_>| {
         out.push(row.doc.to_document());
@@ -118,9 +119,23 @@ fn merged_morsels_equal_serial_execution() {
         let pipeline = parse(stages.clone()).unwrap();
         let serial = run_for(pipeline.start(), docs.clone(), Flow::More).unwrap();
         for size in [7, 150] {
-            let merged = run_in_morsels(pipeline.start(), &docs, size, &Workspace::default());
+            let merged = run_in_morsels(pipeline.start(), &docs, size, None);
             assert_eq!(merged.unwrap(), serial, "{stages:?} in morsels of {size}");
         }
+    }
+}
+
+/// An input that only forks the pipeline.
+struct Fork(Option<MorselStages>);
+
+impl Input for Fork {
+    fn produce(&mut self, _: &mut dyn Output) -> Result<Stopped> {
+        Ok(Stopped::Yield)
+    }
+
+    fn feed(&mut self, stages: &mut RunningStages<'_>) -> Result<Stopped> {
+        self.0 = Some(stages.fork(&Workspace::default()));
+        self.produce(stages.as_output())
     }
 }
 
@@ -136,7 +151,12 @@ fn morsels_merge_into_spilling_stages() {
         let workspace = Workspace { memory, disk: DiskUse::Allowed(Arc::new(store.clone())) };
         let small = Arc::new(Constants { workspace: workspace.clone(), ..Constants::default() });
         let chain = parse_by(&small, stages.clone()).unwrap().start();
-        let mut merged = run_in_morsels(chain, &docs, 20, &workspace).unwrap();
+        // Morsels fail when the budget is exhausted, so fork them from a pipeline without one.
+        let mut fork = Fork(None);
+        let mut ignore = |_: PipelineRow<'_>| Ok(Flow::More);
+        let mut unlimited = parse(stages.clone()).unwrap().start();
+        unlimited.run(&mut fork, &mut ignore, &mut NoCollections).unwrap();
+        let mut merged = run_in_morsels(chain, &docs, 20, fork.0).unwrap();
         let mut serial = run_for(parse(stages).unwrap().start(), docs.clone(), Flow::More).unwrap();
         for found in [&mut merged, &mut serial] {
             found.sort_by_key(|doc| doc.get_i32("_id").ok());
