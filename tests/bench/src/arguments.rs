@@ -12,7 +12,7 @@ const CONNECTIONS_MAX: u16 = 20_000;
 
 pub(crate) enum BenchInvocation {
     Help,
-    Run(BenchOptions),
+    Run(Box<BenchOptions>),
 }
 
 pub(crate) fn help() -> String {
@@ -106,7 +106,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
     if options.quired.as_os_str().is_empty() {
         return Err(TestFailure::new("no server binary: pass --quired PATH or set QUIRE_BIN"));
     }
-    Ok(BenchInvocation::Run(options))
+    Ok(BenchInvocation::Run(Box::new(options)))
 }
 
 fn set(
