@@ -121,7 +121,8 @@ impl SeriesQuery<'_> {
         let needed = self.request.needed;
         let reads_meta = |meta: &str| needed.is_none_or(|it| it.has_field(meta.as_bytes()));
         let reduction = match self.request.reduction {
-            // A hint may force the direction in which the first measurements are the wrong ones.
+            // The reduction keeps the first measurements in scan order, so it applies only if the
+            // scan starts at the needed end. A hint or a sort can force the opposite direction.
             Some(&SeriesReduction::Ends { count, latest, per_meta }) => {
                 let per_meta = per_meta && self.fields.meta.is_some_and(reads_meta);
                 (latest == backwards).then_some(SeriesReduction::Ends { count, latest, per_meta })

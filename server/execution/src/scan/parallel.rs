@@ -52,7 +52,7 @@ pub(crate) struct ParallelScan {
     is_abandoned: bool,
 }
 
-/// What a scan reads from and writes to until it next yields.
+/// The snapshot, consumer and counters of a scan during one time slice.
 pub(crate) struct ScanStep<'a, 's> {
     pub(crate) view: &'a ReadView,
     pub(crate) watch: &'a dyn Watch,
@@ -205,13 +205,15 @@ impl ParallelScan {
         Ok(None)
     }
 
-    /// Returns the morsel, unless the serial scan must read its rows instead.
+    /// Returns `None` if the morsel failed or the pipeline may not consume all its rows. The serial
+    /// scan then reads those rows again.
     fn accept(&mut self, scanned: Result<Scanned>, step: &ScanStep<'_, '_>) -> Option<Scanned> {
         self.is_abandoned |= scanned.is_err();
         let scanned = scanned.ok()?;
         let rows = scanned.result.rows();
         if rows > 0 && rows >= step.stages.rows_needed(&scanned.result, step.wanted) {
-            // If the consumer has room, a stage is the reason, and will be again.
+            // If the consumer has room for these rows, then a stage such as `$limit` may stop
+            // within the morsel. It would reject later morsels too.
             self.is_abandoned |= rows < step.wanted;
             self.wanted_min = rows.saturating_add(1);
             return None;

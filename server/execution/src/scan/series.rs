@@ -1,4 +1,4 @@
-//! The collection scan of a time series, which avoids decoding what the query does not need.
+//! The collection scan of a time series, which decodes only the needed blocks and fields.
 //!
 //! Rows are sorted by series and time, so the scan seeks to the query's time range in each series.
 //! It skips a column block if the block's summary rules out a match, and otherwise decodes only the
@@ -120,8 +120,9 @@ impl SeriesScan {
         if self.direction == Direction::Forward { found.last } else { found.first }
     }
 
-    /// If the keys show that the measurements are not needed, returns the position after which the
-    /// next needed one can be. No row has the smallest or the largest insertion timestamp.
+    /// If the keys show that the measurements are not needed, returns an exclusive seek position:
+    /// the edge of the time range or of the series. It never equals a row's key, because no row has
+    /// the smallest or the largest insertion timestamp.
     fn seek_position(&self, found: &Measurements<'_>, run: &Run) -> Option<MeasurementKey> {
         let (start, end) = (*self.times.start(), *self.times.end());
         let (is_early, is_late) = (found.last.time < start, found.first.time > end);
@@ -163,7 +164,7 @@ impl SeriesScan {
             && matching == BlockMatch::All
             && paths.iter().all(|path| !matches!(summary.path(path), PathSummary::Unknown))
         {
-            return show_bounds(summary, &self.end_of(found).encode(), walk, show);
+            return emit_bounds(summary, &self.end_of(found).encode(), walk, show);
         }
         let is_needed = self.needed.as_ref().map(|needed| |name: &[u8]| needed.has_field(name));
         let fields = is_needed.as_ref().map(|test| test as &FieldTest<'_>);
@@ -229,7 +230,7 @@ impl SeriesScan {
 
 /// Returns two documents instead of a block's rows: one with the minimum of every field, and one
 /// with the maximum. The consumer is a `$group`, which accepts both even if it asks for a pause.
-fn show_bounds(
+fn emit_bounds(
     summary: &BlockSummary<'_>,
     row_key: &[u8],
     walk: &mut ScanContext<'_>,

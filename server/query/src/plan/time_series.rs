@@ -50,7 +50,8 @@ pub enum SeriesReduction {
         /// False if the query ranks measurements by time alone, whatever their meta value.
         per_meta: bool,
     },
-    /// The minimum and maximum of these paths in each series, in any documents.
+    /// The minimum and maximum of these paths in each series. The scan may return synthetic
+    /// documents that hold a block's bounds.
     Extremes(Vec<String>),
 }
 
