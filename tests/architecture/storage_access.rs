@@ -50,6 +50,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "crud/get_more.rs",
             "crud/write_batch.rs",
             "diagnostics/current_op.rs",
+            "diagnostics/server_status/metrics.rs",
             "test_commands/quire_expire.rs",
             "test_commands/sleep.rs",
             // This file writes an internal collection that tracks restored time series buckets. The

@@ -22,6 +22,7 @@ pub(crate) fn open(
     // Every write overwrites the same few keys in these key spaces: the applied log position,
     // document counts and session records.
     options.hot_key_spaces = &["meta", "sessions"];
+    options.short_key_spaces = &["rows"];
     options.large_value_spaces = &["rows"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);

@@ -25,6 +25,9 @@ pub struct RocksOptions {
     /// Key spaces with frequent point lookups, mostly of keys that are absent or only on disk.
     /// Their memtables have a Bloom filter.
     pub point_lookup_spaces: &'static [&'static str],
+    /// Key spaces whose keys are short. Their index blocks have no prefix compression, which makes
+    /// lookups faster.
+    pub short_key_spaces: &'static [&'static str],
     /// Key spaces in which a few keys are overwritten repeatedly. Their memtables use insert hints.
     pub hot_key_spaces: &'static [&'static str],
     /// Key spaces whose values of at least [`crate::LARGE_VALUE_BYTES`] are stored in blob files.
@@ -51,6 +54,7 @@ impl RocksOptions {
             path: path.into(),
             spaces,
             point_lookup_spaces: &[],
+            short_key_spaces: &[],
             hot_key_spaces: &[],
             large_value_spaces: &[],
             cache_bytes: 256 << 20,

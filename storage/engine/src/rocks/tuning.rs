@@ -124,7 +124,7 @@ pub(super) fn space(
     blocks.set_block_cache(cache);
     blocks.set_block_size(BLOCK_BYTES);
     blocks.set_block_restart_interval(RESTART_INTERVAL);
-    if !options.point_lookup_spaces.contains(&name) {
+    if !options.short_key_spaces.contains(&name) {
         blocks.set_index_block_restart_interval(INDEX_RESTART_INTERVAL);
     }
     blocks.set_format_version(TABLE_FORMAT);
