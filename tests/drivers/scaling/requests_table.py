@@ -351,8 +351,13 @@ EXPLOSIVE: dict[str, tuple[Case, tuple[int | None, ...]]] = {
     "many copies in $merge variables": hostile(
         aggregate({"$merge": {"into": "c", "let": fields(10_000, "$a"), "whenMatched": []}}), MEMORY_LIMIT, OVERLOADED, stored=MEGABYTE
     ),
+    "borrowing a large row": hostile(
+        aggregate({"$project": fields(100, "$a")}, {"$replaceWith": "$$ROOT"}, COUNT), None, stored={"a": [None] * 100_000}
+    ),
     "decoding a large row": hostile(
-        aggregate({"$project": fields(100, "$a")}, {"$replaceWith": "$$ROOT"}, COUNT), OVERLOADED, stored={"a": [None] * 100_000}
+        aggregate({"$project": fields(100, "$a")}, {"$match": {"$expr": {"$setUnion": [["$$ROOT"]]}}}, COUNT),
+        MEMORY_LIMIT,
+        stored={"a": [None] * 100_000},
     ),
     "many copies of a pattern value": hostile(compute(["$a"] * 10_000), MEMORY_LIMIT, stored={"a": Regex("x" * 1_000_000)}),
     "many copies of a variable": hostile(aggregate({"$project": fields(10_000, "$$a")}, let=MEGABYTE), OVERLOADED),
