@@ -28,7 +28,7 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
             .map_err(|failure| TestFailure::new(format!("{}: {failure}", workload.name)))?;
         report::workload(workload, &measured)?;
         comparisons.extend(measured.iter().map(|(connections, stats)| SummaryRow {
-            name: format!("{}, {connections} connections", workload.name),
+            name: format!("{} ×{connections}", workload.name),
             group: match workload.counted {
                 CountingUnit::Collection => SummaryGroup::Queries,
                 _ => SummaryGroup::Small,
