@@ -65,7 +65,7 @@ pub(super) struct TextScores {
 }
 
 impl Scan {
-    /// Makes a scan of a text index supply the scores to [`Scan::run_scored`]. Has no effect on
+    /// Makes a scan of a text index supply the scores to `Scan::run_scored`. Has no effect on
     /// other scans, or if the scan does not evaluate the query's filter itself.
     #[must_use]
     pub fn with_text_scores(mut self, limit: Option<ScoreLimit>) -> Scan {
