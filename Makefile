@@ -158,7 +158,7 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 # ---- Measurements
 
 # conda-forge's 8.x packages are debug builds, so the baseline is 7.0.
-MONGOD ?= $(shell tests/mongodb 7.0.34)/mongod
+MONGOD ?= $(addsuffix /mongod,$(shell tests/mongodb 7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \

@@ -88,11 +88,8 @@ pub trait ForeignPlanner {
     /// index applies.
     fn plan(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<(Query, bool)>;
 
-    /// Plans a query against `view`, and returns only a description of the plan. The default
-    /// describes a collection scan.
-    fn describe(&self, _view: &ReadView, _query: ForeignQuery<'_>) -> Result<ForeignPlan> {
-        Ok(ForeignPlan::default())
-    }
+    /// Plans a query against `view`, and returns only a description of the plan.
+    fn describe(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<ForeignPlan>;
 }
 
 /// The open sub-queries that stages such as `$lookup` run on other collections.

@@ -2,7 +2,7 @@
 
 use crate::fixture::{ReplicaFixture, block_on, wait_until};
 use parking_lot::Mutex;
-use quire_consensus::{Candidacy, LostCause, ProposalLost, ReplicaOptions, Retention};
+use quire_consensus::{Candidacy, LostCause, Payload, ProposalLost, ReplicaOptions, Retention};
 use quire_log::{LogStore, Timestamp};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -238,4 +238,19 @@ fn large_entry_is_not_committed_inline() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
     bench.commit(&vec![1; 3 << 20]).unwrap();
     assert_eq!(bench.replica.stats().inline_groups, 0);
+}
+
+#[test]
+fn delayable_proposal_commits_even_if_no_other_follows() {
+    let bench = ReplicaFixture::new(ReplicaOptions::default());
+    let propose = |time| {
+        let payload = Payload::from(b"a".to_vec()).delayable();
+        bench.replica.propose(0, Timestamp(time), payload).unwrap().commit()
+    };
+    for times in [vec![2, 3, 4], vec![5], vec![6]] {
+        let tickets: Vec<_> = times.into_iter().map(propose).collect();
+        tickets.into_iter().for_each(|ticket| _ = block_on(ticket).unwrap());
+    }
+    assert_eq!(bench.replica.stats().inline_groups, 0);
+    assert_eq!(bench.logged().len(), 5);
 }

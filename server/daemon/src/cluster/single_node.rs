@@ -26,8 +26,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Creates the single-node replica set, or returns `None` for a standalone or read-only server.
 /// `loopback` is set if the server listens only on loopback.
 ///
-/// The server cannot know its address behind a port mapping or tunnel, so remote clients are told
-/// an address only if the operator configures one.
+/// The server cannot know its address behind a port mapping or tunnel, so it advertises an
+/// address to remote clients only if the operator configures one.
 pub(crate) fn set(
     setting: &SingleNodeMode,
     server_info: &ServerInfo,

@@ -34,7 +34,7 @@ impl Sequencer {
         self.change_catalog_by_contents(deadline, |catalog, _| plan(catalog)).await
     }
 
-    /// Like [`Sequencer::change_catalog_within`], but `plan` also gets a function that tells
+    /// Like [`Sequencer::change_catalog_within`], but `plan` also receives a function that returns
     /// whether a collection will stay empty until the change is applied.
     pub async fn change_catalog_by_contents<T>(
         &self,

@@ -34,7 +34,7 @@ impl State {
         if is_held { Err(self.busy()) } else { Ok(()) }
     }
 
-    /// Returns a rejection that tells the writer to wait and retry. The wakeup cannot be lost,
+    /// Returns a rejection that makes the writer wait and retry. The wakeup cannot be lost,
     /// because unblocking writes takes the same lock.
     pub(super) fn busy(&self) -> BatchRejection {
         BatchRejection::CatalogBusy { generation: self.control.progress().generation }

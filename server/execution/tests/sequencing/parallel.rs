@@ -10,7 +10,7 @@ use quire_execution::{
 use quire_memory::MemoryBudget;
 use quire_query::filter::Filter;
 use quire_query::interruption::{CpuLease, Supervisor, supervised};
-use quire_query::pipeline::{Flow, ForeignQuery, Pipeline, Stopped};
+use quire_query::pipeline::{Flow, ForeignPlan, ForeignQuery, Pipeline, Stopped};
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, PipelineRow, Workspace};
 use std::sync::Arc;
@@ -81,6 +81,10 @@ impl Watch for Request {
 
 impl ForeignPlanner for Request {
     fn plan(&self, _: &ReadView, _: ForeignQuery<'_>) -> Result<(Query, bool)> {
+        Err(CommandError::internal("no other collections"))
+    }
+
+    fn describe(&self, _: &ReadView, _: ForeignQuery<'_>) -> Result<ForeignPlan> {
         Err(CommandError::internal("no other collections"))
     }
 }

@@ -45,7 +45,7 @@ impl DistinctScanRequest {
     }
 }
 
-/// Tells a distinct scan which index entries form a group.
+/// Defines the groups of index entries in a distinct scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DistinctKeys {
     /// The number of leading index fields that the entries of a group share.

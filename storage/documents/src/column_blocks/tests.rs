@@ -7,7 +7,10 @@ use crate::row::Row;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use quire_bson::{DateTime, DocBuf, doc};
-use quire_engine::{Batch, Direction, Durability, Engine, KeyRange, MemoryEngine, Read, Space};
+use quire_engine::{
+    Batch, Direction, Durability, Engine, EngineResult, EntryVisitor, KeyRange, MemoryEngine, Read,
+    Space,
+};
 use quire_keys::KeySpace;
 use quire_log::Timestamp;
 use std::ops::{Bound, ControlFlow};
@@ -44,6 +47,44 @@ fn measurements(values: impl IntoIterator<Item = f64>) -> Entries {
         (key(SERIES, n), row)
     });
     measured.collect()
+}
+
+/// An empty store that must not be scanned backwards.
+struct ForwardOnly;
+
+impl Read for ForwardOnly {
+    fn get_with(&self, _: Space, _: &[u8], _: &mut dyn FnMut(&[u8])) -> EngineResult<bool> {
+        Ok(false)
+    }
+
+    fn get_many(
+        &self,
+        _: Space,
+        _: &[&[u8]],
+        _: &mut dyn FnMut(usize, Option<&[u8]>),
+    ) -> EngineResult<()> {
+        Ok(())
+    }
+
+    fn scan(
+        &self,
+        _: Space,
+        _: KeyRange<'_>,
+        direction: Direction,
+        _: &mut EntryVisitor<'_>,
+    ) -> EngineResult<()> {
+        assert_eq!(direction, Direction::Forward);
+        Ok(())
+    }
+}
+
+#[test]
+fn new_series_is_not_scanned_backwards() {
+    let mut batch = Batch::new();
+    for (key, row) in measurements((0..200).map(f64::from)) {
+        batch.put(ROWS, &key, &row);
+    }
+    assert_eq!(compress_batch(batch, &packed(), &ForwardOnly).unwrap().len(), 1);
 }
 
 /// A write to consecutive keys. `DeleteAll` ends the batch, because collection ids are never

@@ -133,8 +133,8 @@ impl BlockWriter<'_> {
             let together = std::mem::replace(&mut changes, later);
             let last = together.last_key_value().map(|(last, _)| last.to_vec());
             self.done = match next {
-                StoredNext::Containing(key, compress_batch) => {
-                    self.write_into(&compress_batch, &key, &together);
+                StoredNext::Containing(key, block) => {
+                    self.write_into(&block, &key, &together);
                     Some(key)
                 }
                 StoredNext::Single(key) => self.add(&together, Some(key)).map(|()| last)?,
@@ -172,8 +172,8 @@ impl BlockWriter<'_> {
     }
 
     /// Applies changes that fall inside an existing block, and rewrites it.
-    fn write_into(&mut self, compress_batch: &ColumnBlock, key: &[u8], changes: &Changes<'_>) {
-        let mut entries: BTreeMap<&[u8], &[u8]> = compress_batch.iter().collect();
+    fn write_into(&mut self, block: &ColumnBlock, key: &[u8], changes: &Changes<'_>) {
+        let mut entries: BTreeMap<&[u8], &[u8]> = block.iter().collect();
         for (key, value) in changes {
             match value {
                 Some(value) => entries.insert(key, value),
@@ -224,11 +224,21 @@ impl BlockWriter<'_> {
             KeyRange { lower: done.unwrap_or(all.bounds().0), upper: Bound::Excluded(key) };
         let (mut before, mut bytes, mut outcome) = (StoredBefore::default(), 0, Ok(()));
         let space = self.layer.space();
+        // A backward seek in an empty range ignores the lower bound while it steps over the keys of
+        // a recently dropped collection.
+        let mut is_empty = true;
+        self.stored.scan(space, between, Direction::Forward, &mut |_, _| {
+            is_empty = false;
+            ControlFlow::Break(())
+        })?;
+        if is_empty {
+            return Ok(before);
+        }
         self.stored.scan(space, between, Direction::Backward, &mut |key, value| {
             if is_block(value) {
                 match ColumnBlock::decode(value) {
-                    Ok(compress_batch) if compress_batch.len() < SMALL_BLOCK_ENTRIES => {
-                        let entries = compress_batch.iter().rev();
+                    Ok(block) if block.len() < SMALL_BLOCK_ENTRIES => {
+                        let entries = block.iter().rev();
                         before.entries.extend(entries.map(|(k, v)| (k.to_vec(), v.to_vec())));
                         before.keys.push(key.to_vec());
                     }
