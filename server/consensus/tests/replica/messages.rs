@@ -65,17 +65,27 @@ fn responder_thread(answers: &Answers, count: usize) -> String {
     thread
 }
 
+/// Delivers heartbeats until the calling thread answers one. The replica thread answers those that
+/// arrive before it has finished its startup work and gone to sleep.
+fn deliver_until_inline(replica: &Replica, answers: &Answers) {
+    wait_until(|| {
+        deliver(replica, heartbeat(Vec::new()));
+        let responder = responder_thread(answers, 1);
+        answers.0.lock().clear();
+        responder == std::thread::current().name().unwrap_or_default()
+    });
+}
+
 #[test]
 fn idle_member_responds_inline() {
     let (replica, answers) = member(EntryLedger::default());
-    deliver(&replica, heartbeat(Vec::new()));
-    assert_eq!(answers.0.lock().len(), 1, "the response must be sent synchronously");
-    assert_eq!(responder_thread(&answers, 1), std::thread::current().name().unwrap_or_default());
+    deliver_until_inline(&replica, &answers);
 }
 
 #[test]
 fn large_message_runs_on_replica_thread() {
     let (replica, answers) = member(EntryLedger::default());
+    deliver_until_inline(&replica, &answers);
     deliver(&replica, heartbeat(vec![0; 512 << 10]));
     assert_ne!(responder_thread(&answers, 1), std::thread::current().name().unwrap_or_default());
 }
