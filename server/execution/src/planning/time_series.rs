@@ -18,8 +18,8 @@ const KEYS_MIN: u64 = 64;
 /// Maximum number of index keys to count. Larger numbers are estimated.
 const COUNTED_MAX: u64 = 2048;
 
-/// An index that starts with the meta field fetches neighbouring rows. It is kept if it selects at
-/// most one in this many measurements.
+/// An index that starts with the meta field fetches neighbouring rows, and a covering index fetches
+/// none. Such an index is kept if it selects at most one in this many measurements.
 const CLUSTERED_RATIO: u64 = 32;
 /// The same ratio for other indexes, and for queries that need few measurements of each series.
 const SCATTERED_RATIO: u64 = 512;
@@ -95,11 +95,12 @@ impl SeriesQuery<'_> {
         let reads_all = self.request.reduction.is_none();
         if specs().any(|spec| matches!(spec.kind, IndexKind::Sphere | IndexKind::Plane(_)))
             || self.request.wanted.is_some() && (is_sorted || self.sort.is_empty())
-            || reads_all && (is_covered || is_sorted && is_clustered)
+            || reads_all && is_sorted && (is_covered || is_clustered)
         {
             return Ok(true);
         }
-        let ratio = if is_clustered && reads_all { CLUSTERED_RATIO } else { SCATTERED_RATIO };
+        let is_cheap = reads_all && (is_covered || is_clustered);
+        let ratio = if is_cheap { CLUSTERED_RATIO } else { SCATTERED_RATIO };
         let mut left = (statistics.documents()? / ratio).max(KEYS_MIN);
         let mut uncounted = COUNTED_MAX;
         for IndexScan { index, ranges, .. } in scans {

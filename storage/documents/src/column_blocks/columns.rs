@@ -28,8 +28,21 @@ pub(super) fn write(key_bytes: usize, mut entries: Vec<Vec<u8>>, out: &mut Binar
     }
     let Some(first) = entries.first() else { return };
     out.raw(first);
-    if entries.len() > 1 {
-        (0..first.len()).for_each(|offset| write_column(&entries, offset, out));
+    if entries.len() == 1 {
+        return;
+    }
+    // Most columns are constant. Finding them entry by entry lets the compiler vectorise the loop.
+    let mut changed_bits = vec![0; first.len()];
+    for entry in &entries {
+        for (bits, (byte, first)) in changed_bits.iter_mut().zip(entry.iter().zip(first)) {
+            *bits |= byte ^ first;
+        }
+    }
+    for (offset, bits) in changed_bits.into_iter().enumerate() {
+        match bits {
+            0 => out.u8(0),
+            _ => write_column(&entries, offset, out),
+        }
     }
 }
 
@@ -40,10 +53,6 @@ fn write_column(entries: &[Vec<u8>], offset: usize, out: &mut BinaryWriter) {
     let steps: Vec<i8> = pairs.map(step).collect();
     let least = steps.iter().copied().min().unwrap_or(0);
     let most = steps.iter().copied().max().unwrap_or(0);
-    if (least, most) == (0, 0) {
-        out.u8(0);
-        return;
-    }
     let above = |step: i8| step.wrapping_sub(least) as u8;
     let bits = u8::BITS - above(most).leading_zeros();
     out.u8(bits as u8 + 1);

@@ -81,8 +81,7 @@ impl ColumnBlock {
         fields: Option<&FieldTest<'_>>,
     ) -> Result<ColumnBlock, MalformedRecord> {
         let mut input = BinaryReader::new(stored);
-        BlockHeader::read_from(&mut input)?;
-        let (entries, shapes) = (input.len()?, input.count(2)?);
+        let (entries, shapes) = (BlockHeader::read_from(&mut input)?.entries, input.count(2)?);
         if !(1..=ENTRIES_MAX).contains(&entries) || !(1..=entries).contains(&shapes) {
             return Err(MalformedRecord::Number);
         }
@@ -118,10 +117,6 @@ impl ColumnBlock {
         Ok(ColumnBlock { bytes, spans })
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.spans.len()
-    }
-
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = KeyValue<'_>> {
         self.spans.iter().map(|span| self.at(span))
     }
@@ -147,6 +142,7 @@ pub(super) fn first_key(stored: &[u8]) -> Result<&[u8], MalformedRecord> {
 pub(crate) struct BlockHeader<'a> {
     pub(crate) first_key: &'a [u8],
     summary: &'a [u8],
+    pub(super) entries: usize,
 }
 
 impl<'a> BlockHeader<'a> {
@@ -156,7 +152,11 @@ impl<'a> BlockHeader<'a> {
 
     fn read_from(input: &mut BinaryReader<'a>) -> Result<BlockHeader<'a>, MalformedRecord> {
         match input.u8()? {
-            BLOCK_MARKER => Ok(BlockHeader { first_key: input.bytes()?, summary: input.bytes()? }),
+            BLOCK_MARKER => Ok(BlockHeader {
+                first_key: input.bytes()?,
+                summary: input.bytes()?,
+                entries: input.len()?,
+            }),
             other => Err(MalformedRecord::Format(other)),
         }
     }

@@ -233,13 +233,32 @@ fn sensor_data_compresses_tenfold() {
 }
 
 #[test]
+fn series_stays_in_few_values_for_any_batch_size() {
+    let measured = measurements((0..6000).map(f64::from));
+    for batch_size in [1, 3, 20, 100] {
+        let (engine, mut values, mut writes) = (MemoryEngine::new(4), 0, 0);
+        for rows in measured.chunks(batch_size) {
+            let mut batch = Batch::new();
+            rows.iter().for_each(|(key, value)| batch.put(ROWS, key, value));
+            let batch = compress_batch(batch, &packed(), &engine).unwrap();
+            engine.write(&batch, Durability::Unsynced).unwrap();
+            writes += batch.len();
+            values += read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX).len();
+        }
+        let mean = values * batch_size / measured.len();
+        assert!(mean < 50, "{mean} stored values with batches of {batch_size}");
+        assert!(batch_size < 20 || writes < 1000, "{writes} writes with batches of {batch_size}");
+    }
+}
+
+#[test]
 fn projection_decodes_only_needed_fields() {
     let entries = measurements((0..70).map(|n| f64::from(n) / 10.0));
     let borrowed: Vec<(&[u8], &[u8])> =
         entries.iter().map(|(key, value)| (key.as_slice(), value.as_slice())).collect();
     let stored = ColumnBlock::encode(&borrowed);
     let block = ColumnBlock::decode_fields(&stored, Some(&|name| name == b"x")).unwrap();
-    assert_eq!(block.len(), entries.len());
+    assert_eq!(block.iter().count(), entries.len());
     for ((key, value), (n, whole)) in block.iter().zip((0..).zip(&entries)) {
         let expected = DocBuf::from(&doc! {"x": {"y": [f64::from(n) / 10.0]}});
         assert_eq!((key, Row::decode(value).unwrap().doc), (&whole.0[..], expected.as_raw()));

@@ -1,8 +1,14 @@
 //! The write path for column blocks: merges changes into existing blocks and compresses runs of
 //! single entries into new ones.
+//!
+//! A series grows in two steps: a few single entries are packed into a small block, and small blocks
+//! are merged into a large one. A scan therefore visits few values at the end of a series, and each
+//! entry is encoded about three times. A hash of the new keys triggers both steps, so the writer
+//! keeps no state per series.
 
-use super::encoding::{ColumnBlock, first_key};
+use super::encoding::{BlockHeader, ColumnBlock, first_key};
 use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block, partition};
+use crate::codec::MalformedRecord;
 use crate::layers::KeyLayer;
 use quire_engine::{Batch, BatchOperation, Direction, EngineResult, KeyRange, Read, Space};
 use quire_keys::Range;
@@ -11,9 +17,9 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 /// The minimum number of entries in a block.
-const BLOCK_ENTRIES_MIN: usize = 64;
+const BLOCK_ENTRIES_MIN: usize = 8;
 
-/// A column block with fewer entries than this is merged into the next block created after it.
+/// A column block with fewer entries than this is merged with the entries that follow it.
 const SMALL_BLOCK_ENTRIES: usize = 512;
 
 /// The maximum number of entries in a block. A point lookup decodes the whole block.
@@ -31,8 +37,10 @@ const SMALL_WRITE_RATIO: usize = 16;
 /// block expensive to decode.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
 
-/// The writer tries to form a column block once per this many new entries, on average.
-const PROBE_INTERVAL: u32 = 128;
+/// Single entries are packed into a block once per this many new entries, on average.
+const PACK_INTERVAL: u32 = 32;
+/// The same interval for merging small blocks.
+const MERGE_INTERVAL: u32 = 256;
 
 /// New values by key; `None` is a delete.
 type Changes<'b> = BTreeMap<&'b [u8], Option<&'b [u8]>>;
@@ -191,12 +199,16 @@ impl BlockWriter<'_> {
     fn add(&mut self, changes: &Changes<'_>, single: Option<Vec<u8>>) -> EngineResult<()> {
         let put = changes.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
         let put: Vec<KeyValue<'_>> = put.collect();
-        let is_probed =
-            |(key, _): &KeyValue<'_>| crc32c::crc32c(key).is_multiple_of(PROBE_INTERVAL);
-        if (put.len() >= BLOCK_ENTRIES_MIN || put.iter().any(is_probed))
+        let is_due =
+            |interval| put.iter().any(|(key, _)| crc32c::crc32c(key).is_multiple_of(interval));
+        let (fills_block, merges) = (put.len() >= BLOCK_ENTRIES_MIN, is_due(MERGE_INTERVAL));
+        if (fills_block || is_due(PACK_INTERVAL))
             && let Some((first, _)) = changes.first_key_value()
         {
-            let StoredBefore { entries, mut keys } = self.before(first)?;
+            let StoredBefore { entries, mut keys } = match fills_block && !merges {
+                true => StoredBefore::default(),
+                false => self.before(first, merges)?,
+            };
             let before = entries.iter().map(|(key, value)| (key.as_slice(), value.as_slice()));
             let all: Vec<KeyValue<'_>> = before.chain(put.iter().copied()).collect();
             if all.len() >= BLOCK_ENTRIES_MIN {
@@ -215,9 +227,9 @@ impl BlockWriter<'_> {
         Ok(())
     }
 
-    /// Collects the run of uncompressed entries just before `key`. If a small column block precedes
-    /// that run, its entries are included too.
-    fn before(&self, key: &[u8]) -> EngineResult<StoredBefore> {
+    /// Collects the run of uncompressed entries just before `key`. If `merges` is set, the run
+    /// continues through small blocks.
+    fn before(&self, key: &[u8], merges: bool) -> EngineResult<StoredBefore> {
         let all = &self.partition;
         let done = self.done.as_deref().map(Bound::Excluded);
         let between =
@@ -235,25 +247,26 @@ impl BlockWriter<'_> {
             return Ok(before);
         }
         self.stored.scan(space, between, Direction::Backward, &mut |key, value| {
-            if is_block(value) {
-                match ColumnBlock::decode(value) {
-                    Ok(block) if block.len() < SMALL_BLOCK_ENTRIES => {
-                        let entries = block.iter().rev();
-                        before.entries.extend(entries.map(|(k, v)| (k.to_vec(), v.to_vec())));
-                        before.keys.push(key.to_vec());
+            let mut collect = |(key, value): KeyValue<'_>| {
+                bytes += key.len() + value.len();
+                before.entries.push((key.to_vec(), value.to_vec()));
+            };
+            match is_block(value) {
+                false if is_short(&(key, value)) => collect((key, value)),
+                true if merges => match decode_if_small(value) {
+                    Ok(Some(block)) => block.iter().rev().for_each(collect),
+                    other => {
+                        outcome = other.map(drop).map_err(|why| corrupt_block(key, why));
+                        return ControlFlow::Break(());
                     }
-                    Ok(_) => {}
-                    Err(why) => outcome = Err(corrupt_block(key, why)),
-                }
-                return ControlFlow::Break(());
+                },
+                _ => return ControlFlow::Break(()),
             }
-            bytes += key.len() + value.len();
-            if !is_short(&(key, value)) || bytes > BYTES_MAX || before.keys.len() >= ENTRIES_MAX {
-                return ControlFlow::Break(());
-            }
-            before.entries.push((key.to_vec(), value.to_vec()));
             before.keys.push(key.to_vec());
-            ControlFlow::Continue(())
+            match bytes > BYTES_MAX || before.entries.len() >= 2 * ENTRIES_MAX {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
         })?;
         before.entries.reverse();
         outcome.map(|()| before)
@@ -277,6 +290,11 @@ impl BlockWriter<'_> {
         }
         written.iter().for_each(|(key, value)| self.out.put(space, key, value));
     }
+}
+
+fn decode_if_small(stored: &[u8]) -> Result<Option<ColumnBlock>, MalformedRecord> {
+    let is_small = BlockHeader::read(stored)?.entries < SMALL_BLOCK_ENTRIES;
+    is_small.then(|| ColumnBlock::decode(stored)).transpose()
 }
 
 fn is_short((key, value): &KeyValue<'_>) -> bool {
