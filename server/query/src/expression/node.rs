@@ -75,6 +75,12 @@ impl<'a> EvaluationScope<'a> {
         Ok(value)
     }
 
+    /// Reverses [`EvaluationScope::hold_bytes`] for a value that is dropped early.
+    #[inline]
+    pub(super) fn release_bytes(&mut self, bytes: usize) {
+        self.held_bytes = self.held_bytes.saturating_sub(bytes);
+    }
+
     /// Evaluates `node` with additional local variables, given in the order in which the parser
     /// declared them.
     #[inline]

@@ -240,7 +240,10 @@ impl BorrowingOperator for Reduce {
         })?;
         let mut value = self.initial.datum(scope)?;
         for (at, item) in items.enumerate() {
+            let bytes = value.own_bytes();
+            scope.hold_bytes(bytes)?;
             value = self.step.evaluate(scope, [item, value], at)?;
+            scope.release_bytes(bytes);
         }
         Ok(value)
     }

@@ -378,3 +378,17 @@ fn let_enforces_nesting_limit() {
     let error = evaluate(whole, doc! { "n": 1 }).unwrap_err();
     assert_eq!(error.code().number(), 15, "{error:?}");
 }
+
+#[test]
+fn reduce_counts_its_current_value_towards_memory_limit() {
+    let document = doc! { "s": "x".repeat(1 << 20) };
+    let large = bson!({ "$map": { "input": { "$range": [0, 50] }, "in": "$s" } });
+    let reduce = |steps: i32, step: Bson| {
+        let input = bson!({ "$range": [0, steps] });
+        bson!({ "$reduce": { "input": input, "initialValue": large.clone(), "in": step } })
+    };
+    let repeated = reduce(10, large.clone());
+    assert!(evaluate(bson!({ "$size": repeated }), document.clone()).is_ok());
+    let nested = (0..10).fold(bson!(1), |step, _| reduce(1, step));
+    assert_eq!(failure(nested, document).code().number(), 146);
+}
