@@ -133,6 +133,12 @@ impl Submitted {
         Submitted { state: Pending::Queued(ticket) }
     }
 
+    /// Returns whether the proposing thread must commit the proposal. No other proposal commits
+    /// until it does.
+    pub fn is_inline(&self) -> bool {
+        matches!(self.state, Pending::Inline(..))
+    }
+
     /// Returns a handle for awaiting the outcome. If Raft was idle at submission, first commits the
     /// proposal on the calling thread.
     pub fn commit(mut self) -> Ticket {

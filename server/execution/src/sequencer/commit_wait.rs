@@ -53,6 +53,11 @@ pub(super) enum ProposalStatus {
 }
 
 impl Sequenced {
+    /// Returns whether all later commits wait until this batch is awaited or dropped.
+    pub fn blocks_commits(&self) -> bool {
+        matches!(&self.status, ProposalStatus::Submitted(submitted) if submitted.is_inline())
+    }
+
     /// Waits until the accepted changes are readable. Returns `None` if the caller must retry:
     /// every change conflicted with a write that then failed to commit.
     pub async fn committed(mut self, sequencer: &Sequencer) -> Result<Option<Vec<ChangeVerdict>>> {

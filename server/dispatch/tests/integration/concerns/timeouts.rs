@@ -23,13 +23,12 @@ pub(super) fn stall(rig: &Rig) -> Sequenced {
         let change = RowChange::Insert { doc, partial: Vec::new() };
         let stalled =
             sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
-        // A concurrent internal write may have caused the stalled write to commit. In that case,
-        // try again.
-        let horizon = sequencer.proposed_position();
-        std::thread::sleep(Duration::from_millis(10));
-        if !sequencer.has_passed(horizon) {
+        if stalled.blocks_commits() {
             return stalled;
         }
+        // The replica was busy or recently slow, so its own thread commits the write.
+        settle(rig, stalled);
+        std::thread::sleep(Duration::from_millis(10));
     }
     panic!("failed to stall commits");
 }
