@@ -13,6 +13,7 @@ pub mod accumulator;
 mod arguments;
 mod arithmetic;
 mod array;
+mod array_cache;
 mod bitwise;
 mod boolean;
 mod comparison;

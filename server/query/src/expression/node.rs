@@ -3,6 +3,7 @@
 //! Operators that navigate or build arrays and objects work on a [`Datum`], which borrows. The
 //! others take and return an owned [`Value`]. A value is converted only where the two kinds meet.
 
+use super::array_cache::ArrayCache;
 use super::container::{ComputedArray, ComputedObject};
 use super::datum::Datum;
 use super::environment::Env;
@@ -23,11 +24,12 @@ pub(crate) struct EvaluationScope<'a> {
     slots: Vec<Datum<'a>>,
     /// Total size of the intermediate values currently held.
     held_bytes: usize,
+    arrays: ArrayCache<'a>,
 }
 
 impl<'a> EvaluationScope<'a> {
     pub(crate) fn new(env: Env<'a>) -> EvaluationScope<'a> {
-        EvaluationScope { env, slots: Vec::new(), held_bytes: 0 }
+        EvaluationScope { env, slots: Vec::new(), held_bytes: 0, arrays: ArrayCache::default() }
     }
 
     pub(crate) fn env(&self) -> Env<'a> {
@@ -40,7 +42,7 @@ impl<'a> EvaluationScope<'a> {
 
     pub(crate) fn with_variables(env: Env<'a>, variables: &'a [Value]) -> EvaluationScope<'a> {
         let slots = variables.iter().map(|value| Datum::of(value.as_ref())).collect();
-        EvaluationScope { env, slots, held_bytes: 0 }
+        EvaluationScope { env, slots, held_bytes: 0, arrays: ArrayCache::default() }
     }
 
     /// Counts an intermediate value against the memory limit until the current operator finishes.
@@ -112,9 +114,21 @@ pub(crate) trait BorrowingOperator: std::fmt::Debug + Send + Sync {
 pub(crate) struct Operands<'s, 'a> {
     pub(super) all: &'s [Datum<'a>],
     pub(super) order: &'s ValueOrder,
+    /// The first operand's entry in the [`ArrayCache`].
+    listed: Option<&'s Datum<'a>>,
 }
 
 impl<'s, 'a> Operands<'s, 'a> {
+    /// Like [`Operands::first`], for an operator that accesses its first operand by position.
+    #[inline]
+    pub(super) fn indexable<const N: usize>(self) -> [&'s Datum<'a>; N] {
+        let mut operands = self.first::<N>();
+        if let Some((array, listed)) = operands.first_mut().zip(self.listed) {
+            *array = listed;
+        }
+        operands
+    }
+
     /// Returns the first operands. Any that the operator was not given are missing.
     #[inline]
     pub(super) fn first<const N: usize>(self) -> [&'s Datum<'a>; N] {
@@ -311,7 +325,10 @@ fn call<'a>(
     for operand in operands {
         all.push(scope.operand(operand)?);
     }
-    function(Operands { all: &all, order })
+    // Every loop binds a variable.
+    let first = all.first().filter(|_| !scope.slots.is_empty());
+    let listed = first.and_then(|first| scope.arrays.listed(first));
+    function(Operands { all: &all, order, listed: listed.as_ref() })
 }
 
 fn evaluate_array<'a>(

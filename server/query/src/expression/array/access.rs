@@ -35,7 +35,7 @@ fn is_array<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
 }
 
 fn end_of<'a>(operands: Operands<'_, 'a>, message: &str, index: i32) -> Result<Datum<'a>> {
-    let [array] = operands.first();
+    let [array] = operands.indexable();
     if array.is_nullish() {
         return Ok(Datum::NULL);
     }
@@ -43,7 +43,7 @@ fn end_of<'a>(operands: Operands<'_, 'a>, message: &str, index: i32) -> Result<D
 }
 
 fn element_at<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
-    let [array, index] = operands.first();
+    let [array, index] = operands.indexable();
     if array.is_nullish() || index.is_nullish() {
         return Ok(Datum::NULL);
     }
@@ -130,7 +130,7 @@ pub(crate) fn index_operand(value: &Value, name: &str, which: &str) -> Result<us
 }
 
 fn size<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
-    let [array] = operands.first();
+    let [array] = operands.indexable();
     let items = items(array, 17124, "The argument to $size must be an array, but was of type:")?;
     Ok(Datum::int(items.count()))
 }
@@ -138,7 +138,7 @@ fn size<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
 fn slice<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
     // A null third operand makes `$slice` return null, but only after the first two operands are
     // validated.
-    let [array, second] = operands.first();
+    let [array, second] = operands.indexable();
     if array.is_nullish() || second.is_nullish() {
         return Ok(Datum::NULL);
     }

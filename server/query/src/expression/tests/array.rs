@@ -392,3 +392,20 @@ fn reduce_counts_its_current_value_towards_memory_limit() {
     let nested = (0..10).fold(bson!(1), |step, _| reduce(1, step));
     assert_eq!(failure(nested, document).code().number(), 146);
 }
+
+/// Takes minutes if each access scans the array.
+#[test]
+fn loop_accesses_large_arrays_by_position() {
+    let ascending: Vec<i32> = (0..100_000).collect();
+    let descending: Vec<i32> = (0..100_000).rev().collect();
+    let terms = bson!([
+        { "$arrayElemAt": ["$a", "$$this"] },
+        { "$first": { "$slice": ["$b", "$$this", 1] } },
+        { "$size": "$b" },
+        { "$last": "$a" }
+    ]);
+    let is_right = bson!({ "$eq": [{ "$add": terms }, 299_998] });
+    let count = bson!({ "$size": { "$filter": { "input": "$a", "cond": is_right } } });
+    let found = evaluate(count, doc! { "a": ascending, "b": descending }).unwrap();
+    assert_eq!(found, Some(Bson::Int32(100_000)));
+}
