@@ -90,6 +90,12 @@ impl ProjectionRun<'_> {
             _ if self.kind == ProjectionKind::Exclusion => {
                 out.append_element(element);
             }
+            // The subdocument of computed fields takes the position of the scalar it replaces.
+            _ if fields.computes => {
+                out.append_with(element.key(), |out| {
+                    outcome = self.added_fields(fields, RawDoc::EMPTY, out);
+                });
+            }
             _ => {}
         }
         outcome
@@ -151,7 +157,7 @@ impl ProjectionRun<'_> {
                         });
                     }
                 }
-                Node::Nested(below) if below.computes && !is_container(doc.get(name)) => {
+                Node::Nested(below) if below.computes && doc.get(name).is_none() => {
                     let mut outcome = Ok(());
                     out.append_with(name, |out| {
                         outcome = self.added_fields(below, RawDoc::EMPTY, out);
@@ -176,10 +182,6 @@ fn item_at(array: RawDoc<'_>, position: Option<usize>) -> Result<RawElement<'_>>
     array
         .nth(position)
         .ok_or_else(|| CommandError::location(51247, "positional operator '.$' element mismatch"))
-}
-
-fn is_container(value: Option<RawValue<'_>>) -> bool {
-    matches!(value, Some(RawValue::Document(_) | RawValue::Array(_)))
 }
 
 fn append_slice(slice: ArraySlice, element: RawElement<'_>, out: &mut DocBuilder) {

@@ -369,3 +369,10 @@ fn dotted_and_nested_forms_merge() {
         assert_eq!(parse_error(spec.clone(), None, ProjectionMode::Find).0, code, "{spec}");
     }
 }
+
+#[test]
+fn computed_subdocument_keeps_position_of_replaced_scalar() {
+    let found = find(doc! { "c": "$b", "a.x": "$b", "b": 1 }, doc! { "_id": 1, "a": 5, "b": 2 });
+    assert_eq!(found, doc! { "_id": 1, "a": { "x": 2 }, "b": 2, "c": 2 });
+    assert_eq!(found.keys().map(String::as_str).collect::<Vec<_>>(), ["_id", "a", "b", "c"]);
+}
