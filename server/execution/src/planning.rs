@@ -131,6 +131,9 @@ impl UsableIndexes {
 /// Binds a filter to the collection's indexes: `$text` uses the text index's language rules, and
 /// `$geoNear` without `key` uses the only geospatial index.
 pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Filter>> {
+    if collection.time_series().is_some() {
+        filter.reject_near_operator()?;
+    }
     if filter.needs_geo_field() {
         return Ok(Arc::new(filter.near_in(only_geo_field(collection)?)));
     }

@@ -24,6 +24,8 @@ pub(crate) struct NearCondition {
     deferred_point: Option<Arc<PointInVariables>>,
     /// The operators as the client wrote them.
     raw_operators: DocBuf,
+    /// True for a `$geoNear` stage, and false for a query operator.
+    pub(super) is_stage: bool,
 }
 
 /// A `$geoNear` centre point computed from an outer pipeline's variables.
@@ -74,7 +76,13 @@ const OPERATORS: [&str; 3] = ["$geoNear", "$near", "$nearSphere"];
 impl NearCondition {
     pub(crate) fn new(path: Option<&str>, query: NearQuery, raw_operators: RawDoc<'_>) -> Self {
         let path = path.map(FieldPath::new);
-        NearCondition { path, query, deferred_point: None, raw_operators: raw_operators.into() }
+        NearCondition {
+            path,
+            query,
+            deferred_point: None,
+            raw_operators: raw_operators.into(),
+            is_stage: false,
+        }
     }
 
     pub(crate) fn with_deferred_point(self, point: PointInVariables) -> Self {
@@ -160,7 +168,7 @@ fn not_first(operators: RawDoc<'_>) -> CommandError {
     CommandError::bad_value(format!("near must be first in: {}", render::document(operators)))
 }
 
-fn not_here() -> CommandError {
+pub(super) fn not_here() -> CommandError {
     CommandError::location(
         5_626_500,
         "$geoNear, $near, and $nearSphere are not allowed in this context, as these operators require \

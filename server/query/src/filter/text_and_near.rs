@@ -58,10 +58,19 @@ impl Filter {
     /// Parses `query` and adds a proximity condition, for `$geoNear`.
     pub(crate) fn nearest(
         query: RawDoc<'_>,
-        near: NearCondition,
+        mut near: NearCondition,
         constants: &Arc<Constants>,
     ) -> Result<Filter> {
+        near.is_stage = true;
         Filter::parse(query, constants)?.and_also(FilterNode::Near(Box::new(near)))
+    }
+
+    /// Fails if the filter has a proximity condition that is not from a `$geoNear` stage.
+    pub fn reject_near_operator(&self) -> Result<()> {
+        match near_in(self.root()) {
+            Some(condition) if !condition.is_stage => Err(near::not_here()),
+            _ => Ok(()),
+        }
     }
 
     pub fn is_near(&self) -> bool {

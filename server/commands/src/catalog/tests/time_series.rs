@@ -264,6 +264,15 @@ fn meta_field_order_is_normalised() {
 }
 
 #[test]
+fn near_operator_is_rejected() {
+    let rig = rig();
+    let near = doc! {"of": {"$near": [0, 0]}};
+    for command in [doc! {"find": "s", "filter": &near}, doc! {"count": "s", "query": &near}] {
+        assert_eq!(rig.rejected("db", command).0, 5_626_500);
+    }
+}
+
+#[test]
 fn geo_near_works_without_index() {
     let rig = rig();
     let documents = [4, 9, 3].map(|x| doc! {"at": at(0), "where": [x, 0]});
