@@ -6,10 +6,11 @@ use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
+use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::doc;
 use quire_tests::{Random, TestFailure, TestResult};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const CLIENTS: u64 = 8;
 const INTERVALS: usize = 10;
@@ -75,10 +76,16 @@ fn sustain(
         }
     };
     let mut rates = [0.0; INTERVALS];
+    let mut cpu = vec![usage(server.process_id())?.cpu];
     std::thread::scope(|scope| {
         let run_client = &run_client;
         let clients: Vec<_> =
             (0..CLIENTS).map(|seed| scope.spawn(move || run_client(seed))).collect();
+        for at in 1..=INTERVALS {
+            let end = Duration::from_secs_f64(interval * at as f64);
+            std::thread::sleep(end.saturating_sub(started.elapsed()));
+            cpu.push(usage(server.process_id())?.cpu);
+        }
         clients.into_iter().try_for_each(|client| {
             let steps = client.join().map_err(|_| TestFailure::new("a client panicked"))??;
             rates.iter_mut().zip(steps).for_each(|(rate, count)| *rate += count / interval);
@@ -86,5 +93,10 @@ fn sustain(
         })
     })?;
     let value = |(at, rate)| MeasuredValue::new(format!("interval {at}"), rate, "per second");
-    Ok((1..).zip(rates).map(value).collect())
+    // CPU time depends less on other processes than the rate does.
+    let cost = |(at, rate): (usize, f64)| {
+        let micros = (cpu[at] - cpu[at - 1]).as_secs_f64() * 1e6 / (rate * interval);
+        MeasuredValue::new(format!("interval {at}: CPU time"), micros, "us")
+    };
+    Ok((1..).zip(rates).map(value).chain((1..).zip(rates).map(cost)).collect())
 }
