@@ -26,7 +26,6 @@ STEPS_PER_FETCH = 4
 
 # The generated queries, by number, on which Quire is known to work more than that.
 KNOWN_GAPS = {
-    274: "an index whose first field has only a negation is not considered",
     394: "a sort with a limit follows an index even if the filter matches almost nothing",
 }
 

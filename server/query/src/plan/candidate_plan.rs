@@ -298,7 +298,7 @@ fn merged(
     scans.collect()
 }
 
-fn ranges_in(index: &IndexDescription, scan: &ScanBounds) -> Vec<Range> {
+pub(super) fn ranges_in(index: &IndexDescription, scan: &ScanBounds) -> Vec<Range> {
     ranges::of_fields(index.spec.fields.iter().map(|field| field.order).zip(&scan.bounds))
 }
 

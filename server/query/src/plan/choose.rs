@@ -172,9 +172,11 @@ impl<'q> PlannerInput<'q> {
                 IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_)
                     if self.may_help(conditions, index) =>
                 {
-                    let scan = scan::of_index(conditions, index);
-                    let plan = |scan| self.through_index(at, Cow::Borrowed(index), scan);
-                    plans.extend(scan.and_then(plan));
+                    let Some(mut scan) = scan::of_index(conditions, index) else { continue };
+                    if let Some(numbers) = self.numbers {
+                        scan.has_range |= cost::is_selective_negation(at, index, &scan, numbers)?;
+                    }
+                    plans.extend(self.through_index(at, Cow::Borrowed(index), scan));
                 }
                 IndexKind::Wildcard(scope) => {
                     for (index, scan) in wildcard::scans(conditions, index, scope) {

@@ -12,7 +12,9 @@
 mod trial;
 
 use super::QueryPlan;
-use super::candidate_plan::{CandidatePlan, PlanRank};
+use super::candidate_plan::{CandidatePlan, PlanRank, ranges_in};
+use super::description::IndexDescription;
+use super::scan::ScanBounds;
 use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 use quire_keys::Range;
@@ -76,6 +78,27 @@ struct Contender<'w> {
     is_at_end: bool,
     /// Estimated number of keys scanned before the query finishes.
     cost: u64,
+}
+
+/// The fixed rules ignore a negation on an index's first field, because most documents usually
+/// match it. Returns whether this one is worth a scan, as `{state: {$ne: "done"}}` often is.
+pub(super) fn is_selective_negation(
+    at: usize,
+    index: &IndexDescription,
+    scan: &ScanBounds,
+    statistics: &dyn IndexStatistics,
+) -> Result<bool> {
+    let Some((first, rest)) = scan.bounds.split_first() else { return Ok(false) };
+    if scan.equal_fields > 0 || scan.has_range || first.is_all() {
+        return Ok(false);
+    }
+    if rest.iter().any(|bounds| !bounds.is_all()) {
+        // The other fields reject entries before their documents are fetched.
+        return Ok(true);
+    }
+    let (ranges, most) = (ranges_in(index, scan), statistics.documents()? / KEYS_FOR_DOCUMENT);
+    let counted = statistics.count(Some(at), &ranges, FEW)?;
+    Ok(counted < most && (counted < FEW || statistics.estimate(Some(at), &ranges)? < most))
 }
 
 /// Returns the best candidate. `wanted` is the query's limit, if any.

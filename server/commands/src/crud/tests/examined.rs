@@ -250,3 +250,16 @@ fn sample_is_uniform_in_clustered_collection() {
     check_samples(&rig);
     check_sample_work(&rig);
 }
+
+#[test]
+fn negation_uses_an_index_only_if_it_is_selective() {
+    let rig = Rig::new();
+    let state = |n| if n % 200 == 0 { "open" } else { "done" };
+    insert(&rig, (0..DOCUMENTS).map(|n| doc! {"_id": n, "state": state(n)}).collect());
+    index(&rig, doc! {"state": 1});
+    let find =
+        |state: Document| doc! {"find": "c", "filter": {"state": state}, "batchSize": 10_000};
+    check(&rig, &find(doc! {"$ne": "done"}), 20, 10);
+    check(&rig, &find(doc! {"$nin": ["done", "failed"]}), 20, 10);
+    check(&rig, &find(doc! {"$ne": "open"}), 0, DOCUMENTS);
+}
