@@ -8,6 +8,7 @@
 //! warning.
 
 mod audit;
+mod backup;
 mod cluster_auth;
 mod environment;
 mod error;
@@ -31,6 +32,7 @@ mod tls;
 mod tools;
 
 pub use audit::{AuditDestination, AuditSettings};
+pub use backup::{BackupLocation, BackupSettings};
 pub use cluster_auth::ClusterAuth;
 pub use error::InvalidConfig;
 pub use first_start::{FirstStart, FirstUser};
@@ -48,7 +50,7 @@ pub use table::{LOG_COMPONENTS, SETTINGS};
 pub use test_server::TestServer;
 pub use text::{help, markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
-pub use tools::{MatrixSetting, ReplayDestination, Tool};
+pub use tools::{BackupAction, MatrixSetting, ReplayDestination, RestoreSetting, Tool};
 
 /// A JSON value, as reported by `getCmdLineOpts`.
 pub use serde_json::Value as Tree;

@@ -8,6 +8,7 @@ use config::{Config, Map, Value, ValueKind};
 
 use crate::Tree;
 use crate::audit::AuditSettings;
+use crate::backup::BackupSettings;
 use crate::cluster_auth::ClusterAuth;
 use crate::error::InvalidConfig;
 use crate::fields::SettingFields;
@@ -30,6 +31,7 @@ pub struct Settings {
     pub profiling: ProfilingSettings,
     pub security: Security,
     pub audit: Option<AuditSettings>,
+    pub backup: Option<BackupSettings>,
     pub first_start: FirstStart,
     /// The MongoDB version to emulate. The server validates it.
     pub emulate_version: String,
@@ -268,6 +270,7 @@ impl Settings {
             security: security(&all, first_start.user.is_some())?,
             first_start: FirstStart { scripts: all.path(INIT_SCRIPTS)?, ..first_start },
             audit: AuditSettings::read(&all)?,
+            backup: BackupSettings::read(&all, &parsed)?,
             emulate_version: all.text("compatibility.emulateVersion")?,
             recording: recording(&all)?,
             single_node: single_node(&all, replica_set.is_some())?,

@@ -461,6 +461,30 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("recording.sizeMB", POSITIVE, "Maximum size of a recording, in MB.")
         .flags(&[takes("recordSizeMB")])
         .default("1024"),
+    // ---- backup
+    Setting::new(
+        "backup.url",
+        Text,
+        "Back up continuously to this directory or to s3://bucket/prefix.",
+    )
+    .flags(&[takes("backupUrl")]),
+    Setting::new("backup.keyFile", Path, "Encrypt the backup with the key in this file.")
+        .flags(&[takes("backupKeyFile")]),
+    Setting::new(
+        "backup.keepDays",
+        Float { min: 0.0001, max: 100_000.0 },
+        "Number of days for which every point in time stays restorable.",
+    )
+    .flags(&[takes("backupKeepDays")])
+    .default("7"),
+    Setting::new(
+        "backup.holdLogGB",
+        Float { min: 0.0, max: 10_000.0 },
+        "Maximum size of the log that is retained while the backup destination is unavailable, in \
+         GB. Also limited to a third of the free disk space.",
+    )
+    .flags(&[takes("backupHoldLogGB")])
+    .default("10"),
     // ---- systemLog
     Setting::new("systemLog.verbosity", Verbosity, "Log verbosity; -v to -vvvvv.")
         .flags(&[FlagSpelling { name: "verbose", value_source: FlagValue::Optional("v") }])

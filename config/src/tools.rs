@@ -1,19 +1,47 @@
-//! Argument parsing for the subcommands that work with request recordings: `quired replay`, `quired
-//! lint` and `quired matrix`.
+//! Argument parsing for the subcommands, which work with backups and request recordings.
 
 use std::path::PathBuf;
 
+use crate::backup::BackupLocation;
 use crate::error::InvalidConfig;
 use crate::launch::Launch;
 use crate::replica_set::SeedAddress;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BackupAction {
+    Restore(RestoreSetting),
+    List,
+    /// `directory` receives the temporary restores.
+    Verify {
+        directory: Option<PathBuf>,
+    },
+    Rekey {
+        new_key_file: PathBuf,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RestoreSetting {
+    pub db_path: PathBuf,
+    /// The time to restore to, unparsed. By default, the latest.
+    pub to: Option<String>,
+    pub prints_hash: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tool {
+    Backup(BackupLocation, BackupAction),
     /// Replays recorded requests against a server and reports the replies that differ.
-    Replay { recordings: Vec<PathBuf>, against: ReplayDestination },
+    Replay {
+        recordings: Vec<PathBuf>,
+        against: ReplayDestination,
+    },
     /// Reports the recorded requests that other MongoDB versions (by default, all) answer
     /// differently.
-    Lint { recordings: Vec<PathBuf>, versions: Vec<String> },
+    Lint {
+        recordings: Vec<PathBuf>,
+        versions: Vec<String>,
+    },
     /// Runs a test suite against each emulated version and reports the requests whose replies
     /// differ.
     Matrix(MatrixSetting),
@@ -43,23 +71,59 @@ pub struct MatrixSetting {
 }
 
 /// The subcommands' usage lines, for `--help`.
-pub(crate) const USAGE: &str = "       quired replay RECORDING... [--against host:port | --emulateVersion arg]\n\
+pub(crate) const USAGE: &str = "       quired restore URL --dbpath DIR [--to TIME] [--backupKeyFile FILE] [--stateHash]\n\
+     \x20      quired backup list URL [--backupKeyFile FILE]\n\
+     \x20      quired backup verify URL [--backupKeyFile FILE] [--tempDir DIR]\n\
+     \x20      quired backup rekey URL --backupKeyFile FILE --newKeyFile FILE\n\
+     \x20      quired replay RECORDING... [--against host:port | --emulateVersion arg]\n\
      \x20      quired lint RECORDING... [--versions 7.0,9.0]\n\
      \x20      quired matrix [--versions 8.0,9.0] [--atOnce | --port arg] [--record arg] -- npm test\n";
+
+const BACKUP_KEY: &str = "backupKeyFile";
 
 /// Parses the arguments as a subcommand. Returns `None` if they do not start with one.
 pub(crate) fn read(args: &[String]) -> Result<Option<Launch>, InvalidConfig> {
     let Some((name, args)) = args.split_first() else { return Ok(None) };
     let read = match name.as_str() {
+        "restore" => restore,
+        "backup" => backup,
         "replay" => replay,
         "lint" => lint,
         "matrix" => matrix,
         _ => return Ok(None),
     };
-    if args.first().is_some_and(|word| word == "--help" || word == "-h") {
+    if args.iter().take_while(|word| *word != "--").any(|word| word == "--help" || word == "-h") {
         return Ok(Some(Launch::Help));
     }
     read(args).map(|tool| Some(Launch::Tool(tool)))
+}
+
+fn restore(args: &[String]) -> Result<Tool, InvalidConfig> {
+    let mut parsed = ToolArguments::read(args, &["dbpath", "to", BACKUP_KEY], &["stateHash"])?;
+    let (location, db_path) = (parsed.backup_location()?, parsed.required_path("dbpath")?);
+    let (to, prints_hash) = (parsed.take("to"), parsed.take("stateHash").is_some());
+    Ok(Tool::Backup(location, BackupAction::Restore(RestoreSetting { db_path, to, prints_hash })))
+}
+
+fn backup(args: &[String]) -> Result<Tool, InvalidConfig> {
+    let read = |flags| ToolArguments::read(args.get(1..).unwrap_or_default(), flags, &[]);
+    let (action, mut parsed) = match args.first().map(String::as_str) {
+        Some("list") => (BackupAction::List, read(&[BACKUP_KEY])?),
+        Some("verify") => {
+            let mut parsed = read(&[BACKUP_KEY, "tempDir"])?;
+            (BackupAction::Verify { directory: parsed.take("tempDir").map(PathBuf::from) }, parsed)
+        }
+        Some("rekey") => {
+            let mut parsed = read(&[BACKUP_KEY, "newKeyFile"])?;
+            (BackupAction::Rekey { new_key_file: parsed.required_path("newKeyFile")? }, parsed)
+        }
+        _ => {
+            return Err(InvalidConfig::command_line(
+                "expected list, verify or rekey after 'backup'",
+            ));
+        }
+    };
+    Ok(Tool::Backup(parsed.backup_location()?, action))
 }
 
 fn replay(args: &[String]) -> Result<Tool, InvalidConfig> {
@@ -169,6 +233,21 @@ impl ToolArguments {
     fn take(&mut self, name: &str) -> Option<String> {
         let position = self.flags.iter().position(|(own, _)| *own == name)?;
         Some(self.flags.swap_remove(position).1)
+    }
+
+    fn required_path(&mut self, name: &str) -> Result<PathBuf, InvalidConfig> {
+        let missing = || InvalidConfig::command_line(format!("the option '--{name}' is required"));
+        self.take(name).filter(|path| !path.is_empty()).map(PathBuf::from).ok_or_else(missing)
+    }
+
+    fn backup_location(&mut self) -> Result<BackupLocation, InvalidConfig> {
+        let key_file = self.take(BACKUP_KEY).map(PathBuf::from);
+        match (&self.positional[..], &self.command[..]) {
+            ([url], []) => BackupLocation::new(url.clone(), key_file),
+            _ => Err(InvalidConfig::command_line(
+                "expected one backup URL: a directory or s3://bucket/prefix",
+            )),
+        }
     }
 
     fn versions(&mut self) -> Vec<String> {
@@ -282,6 +361,11 @@ mod tests {
             ("lint a --versions 1 --versions 2", "more than once"),
             ("replay a --against b --emulateVersion 9.0", "conflicts"),
             ("replay a --against db:", "expected a port"),
+            ("restore a", "'--dbpath' is required"),
+            ("restore --dbpath a", "expected one backup URL"),
+            ("backup a", "expected list, verify or rekey"),
+            ("backup list s3://id:secret@bucket", "without credentials"),
+            ("backup rekey a", "'--newKeyFile' is required"),
             ("matrix", "missing test command"),
             ("matrix npm test", "put the test command after --"),
             ("matrix --atOnce --port 1 -- a", "conflicts"),

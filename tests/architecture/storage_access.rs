@@ -25,6 +25,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
         ],
         &[
             "access_control/stored.rs",
+            "backup/quire_recover.rs",
             "catalog/coll_mod/index.rs",
             "crud/find/by_id.rs",
             "crud/restored_buckets/records.rs",

@@ -6,6 +6,7 @@
 pub mod access_control;
 pub mod administration;
 mod apply_ops;
+mod backup;
 pub mod catalog;
 pub mod crud;
 mod current_op;
@@ -28,6 +29,7 @@ pub const FAMILIES: &[&[&Command]] = &[
     administration::COMMANDS,
     administration::SEARCH_COMMANDS,
     &[&apply_ops::COMMAND],
+    backup::COMMANDS,
     catalog::COMMANDS,
     crud::COMMANDS,
     diagnostics::COMMANDS,

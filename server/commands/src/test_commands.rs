@@ -15,6 +15,7 @@ mod quire_fork;
 mod quire_restore;
 mod quire_seed;
 mod quire_snapshot;
+mod quire_state_hash;
 mod session_cache;
 mod sleep;
 #[cfg(test)]
@@ -46,6 +47,7 @@ pub const COMMANDS: &[&Command] = &[
     &quire_seed::COMMAND,
     &quire_snapshot::DROP,
     &quire_snapshot::SAVE,
+    &quire_state_hash::COMMAND,
     &session_cache::REAP,
     &session_cache::REFRESH,
     &sleep::COMMAND,

@@ -436,6 +436,10 @@ impl Core {
         self.raw.report_snapshot(node, SnapshotStatus::Finish);
     }
 
+    pub(crate) fn applied_index(&self) -> LogIndex {
+        LogIndex(self.raw.raft.raft_log.applied)
+    }
+
     /// Returns the pending work, if any. The caller must execute it and pass it to [`Core::synced`]
     /// before using the core again.
     pub(crate) fn work(&mut self) -> Option<CoreWork> {

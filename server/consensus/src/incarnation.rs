@@ -16,7 +16,8 @@ const ELECTIONS_MISSED_MAX: u64 = 1 << 20;
 /// Upper bound on forced reconfigurations, chosen so that terms stay far from overflow.
 const INCARNATIONS_MAX: u64 = 1 << 32;
 
-pub(crate) fn incarnation_of(term: Term) -> u64 {
+/// Returns the number of forced reconfigurations that preceded a term.
+pub fn incarnation_of(term: Term) -> u64 {
     term.0 / INCARNATION_TERMS
 }
 

@@ -22,8 +22,9 @@ mod work_meter;
 
 pub use core::{Candidacy, ELECTION_TICKS, Role};
 pub use driver::Submitted;
+pub use incarnation::incarnation_of;
 pub use member::{
-    DiscardedEntryArchive, InstallProgress, Member, MemberView, PeerProgress, ReadyOutcome,
+    DiscardedEntryArchive, InstallProgress, Member, MemberView, PeerProgress, ReadyOutcome, Seeder,
 };
 pub use membership::Membership;
 pub use message::{
@@ -34,4 +35,4 @@ pub use options::{ReplicaOptions, StartMode};
 pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
 pub use recovery::RecoveryError;
 pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};
-pub use retention::Retention;
+pub use retention::{LogHold, Retention};

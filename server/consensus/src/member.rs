@@ -28,6 +28,7 @@ mod progress;
 mod proposals;
 mod repair;
 mod resync;
+mod seeding;
 mod snapshot_receiver;
 mod snapshot_sender;
 mod state_recovery;
@@ -36,6 +37,7 @@ mod term_guard;
 mod write_path;
 
 pub use forced_reconfiguration::DiscardedEntryArchive;
+pub use seeding::Seeder;
 pub use snapshot_receiver::InstallProgress;
 pub use status::{MemberView, PeerProgress};
 
@@ -45,7 +47,7 @@ use crate::options::{ReplicaOptions, StartMode};
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
 use crate::recovery::{self, RecoveryError};
 use crate::work_meter::WorkMeter;
-use crate::{Consensus, ConsensusKind, Membership, Retention};
+use crate::{Consensus, ConsensusKind, LogHold, Membership, Retention};
 use applier::Applier;
 use arbiters::Arbiters;
 use divergence::DivergenceDetector;
@@ -93,6 +95,8 @@ pub struct Member {
     sender: SnapshotSender,
     receiver: SnapshotReceiver,
     outbox: MemberOutbox,
+    seeder: Option<Arc<dyn Seeder>>,
+    is_seeding: bool,
 
     // Extensions to Raft; each is described in `docs/src/design`.
     state_recovery: StateRecovery,
@@ -185,6 +189,8 @@ impl Member {
             sender: SnapshotSender::default(),
             receiver: SnapshotReceiver::new(machine.clone(), partial),
             outbox: MemberOutbox::new(node),
+            seeder: None,
+            is_seeding: false,
             state_recovery: StateRecovery::new(node, seed),
             term_guard: TermGuard::default(),
             archive: DiscardArchive::default(),
@@ -208,7 +214,7 @@ impl Member {
     /// Advances the member by one tick. `wall_seconds` is the current wall-clock time.
     pub fn tick(&mut self, wall_seconds: u32) {
         self.wall_seconds = wall_seconds;
-        if self.halted {
+        if self.halted || self.is_seeding {
             return;
         }
         self.progress.tick();
@@ -234,7 +240,8 @@ impl Member {
     }
 
     pub fn receive(&mut self, from: u64, message: Message) {
-        if self.halted {
+        self.seed_if_new(from, &message);
+        if self.halted || self.is_seeding {
             return;
         }
         match message {
@@ -374,6 +381,10 @@ impl Member {
         self.writer.set_retention(retention);
     }
 
+    pub fn hold_log(&mut self, hold: Option<LogHold>) {
+        self.writer.hold = hold;
+    }
+
     /// Sets the archive that saves the log entries discarded after a forced reconfiguration.
     pub fn set_discard_archive(&mut self, archive: Arc<dyn DiscardedEntryArchive>) {
         self.archive = DiscardArchive::new(archive);
@@ -400,6 +411,9 @@ impl Member {
     /// Becomes the only voter of a new replica set. The caller must then propose the set's
     /// configuration.
     pub fn bootstrap(&mut self) -> Result<(), RecoveryError> {
+        if self.is_seeding {
+            return Err(RecoveryError::Partial);
+        }
         self.log.set_gap(None)?;
         self.restart_core(Arc::new(Membership::alone(self.node)))?;
         self.core.campaign();
@@ -439,6 +453,10 @@ impl Member {
     pub fn process_ready(&mut self, transport: &dyn Transport) -> ReadyOutcome {
         let mut ready = ReadyOutcome::default();
         if self.halted {
+            return ready;
+        }
+        if self.is_seeding {
+            self.refresh_view(&mut ready);
             return ready;
         }
         self.recover_log(&mut ready);

@@ -9,7 +9,7 @@ use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal
 use crate::queue::ProposalQueue;
 use crate::recovery::RecoveryError;
 use crate::retention::Retention;
-use crate::{Candidacy, Membership};
+use crate::{Candidacy, LogHold, Membership, Seeder};
 use parking_lot::{Mutex, MutexGuard};
 use quire_log::{AppliedPosition, LogIndex, LogStats, LogStore, StateMachine, Term, Timestamp};
 use std::collections::BTreeSet;
@@ -312,6 +312,18 @@ impl Replica {
 
     pub fn retention(&self) -> Retention {
         *self.retention.lock()
+    }
+
+    pub fn hold_log(&self, hold: Option<LogHold>) {
+        self.shared.with_member(|member| member.hold_log(hold));
+    }
+
+    pub fn set_seeder(&self, seeder: Arc<dyn Seeder>) {
+        self.shared.with_member(|member| member.set_seeder(seeder));
+    }
+
+    pub fn finish_seeding(&self) {
+        self.shared.call_and_wake(Member::finish_seeding);
     }
 
     /// Sets the archive that saves the log entries discarded after a forced reconfiguration.

@@ -48,6 +48,21 @@ impl Retention {
     }
 }
 
+/// Retains entries beyond the [`Retention`] policy until they are archived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogHold {
+    pub from: LogIndex,
+    /// The hold is ignored once its entries exceed this size, so that it cannot fill the disk.
+    pub bytes_max: u64,
+}
+
+impl LogHold {
+    pub(crate) fn retain_from(self, log: &dyn LogStore) -> Option<LogIndex> {
+        let from = self.from.max(log.first_index());
+        (log.bytes_from(from) <= self.bytes_max).then_some(from)
+    }
+}
+
 /// Binary search: returns the first number in `low..high` that satisfies a monotonic predicate, or
 /// `high`.
 fn first_matching(

@@ -1,6 +1,7 @@
 //! Constructs the server's components and connects them.
 
 use crate::command::CommandRegistry;
+use quire_backup::BackupService;
 use quire_bson::ObjectId;
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::parameters::Parameters;
@@ -55,6 +56,7 @@ pub struct ServerParts {
     pub access: AccessControl,
     pub audit_log: Option<AuditLog>,
     pub profiling: Profiling,
+    pub backup: Option<Arc<BackupService>>,
 }
 
 impl ServerParts {
@@ -81,6 +83,7 @@ impl ServerParts {
             access: AccessControl::default(),
             audit_log: None,
             profiling: Profiling::new(SLOW_MILLIS),
+            backup: None,
         }
     }
 }
@@ -109,6 +112,7 @@ pub struct Server {
     index_builds: IndexBuildRegistry,
     commit_quorums: CommitQuorums,
     temporaries: TemporaryCollections,
+    backup: Option<Arc<BackupService>>,
 }
 
 impl Server {
@@ -162,6 +166,7 @@ impl Server {
             index_builds: IndexBuildRegistry::default(),
             commit_quorums: CommitQuorums::default(),
             temporaries: TemporaryCollections::default(),
+            backup: parts.backup,
         }
     }
 
@@ -255,6 +260,11 @@ impl Server {
     /// Returns the registry of temporary collections that running operations are still writing to.
     pub fn temporaries(&self) -> &TemporaryCollections {
         &self.temporaries
+    }
+
+    /// The continuous backup; `None` without `--backupUrl`.
+    pub fn backup(&self) -> Option<&Arc<BackupService>> {
+        self.backup.as_ref()
     }
 
     /// The replica set of this server, which may have a single node; `None` on a standalone.

@@ -1,5 +1,6 @@
 //! The data directory: opens the engine and the Raft log, and manages the other files in it.
 
+pub(crate) mod backup_repository;
 pub(crate) mod corruption;
 pub(crate) mod data_directory;
 pub(crate) mod data_store;

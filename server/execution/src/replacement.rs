@@ -14,7 +14,9 @@ use crate::writes::{self, InsertOptions, WriteContext};
 use crate::{IdentitySource, Sequencer};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, hex_text, shell_text};
-use quire_documents::{Catalog, Collection, Effect, IndexId, Layout, Namespace, NextIds};
+use quire_documents::{
+    Catalog, Collection, CollectionId, Effect, IndexId, Layout, Namespace, NextIds,
+};
 use quire_errors::{Code, CommandError, Result};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -167,20 +169,50 @@ impl<'a> Replacement<'a> {
 
     /// Replaces the target collection. Fails if its options or indexes changed in the meantime.
     pub async fn complete(&self, sequencer: &Sequencer) -> Result<()> {
-        sequencer
-            .change_catalog(|catalog| {
-                let own = self.find(catalog).ok_or_else(|| self.dropped())?;
-                let existing = catalog.find(&self.target);
-                self.check_unchanged(&TargetDefinition::of(existing))?;
-                let rename = Effect::RenameCollection {
-                    id: own.id,
-                    to: self.target.clone(),
-                    drop_target: existing.map(|existing| existing.id),
-                };
-                let options = self.options.clone();
-                Ok((vec![rename, Effect::ModifyCollection { id: own.id, options }], ()))
-            })
-            .await
+        sequencer.change_catalog(|catalog| Ok((self.completion(catalog)?.into(), ()))).await
+    }
+
+    /// Completes several replacements and creates views, given by name and options, in one log entry.
+    /// Fails if any of the names is in use.
+    pub async fn complete_all(
+        sequencer: &Sequencer,
+        identities: &dyn IdentitySource,
+        replacements: &[Replacement<'_>],
+        views: &[(Namespace, DocBuf)],
+    ) -> Result<()> {
+        let plan = |catalog: &Catalog| {
+            let targets = replacements.iter().map(|replacement| &replacement.target);
+            for name in targets.chain(views.iter().map(|(name, _)| name)) {
+                check_case(catalog, name.database())?;
+                if catalog.find(name).is_some() {
+                    let message = format!("{name} was created during the operation");
+                    return Err(CommandError::new(Code::NamespaceExists, message));
+                }
+            }
+            let (mut effects, ids) = (Vec::new(), catalog.next_ids());
+            for replacement in replacements {
+                effects.extend(replacement.completion(catalog)?);
+            }
+            effects.extend((0..).zip(views).map(|(n, (name, options))| Effect::CreateCollection {
+                id: CollectionId(ids.collection.0.saturating_add(n)),
+                namespace: name.clone(),
+                uuid: random_uuid(identities),
+                options: options.clone(),
+                layout: Layout::View,
+                id_index: ids.index,
+            }));
+            Ok((effects, ()))
+        };
+        sequencer.change_catalog(plan).await
+    }
+
+    fn completion(&self, catalog: &Catalog) -> Result<[Effect; 2]> {
+        let id = self.find(catalog).ok_or_else(|| self.dropped())?.id;
+        let existing = catalog.find(&self.target);
+        self.check_unchanged(&TargetDefinition::of(existing))?;
+        let (to, drop_target) = (self.target.clone(), existing.map(|existing| existing.id));
+        let rename = Effect::RenameCollection { id, to, drop_target };
+        Ok([rename, Effect::ModifyCollection { id, options: self.options.clone() }])
     }
 
     pub async fn abandon(self, sequencer: &Sequencer) -> Result<()> {

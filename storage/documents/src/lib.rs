@@ -45,12 +45,13 @@ pub use machine::{Documents, StoredBytes, UncommittedState};
 pub use namespace::{
     DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
 };
-pub use open::OpenError;
+pub use open::{FORMAT_VERSION, OpenError};
 pub use read::{
     Measurements, ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
 };
 pub use row::Row;
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
+pub use snapshot::{BaseChunk, BaseExport};
 pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};
 

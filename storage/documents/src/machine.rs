@@ -130,14 +130,19 @@ impl Documents {
 
     /// Returns a snapshot of the current state.
     pub fn view(&self) -> ReadView {
+        self.view_and_snapshot().0
+    }
+
+    /// Like [`Documents::view`], but also returns the engine snapshot below the view.
+    pub(crate) fn view_and_snapshot(&self) -> (ReadView, Arc<dyn Read>) {
         let visible = self.visible.read();
         // Holding the lock keeps catalog changes from being written, so the storage snapshot
         // matches the catalog.
         let reader = visible.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
         let has_blocks = !visible.catalog.column_block_layers().is_empty();
         let stored = has_blocks.then(|| Arc::clone(&reader));
-        let reader = self.logical_reader(StoredKeys::Snapshot(reader), &visible.catalog);
-        ReadView::new(reader, Arc::clone(&visible.catalog)).with_stored(stored)
+        let logical = self.logical_reader(StoredKeys::Snapshot(reader.clone()), &visible.catalog);
+        (ReadView::new(logical, Arc::clone(&visible.catalog)).with_stored(stored), reader)
     }
 
     /// Returns a view that reads the latest data on each call, with the current catalog. It is

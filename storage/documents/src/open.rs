@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The version of the on-disk format, stored under the store's first key. Versions below 4 were
 /// never released.
-pub(crate) const FORMAT_VERSION: u32 = 4;
+pub const FORMAT_VERSION: u32 = 4;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {

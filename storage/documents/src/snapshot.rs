@@ -11,12 +11,14 @@
 //! | installing | none | partial, not visible |
 //! | installed | the snapshot's | complete, but the Raft log has yet to be reset |
 
+mod base_backup;
 mod chunk;
 mod export;
 mod install;
 #[cfg(test)]
 mod tests;
 
+pub use base_backup::{BaseChunk, BaseExport};
 pub(crate) use install::SnapshotInstallState;
 
 use quire_keys::{Key, KeySpace};

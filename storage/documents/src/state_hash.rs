@@ -1,6 +1,6 @@
 //! Hashes of the replicated state, for comparing members.
 //!
-//! Simulations and tests use the hash of the whole state; `dbHash` uses the per-collection hash.
+//! Backups and tests use the hash of the whole state; `dbHash` uses the per-collection hash.
 //! Both are independent of the physical storage layout.
 
 use crate::catalog::Collection;
@@ -10,6 +10,8 @@ use md5::{Digest, Md5};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use std::ops::ControlFlow;
+
+const CHECK_INTERVAL_BYTES: usize = 1 << 20;
 
 /// An MD5 digest, for comparing states. Not for security.
 pub type StateHash = [u8; 16];
@@ -24,9 +26,18 @@ impl ReadView {
     /// Hashes every key and value, including the log position and the configuration. Equal on all
     /// members that have applied the same entries, whether from the log or a snapshot.
     pub fn state_hash(&self) -> Result<StateHash, EngineError> {
-        let mut hash = Md5::new();
+        self.interruptible_state_hash(|_| Ok(()))
+    }
+
+    /// Like [`ReadView::state_hash`], but periodically passes the number of hashed bytes to `check`,
+    /// and stops at its error.
+    pub fn interruptible_state_hash<E: From<EngineError>>(
+        &self,
+        mut check: impl FnMut(usize) -> Result<(), E>,
+    ) -> Result<StateHash, E> {
+        let (mut hash, mut bytes, mut checked_bytes) = (Md5::new(), 0, 0);
         for key_space in KeySpace::ALL {
-            let all = key_range(&Range::ALL);
+            let (all, mut checked) = (key_range(&Range::ALL), Ok(()));
             self.reader().scan(space(key_space), all, Direction::Forward, &mut |key, value| {
                 // The format version and the snapshot installation marker describe the local store,
                 // not the replicated state, so they are not hashed.
@@ -38,8 +49,13 @@ impl ReadView {
                         hash.update(part);
                     }
                 }
-                ControlFlow::Continue(())
+                bytes += key.len() + value.len();
+                if bytes - checked_bytes >= CHECK_INTERVAL_BYTES {
+                    (checked_bytes, checked) = (bytes, check(bytes));
+                }
+                if checked.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })?;
+            checked?;
         }
         Ok(hash.finalize().into())
     }

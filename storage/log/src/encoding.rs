@@ -16,7 +16,7 @@
 //! Newer format versions are rejected. Older versions must stay readable as long as logs in them
 //! may exist.
 
-use crate::{Entry, EntryKind, LogIndex, Term, Timestamp};
+use crate::{Bytes, Entry, EntryKind, LogIndex, Term, Timestamp};
 
 /// The format version that is written, and the newest that can be read.
 const FORMAT: u8 = 1;
@@ -51,6 +51,29 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut Vec<u8>) {
 pub(crate) fn read_entry(index: LogIndex, value: &[u8]) -> Result<Entry, LogDecodeError> {
     let (kind, term, timestamp, payload) = open_entry(index, value)?;
     Ok(Entry { index, term, timestamp, kind, payload: payload.to_vec().into() })
+}
+
+/// Encodes consecutive entries for the backup archive. Each is preceded by its length (u32).
+pub fn encode_entries(entries: &[Entry]) -> Vec<u8> {
+    let length = |entry: &Entry| ENTRY_HEADER_BYTES + entry.payload.len();
+    let mut out = Vec::with_capacity(entries.iter().map(|it| size_of::<u32>() + length(it)).sum());
+    for entry in entries {
+        out.extend_from_slice(&(length(entry) as u32).to_be_bytes());
+        write_entry(entry, &mut out);
+    }
+    out
+}
+
+/// Reverses [`encode_entries`], given the first entry's index. Returns `None` for corrupt input.
+pub fn decode_entries(mut index: LogIndex, encoded: &Bytes) -> Option<Vec<Entry>> {
+    let (mut entries, mut rest) = (Vec::new(), &encoded[..]);
+    while !rest.is_empty() {
+        let length = u32::from_be_bytes(take(&mut rest).ok()?) as usize;
+        let (kind, term, timestamp, payload) = open_entry(index, rest.split_off(..length)?).ok()?;
+        entries.push(Entry { index, term, timestamp, kind, payload: encoded.slice_ref(payload) });
+        index = index.next();
+    }
+    Some(entries)
 }
 
 /// Verifies an entry's checksum and returns its term and timestamp.

@@ -15,6 +15,7 @@ mod segments;
 mod store;
 
 pub use bytes::Bytes;
+pub use encoding::{decode_entries, encode_entries};
 pub use entry::{Entry, EntryKind, HardState, LogIndex, Term, Timestamp};
 pub use gap::Gap;
 pub use machine::{

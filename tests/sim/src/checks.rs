@@ -19,7 +19,7 @@ pub use observation::{MemberObservation, RuleVerdict};
 use observation::digest_of;
 use quire_consensus::{Consensus, ConsensusKind, Message, Role};
 use quire_documents::Documents;
-use quire_log::{Entry, HardState, LogIndex, LogStore, Term};
+use quire_log::{Entry, HardState, LogIndex, LogStore, StateMachine, Term, Timestamp};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -35,6 +35,8 @@ pub struct Checks {
     pub history: history::ClientHistory,
     /// Number of snapshots installed completely.
     pub snapshots: u64,
+    /// Number of restored states that were compared with a recorded one.
+    pub restores: u64,
     /// The first term after a forced reconfiguration, if one has happened.
     forced_from: Option<Term>,
     /// Members whose logs may contain undetected corruption.
@@ -188,6 +190,26 @@ impl Checks {
     pub fn state(&mut self, node: u64, documents: &Documents) {
         let verdict = self.applied.state(node, documents);
         self.note(verdict);
+    }
+
+    /// Returns the cluster times of the recorded states.
+    pub fn state_times(&self) -> Vec<Timestamp> {
+        self.applied.times.iter().copied().collect()
+    }
+
+    /// Checks the result of a restore to one of [`Checks::state_times`].
+    pub fn restored(&mut self, target: Timestamp, documents: &Documents) {
+        let reached = documents.applied();
+        // After a forced reconfiguration, the target may be in a history that was never archived.
+        if reached.timestamp > target || reached.timestamp < target && self.forced_from.is_none() {
+            self.note(Err(format!("a restore to {target:?} ended at {reached:?}")));
+        }
+        // The first entry of a term keeps the cluster time, and its state may not be recorded.
+        let Some(expected) = self.applied.hash_at(reached) else { return };
+        self.restores += 1;
+        if documents.state_hash().ok() != Some(expected) {
+            self.note(Err(format!("the restored state at {reached:?} differs from the members'")));
+        }
     }
 
     pub fn sent(&mut self, from: u64, message: &Message) {

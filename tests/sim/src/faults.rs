@@ -11,7 +11,7 @@ type Kind = fn(&mut World, usize);
 type Weight = fn(&RunOptions) -> u64;
 
 /// Fault types and their weights.
-const KINDS: [(Kind, Weight); 15] = [
+const KINDS: [(Kind, Weight); 16] = [
     (World::lose_power, |options| options.crashes),
     (World::kill_process, |options| options.crashes / 2),
     (World::split, |options| options.partitions),
@@ -27,6 +27,7 @@ const KINDS: [(Kind, Weight); 15] = [
     (World::damage_log, |options| options.damages),
     (World::restore_from_backup, |options| options.damages / 2),
     (World::forge, |options| options.forgeries),
+    (World::begin_bucket_outage, |options| options.backup.map_or(0, |backup| backup.outages)),
 ];
 
 impl World {

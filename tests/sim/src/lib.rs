@@ -5,6 +5,8 @@
 //! and without sockets, wall clock or threads. The invariants in `checks` are verified during the
 //! run and after recovery.
 
+mod backup;
+mod bucket;
 mod checks;
 mod clients;
 mod damage;
@@ -24,6 +26,7 @@ mod planted;
 mod primary;
 mod random;
 mod recovery;
+mod restores;
 mod transfers;
 mod world;
 
@@ -54,6 +57,11 @@ pub struct RunStats {
     pub expired_sessions: u64,
     pub transactions: u64,
     pub split_transactions: u64,
+    /// Number of point-in-time restores whose state hash was compared.
+    pub restores: u64,
+    pub backup_gaps: u64,
+    /// Number of members that loaded their data from the backup.
+    pub seedings: u64,
 }
 
 impl RunStats {
@@ -74,6 +82,9 @@ impl RunStats {
             (&mut self.expired_sessions, other.expired_sessions),
             (&mut self.transactions, other.transactions),
             (&mut self.split_transactions, other.split_transactions),
+            (&mut self.restores, other.restores),
+            (&mut self.backup_gaps, other.backup_gaps),
+            (&mut self.seedings, other.seedings),
         ] {
             *sum = sum.saturating_add(one);
         }
@@ -93,6 +104,13 @@ pub struct RunOutcome {
 /// cluster-level event.
 pub fn run(seed: u64, planted: Option<Planted>, narrate: bool) -> RunOutcome {
     finish(world::World::new(seed, planted, narrate))
+}
+
+/// Runs one seed without a backup, whose events would change the schedule of a regression seed.
+pub fn run_without_backup(seed: u64) -> RunOutcome {
+    let mut world = world::World::new(seed, None, false);
+    world.options.backup = None;
+    finish(world)
 }
 
 /// Runs one seed in which the only fault is disk syncs that exceed the election timeout.

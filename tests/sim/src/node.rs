@@ -1,9 +1,10 @@
 //! A simulated node: its disk and, while it is up, its Raft member.
 
+use crate::bucket::NodeBackup;
 use crate::checks::Checks;
 use crate::disk::RunDisk;
 use crate::instrumented::{InstrumentedLog, InstrumentedState};
-use crate::options::{Micros, TICK};
+use crate::options::{MILLI, Micros, TICK};
 use crate::planted::Planted;
 use crate::primary::Primary;
 use parking_lot::Mutex;
@@ -40,6 +41,7 @@ pub struct RunningNode {
     pub documents: Arc<Documents>,
     pub log: Arc<InstrumentedLog>,
     pub primary: Primary,
+    pub backup: Option<Arc<NodeBackup>>,
 }
 
 pub struct NodeStartOptions<'a> {
@@ -119,13 +121,17 @@ impl RunNode {
         member.set_delay(self.delay_seconds);
         self.starts += 1;
         let primary = Primary::new(documents.clone(), with.planted, with.split_transactions);
-        self.running = Some(RunningNode { member, documents, log, primary });
+        self.running = Some(RunningNode { member, documents, log, primary, backup: None });
         Ok(())
     }
 
     /// Returns an id that is unique to this run of the node's process.
     pub fn process(&self) -> (u64, u64) {
         (self.id, self.starts)
+    }
+
+    pub fn millis(&self, now: Micros) -> i64 {
+        i64::from(self.seconds(now)) * 1000 + (now / MILLI % 1000).cast_signed()
     }
 
     pub fn seconds(&self, now: Micros) -> u32 {

@@ -4,6 +4,7 @@
 //! rarely makes enough progress to expose the effect of any one.
 
 use crate::random::RunRandom;
+use quire_backup::BackupOptions;
 
 /// Simulated time in microseconds.
 pub type Micros = u64;
@@ -62,6 +63,19 @@ pub struct RunOptions {
     pub transactions: u32,
     /// Whether each row of a transaction is a separate log entry, as for an oversized transaction.
     pub split_transactions: bool,
+    pub backup: Option<BackupRunOptions>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct BackupRunOptions {
+    /// Small sizes and intervals, so that a short run merges, checks and expires objects.
+    pub service: BackupOptions,
+    /// The limit of the log that is retained until it is archived.
+    pub hold_bytes: u64,
+    /// Failed bucket requests per thousand.
+    pub failure_rate: u64,
+    /// Relative frequency of bucket outages.
+    pub outages: u64,
 }
 
 impl RunOptions {
@@ -106,6 +120,18 @@ impl RunOptions {
             lingers: if random.below(10) < 6 { 400 } else { 0 },
             transactions: if random.below(10) < 6 { 5 } else { 0 },
             split_transactions: random.below(10) < 5,
+            backup: random.chance(500).then(|| BackupRunOptions {
+                service: BackupOptions {
+                    retention_millis: pick(random, &[3_000, 10_000, 10_000_000]).cast_signed(),
+                    chunk_bytes: pick(random, &[500, 5_000]) as usize,
+                    segment_bytes: pick(random, &[2_000, 50_000]) as usize,
+                    merge_width: pick(random, &[2, 3]) as usize,
+                    check_millis: 1_000,
+                },
+                hold_bytes: pick(random, &[0, 20_000, u64::MAX]),
+                failure_rate: pick(random, &[0, 5, 30]),
+                outages: pick(random, &[0, 3]),
+            }),
         }
     }
 
@@ -133,6 +159,7 @@ impl RunOptions {
             damages: 0,
             forgeries: 0,
             stalls: 200,
+            backup: None,
             ..self
         }
     }

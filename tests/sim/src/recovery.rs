@@ -56,6 +56,9 @@ impl World {
         }
         self.log_event(|_| "all members converged".to_owned());
         self.final_checks();
+        if self.options.backup.is_some() {
+            self.check_backup_heals();
+        }
     }
 
     fn has_one_leader(&self) -> bool {

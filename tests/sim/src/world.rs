@@ -1,6 +1,7 @@
 //! The simulation's global state, clock and event queue.
 
 use crate::RunStats;
+use crate::bucket::RunBucket;
 use crate::checks::Checks;
 use crate::clients::RunClient;
 use crate::digest::TraceHash;
@@ -23,6 +24,8 @@ pub enum Event {
     Start(usize),
     Settle(usize),
     Checkpoint(usize),
+    Backup(usize),
+    Restore,
 }
 
 pub struct World {
@@ -33,6 +36,7 @@ pub struct World {
     queued: u64,
     pub nodes: Vec<RunNode>,
     pub network: RunNetwork,
+    pub bucket: RunBucket,
     pub clients: Vec<RunClient>,
     pub sessions: u32,
     pub appends: u64,
@@ -54,7 +58,9 @@ pub struct World {
 impl World {
     pub fn new(seed: u64, planted: Option<Planted>, narrate: bool) -> World {
         let mut random = RunRandom::new(seed);
-        let options = RunOptions::draw(&mut random.fork());
+        let mut options = RunOptions::draw(&mut random.fork());
+        // A planted bug must be detected by its own invariant, not by a failed restore.
+        options.backup.take_if(|_| planted.is_some());
         let slots = usize::try_from(options.voters + options.spares).unwrap_or(3);
         let mut world = World {
             random,
@@ -63,6 +69,7 @@ impl World {
             queued: 0,
             nodes: (0..slots).map(RunNode::new).collect(),
             network: RunNetwork::reliable(),
+            bucket: RunBucket::default(),
             clients: Vec::new(),
             sessions: 0,
             appends: 0,
@@ -116,6 +123,8 @@ impl World {
         let checks = self.checks.lock();
         RunStats {
             snapshots: checks.snapshots,
+            restores: checks.restores,
+            backup_gaps: self.bucket.gaps.len() as u64,
             elections: checks.elections(),
             acknowledged: checks.history.acknowledged_count() as u64,
             reads: checks.history.reads_count() as u64,
@@ -152,6 +161,10 @@ impl World {
             self.after(first, Event::Client(client));
         }
         self.after(10 * MILLI, Event::Operator);
+        if self.options.backup.is_some() {
+            (0..self.nodes.len()).for_each(|slot| self.after(0, Event::Backup(slot)));
+            self.after(0, Event::Restore);
+        }
         let node = self.nodes.first_mut().and_then(|node| node.running.as_mut());
         if let Some(Err(error)) = node.map(|running| running.member.bootstrap()) {
             self.fail(format!("failed to bootstrap the replica set: {error}"));
@@ -202,6 +215,8 @@ impl World {
             Event::Start(slot) => self.start(slot),
             Event::Settle(slot) => self.step_node(slot),
             Event::Checkpoint(slot) => self.checkpoint(slot),
+            Event::Backup(slot) => self.step_backup(slot),
+            Event::Restore => self.check_random_restore(),
         }
     }
 
@@ -227,6 +242,7 @@ impl World {
             return if is_damaged { self.replace(slot) } else { self.fail(what) };
         }
         self.log_event(|world| format!("{} starts", world.nodes[slot].id));
+        self.start_backup(slot);
         self.step_node(slot);
     }
 }

@@ -2,10 +2,14 @@
 
 #![allow(clippy::print_stdout)]
 
-use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks};
+use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks, run_without_backup};
 
 /// Seeds that run on every change. `make sim` tries fresh ones.
 const SEEDS: std::ops::Range<u64> = 1..33;
+
+/// Seeds with rare backup events: several gaps (72), a power loss just after seeding (273), and
+/// seeding just after a forced reconfiguration (814).
+const BACKUP_SEEDS: [u64; 3] = [72, 273, 814];
 
 /// The simulator must detect each planted bug within this many seeds. Running them takes under a
 /// minute.
@@ -14,7 +18,7 @@ const FOUND_WITHIN: u64 = 200;
 #[test]
 fn invariants_hold_under_fault_injection() {
     let mut sum = RunStats::default();
-    for seed in SEEDS {
+    for seed in SEEDS.chain(BACKUP_SEEDS) {
         let RunOutcome { stats, violation, .. } = run(seed, None, false);
         assert_eq!(violation, None, "seed {seed}; to reproduce: make sim SEED={seed}");
         sum.add(&stats);
@@ -33,8 +37,9 @@ fn invariants_hold_under_fault_injection() {
     } = sum;
     let writes = [forced, lost_by_force, acknowledged, reads, write_conflicts, expired_sessions];
     let transactions = [sum.transactions, sum.split_transactions];
+    let backups = [sum.restores, sum.backup_gaps, sum.seedings];
     let happened = [elections, crashes, wipes, damages, snapshots, memberships];
-    let mut happened = happened.iter().chain(&writes).chain(&transactions);
+    let mut happened = happened.iter().chain(&writes).chain(&transactions).chain(&backups);
     assert!(happened.all(|times| *times >= 3), "{sum:?}");
 }
 
@@ -47,10 +52,16 @@ fn slow_disks_cause_no_election() {
     }
 }
 
+/// Regression seed: data writes report errors but take effect, and the log is then compacted.
+#[test]
+fn log_is_not_purged_beyond_a_failed_apply() {
+    assert_eq!(run(1581, None, false).violation, None);
+}
+
 /// Regression seed: the log is full and the data store is unwritable during a snapshot install.
 #[test]
 fn unwritable_member_backs_off_before_retrying() {
-    let outcome = run(1_795_214_908_000_107, None, false);
+    let outcome = run_without_backup(1_795_214_908_000_107);
     assert_eq!(outcome.violation, None);
 }
 

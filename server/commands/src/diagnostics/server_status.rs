@@ -9,6 +9,7 @@ mod replication;
 mod tls;
 mod transactions;
 
+use crate::backup::status as backup;
 use quire_bson::{DocBuilder, RawValue};
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
@@ -32,6 +33,7 @@ struct Section {
 
 const SECTIONS: &[Section] = &[
     Section { name: "asserts", append: process::asserts },
+    Section { name: backup::NAME, append: backup::append },
     Section { name: "catalogStats", append: process::catalog },
     Section { name: "connections", append: process::connections },
     Section { name: "extra_info", append: process::extra_info },
@@ -68,12 +70,13 @@ pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
-/// Returns whether to report a `serverStatus` section. The replication and TLS sections appear only
-/// if those features are enabled. `opcountersRepl` is not tracked, so it is reported only on a
-/// standalone server, where zero is correct.
+/// Returns whether to report a `serverStatus` section. The backup, replication and TLS sections
+/// appear only if those features are enabled. `opcountersRepl` is not tracked, so it is reported only
+/// on a standalone server, where zero is correct.
 fn is_included(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
     let applies = match name {
+        backup::NAME => context.server.backup().is_some(),
         replication::NAME | replication::OPLOG => set.is_some(),
         metrics::REPLICATED => set.is_none_or(|set| set.is_standalone()),
         tls::SECURITY | tls::VERSIONS => context.server.host().tls().is_some(),

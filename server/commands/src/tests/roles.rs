@@ -57,6 +57,7 @@ fn typical_request(name: &str) -> Document {
         "killAllSessionsByPattern" => doc! {name: []},
         "listDatabases" => doc! {name: 1, "authorizedDatabases": false},
         "mapReduce" => doc! {name: "c", "out": "d"},
+        "quireRecover" => doc! {name: "db.c", "as": "db.d"},
         "renameCollection" => doc! {name: "db.c", "to": "db.d"},
         "updateRole" => doc! {name: "r", "roles": []},
         "updateUser" => doc! {name: "u", "pwd": "p"},

@@ -1,15 +1,16 @@
 //! Appends to the Raft log and compacts it, and reopens it after a failed write.
 
 use super::failure_count::FailureCount;
-use crate::Retention;
 use crate::core::{Core, CoreWork};
 use crate::work_meter::WorkMeter;
+use crate::{LogHold, Retention};
 use quire_log::{Entry, EntryKind, HardState, LogError, LogIndex, LogStore, Term};
 use std::sync::Arc;
 
 pub(super) struct LogWriter {
     log: Arc<dyn LogStore>,
     retention: Retention,
+    pub(super) hold: Option<LogHold>,
     /// Set after a failed write. The log accepts no writes until it has been reopened.
     pending_reopen: Option<PendingReopen>,
     reopen_failures: FailureCount,
@@ -36,6 +37,7 @@ impl LogWriter {
         LogWriter {
             log,
             retention,
+            hold: None,
             pending_reopen: None,
             reopen_failures: FailureCount::default(),
             unapplied_bytes: 0,
@@ -107,6 +109,8 @@ impl LogWriter {
                 );
             }
         };
+        let held = self.hold.and_then(|hold| hold.retain_from(self.log.as_ref()));
+        let kept = held.map_or(kept, |held| held.min(kept));
         let through = LogIndex(durable.0.min(kept.0.saturating_sub(1)));
         let first = self.log.first_index();
         if through < first {

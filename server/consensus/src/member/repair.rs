@@ -168,16 +168,7 @@ impl Member {
         self.archive.save_if_superseded(self.core.term(), &*self.log);
         let Some(applied) = self.receiver.finish() else { return };
         if let Err(error) = self.adopt_snapshot() {
-            self.receiver.back_off();
-            // The failed operation appended no entries, so reopen the log without truncating it.
-            self.writer.require_reopen(LogIndex(u64::MAX));
-            tracing::error!(
-                target: "REPL",
-                id = 7_200_013,
-                error = %error,
-                "Failed to reset the Raft log to continue after the installed snapshot"
-            );
-            return;
+            return self.adoption_failed(&error);
         }
         tracing::info!(
             target: "REPL",
@@ -189,8 +180,20 @@ impl Member {
         self.outbox.push(from, Message::SnapshotDone { token });
     }
 
+    pub(super) fn adoption_failed(&mut self, error: &RecoveryError) {
+        self.receiver.back_off();
+        // The failed operation appended no entries, so reopen the log without truncating it.
+        self.writer.require_reopen(LogIndex(u64::MAX));
+        tracing::error!(
+            target: "REPL",
+            id = 7_200_013,
+            error = %error,
+            "Failed to reset the Raft log to continue after the installed snapshot"
+        );
+    }
+
     /// Restarts the log and the Raft core at the installed snapshot's position.
-    fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
+    pub(super) fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
         recovery::restart_log_after_snapshot(&*self.log, &*self.machine)?;
         self.receiver.set_partial(self.arbiters.is_missing_data(&*self.machine));
         self.restart_core(Arc::new(recovery::membership(&*self.machine, self.start, self.node)?))

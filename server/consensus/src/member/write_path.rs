@@ -258,6 +258,8 @@ impl Member {
             && self.writer.is_open()
             && !self.receiver.is_partial()
         {
+            // A write that reported an error may have taken effect. Raft still needs its entries.
+            let durable = durable.min(self.core.applied_index());
             self.writer.compact(durable, self.wall_seconds, &self.core);
         }
     }

@@ -33,7 +33,8 @@ impl<S: Subscriber> Layer<S> for LineLayer {
     /// Tells `tracing` whether a log call site is always, never or sometimes enabled. Verbosity can
     /// change at run time, so debug events of Quire's components are checked every time.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if metadata.is_span() {
+        // The S3 client's messages can quote requests and replies, which contain credentials.
+        if metadata.is_span() || metadata.target().starts_with("object_store") {
             Interest::never()
         } else if *metadata.level() <= Level::INFO {
             Interest::always()

@@ -1,5 +1,6 @@
 //! The content of the admin port: readiness, the status page and Prometheus metrics.
 
+mod backup;
 mod process;
 mod replica_set;
 mod text;
@@ -84,6 +85,9 @@ impl AdminSource for Metrics {
         self.connections(&mut page);
         self.storage(&mut page);
         self.log(&mut page);
+        if let Some(service) = self.server.backup() {
+            backup::write_metrics(&mut page, &service.status());
+        }
         if let Some(set) = self.server.replica_set() {
             replica_set::write_metrics(&mut page, &set.stats(), self.oplog_window());
         }

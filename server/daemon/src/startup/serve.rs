@@ -3,6 +3,7 @@
 //! Startup order: logging, sockets, stores, clients. Shutdown order: stop accepting clients, wait
 //! for running commands, flush the log, close the stores.
 
+use crate::cluster::backup::BackupTasks;
 use crate::cluster::key_file::KeyFile;
 use crate::cluster::member_client::{MemberCredential, MemberLogin};
 use crate::cluster::peers::Keys;
@@ -28,7 +29,7 @@ use crate::startup::host::ProcessHost;
 use crate::startup::{first_start, repair};
 use crate::storage::spill_files::SpillDirectory;
 use crate::storage::stores::{self, Stores};
-use crate::storage::{corruption, oplog_size};
+use crate::storage::{backup_repository, corruption, oplog_size};
 use crate::transport::tls::{TlsContext, keep_stapled, watch_expiry};
 use quire_access::MemberKeys;
 use quire_bson::{Bson, Document, ObjectId};
@@ -111,6 +112,8 @@ async fn run(
     umask.change(parameters.umask());
     let keys = key_file(&settings)?;
     let audit_log = audit_file::open(&settings)?;
+    let repository = settings.backup.as_ref().map(|it| backup_repository::open(&it.location, true));
+    let backup = settings.backup.as_ref().zip(repository.transpose()?);
     let cluster_auth = settings.security.cluster_auth;
     let tls = TlsContext::open(settings.net.tls.as_ref(), &parameters, cluster_auth)?;
     let listeners = Listeners::bind(&settings.net).await?;
@@ -135,10 +138,16 @@ async fn run(
     let parts = server_parts(&settings, parameters, &stores, host, server_info, set, workspace)?;
     let access = access(&settings, keys.as_ref());
     let own_group = local_group::of_member(&settings.storage, replication.is_some())?;
-    let server = Arc::new(Server::new(ServerParts { access, audit_log, own_group, ..parts }));
+    let backup_tasks = backup.map(|(settings, target)| BackupTasks::new(settings, target, &stores));
+    let backup = backup_tasks.as_ref().map(|tasks| tasks.service.clone());
+    let server =
+        Arc::new(Server::new(ServerParts { access, audit_log, own_group, backup, ..parts }));
     let _ = serving.set(server.clone());
     single_node::initialise_cluster_time(&server).await;
     background::start(&server, &shutdown);
+    if let Some(tasks) = &backup_tasks {
+        tasks.start(server.host().clone(), &shutdown).await;
+    }
     if let Some(tls) = &tls {
         background::spawn(&shutdown, watch_expiry(tls.clone()));
         if server.parameters().ocsp_enabled() {
@@ -176,6 +185,9 @@ async fn run(
         error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),
     }
     shut_down(&server, &shutdown, acceptors, replication.as_ref()).await?;
+    if let Some(tasks) = backup_tasks {
+        tasks.finish().await;
+    }
     drop(stores);
     Ok(())
 }

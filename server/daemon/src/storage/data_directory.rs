@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 /// name.
 pub(crate) const LOCK_FILE: &str = "mongod.lock";
 
+/// Exists while `quired restore` fills the directory.
+pub(crate) const RESTORE_MARKER: &str = "restore.incomplete";
+
 /// Files that only mongod creates: WiredTiger's files and the storage engine metadata.
 const MONGOD_FILES: [&str; 5] =
     ["WiredTiger", "WiredTiger.turtle", "WiredTiger.wt", "_mdb_catalog.wt", "storage.bson"];
@@ -38,6 +41,12 @@ impl DataDirectory {
                  which Quire cannot read. Nothing was changed. To migrate, start mongod on it and \
                  run mongodump, then start quired with an empty --dbpath and run mongorestore; see \
                  'Migrate from MongoDB' in the documentation"
+            )));
+        }
+        if path.join(RESTORE_MARKER).exists() {
+            return Err(startup_error(format!(
+                "a restore into {shown} is running or was interrupted. Wait for it, or empty the \
+                 directory and run 'quired restore' again"
             )));
         }
         let lock = OpenOptions::new()

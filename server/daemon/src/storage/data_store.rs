@@ -12,7 +12,7 @@ const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 pub(crate) fn open(
     directory: Option<&Path>,
     cache_bytes: Option<u64>,
-    disk_scheduler: Arc<dyn DiskScheduler>,
+    disk_scheduler: Option<Arc<dyn DiskScheduler>>,
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
@@ -27,7 +27,7 @@ pub(crate) fn open(
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
     } else {
-        options.disk_scheduler = Some(disk_scheduler);
+        options.disk_scheduler = disk_scheduler;
     }
     if let Some(bytes) = cache_bytes {
         options = options.with_memory(usize::try_from(bytes).unwrap_or(usize::MAX));

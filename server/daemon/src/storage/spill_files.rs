@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const DIRECTORY: &str = "_tmp";
+pub(crate) const DIRECTORY: &str = "_tmp";
 
 /// Queries stop spilling to disk when the free space falls below `RESERVE_BYTES` or a fifth of the
 /// disk, whichever is smaller.

@@ -46,8 +46,9 @@ impl Stores {
             StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
         };
         let path = directory.as_ref().map(DataDirectory::path);
-        let data = data_store::open(path, storage.cache_bytes, Arc::new(DiskWaits::new(points)))
-            .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
+        let data =
+            data_store::open(path, storage.cache_bytes, Some(Arc::new(DiskWaits::new(points))))
+                .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
         let data = FailingDisk::wrap_engine(data, points);
         let log = open_log(path, start_mode, points)?;
         let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);

@@ -14,6 +14,15 @@ use quire_log::Bytes;
 use std::sync::Arc;
 
 impl Effects {
+    /// Returns [`Effects::wall_millis`] without decoding the rest or verifying the checksum.
+    pub fn wall_millis_of(bytes: &[u8]) -> Result<i64, MalformedRecord> {
+        let mut input = BinaryReader::new(bytes);
+        match input.u8()? {
+            VERSION => input.i64(),
+            other => Err(MalformedRecord::Format(other)),
+        }
+    }
+
     pub fn decode(bytes: &Bytes) -> Result<Effects, MalformedRecord> {
         let version = *bytes.first().ok_or(MalformedRecord::Truncated)?;
         if version != VERSION {

@@ -132,6 +132,12 @@ impl Documents {
         let Some(applied) = progress.applied.filter(|_| progress.complete) else {
             return Err(retryable_error("the snapshot is incomplete".to_owned()));
         };
+        self.publish_snapshot(applied)?;
+        *installation = None;
+        Ok(applied)
+    }
+
+    pub(super) fn publish_snapshot(&self, applied: AppliedPosition) -> Result<(), Fatal> {
         self.engine().flush().map_err(fatal)?;
         // Load the received snapshot's metadata before marking it as installed, so that an
         // unreadable snapshot is never used.
@@ -148,9 +154,7 @@ impl Documents {
             put_applied(&mut batch, applied);
         }
         put_mark(&mut batch, Completeness::Installed);
-        self.replace_state(stored, &batch, Durability::Synced)?;
-        *installation = None;
-        Ok(applied)
+        self.replace_state(stored, &batch, Durability::Synced)
     }
 
     pub(crate) fn activate_snapshot(&self) -> Result<(), Fatal> {

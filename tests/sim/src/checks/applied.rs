@@ -4,13 +4,15 @@
 use super::RuleVerdict;
 use crate::lists::{find_partial_operation, total_balance};
 use quire_documents::{Documents, EngineError};
-use quire_log::{AppliedPosition, LogIndex, StateMachine, Term};
-use std::collections::BTreeMap;
+use quire_log::{AppliedPosition, LogIndex, StateMachine, Term, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct StateMachineSafety {
     entries: BTreeMap<LogIndex, u64>,
     states: BTreeMap<(LogIndex, Term), [u8; 16]>,
+    /// The cluster times of `states`.
+    pub times: BTreeSet<Timestamp>,
     /// Digests of the entries kept by, or applied after, a forced reconfiguration.
     forced: BTreeMap<LogIndex, u64>,
 }
@@ -39,11 +41,16 @@ impl StateMachineSafety {
         Err(format!("{node} applied another entry at index {index} than its peers did"))
     }
 
+    pub fn hash_at(&self, position: AppliedPosition) -> Option<[u8; 16]> {
+        self.states.get(&(position.index, position.term)).copied()
+    }
+
     pub fn state(&mut self, node: u64, documents: &Documents) -> RuleVerdict {
-        let AppliedPosition { index, term, .. } = documents.applied();
+        let AppliedPosition { index, term, timestamp } = documents.applied();
         // Skip the comparison if an injected read error prevents hashing the data.
         let Ok(hash) = documents.state_hash() else { return Ok(()) };
         let known = *self.states.entry((index, term)).or_insert(hash);
+        self.times.insert(timestamp);
         if known == hash {
             check_indexes(node, documents)?;
             if let Some(id) = find_partial_operation(documents) {

@@ -1,0 +1,28 @@
+//! Continuous backup and point-in-time restore.
+//!
+//! A [`Repository`] holds base backups and the archived Raft log in a bucket. A member's
+//! [`BackupService`] writes it, and [`RestorePlan`] and [`verify()`] read it. All functions block, and
+//! none starts a timer: the daemon or the simulator decides when to call them.
+//!
+//! `docs/src/design/0012-backup.md` explains the design.
+
+mod error;
+mod integrity;
+mod manifest;
+mod parallel;
+mod repository;
+mod restore;
+mod service;
+mod time;
+mod verify;
+
+pub use error::{BackupError, BackupResult};
+pub use manifest::{BackupSummary, RestorableRange, Verification};
+pub use repository::{BackupKey, Repository};
+pub use restore::{RestorePlan, RestoreProgress};
+pub use service::{
+    BackupOptions, BackupService, BackupSource, BackupState, BackupStatus, Leadership,
+    ScratchPermit,
+};
+pub use time::{RestorePoint, RestoreTarget, format_millis};
+pub use verify::{ScratchSpace, ScratchStore, VerifyReport, verify};

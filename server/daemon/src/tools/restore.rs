@@ -1,0 +1,107 @@
+//! `quired restore`: creates a data directory from a backup.
+
+use super::progress_bar::ProgressBar;
+use crate::process::exit::{self, FatalError};
+use crate::process::file_modes;
+use crate::storage::backup_repository::open_documents;
+use crate::storage::data_directory::RESTORE_MARKER;
+use quire_backup::{BackupError, BackupResult, Repository, RestorePlan, RestoreTarget};
+use quire_bson::hex_text;
+use quire_config::RestoreSetting;
+use quire_config::exit::BAD_OPTIONS;
+use quire_log::{DiskFiles, LogStore, SEGMENT_BYTES, SegmentLog};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+pub(super) fn run(repository: &Repository, setting: &RestoreSetting) -> Result<(), FatalError> {
+    let target = setting.to.as_deref().map_or(Ok(RestoreTarget::Latest), str::parse);
+    let target =
+        target.map_err(|why| FatalError::new(BAD_OPTIONS, format!("Bad value for --to: {why}")))?;
+    let _ = file_modes::restrict_umask();
+    let report = restore(repository, target, setting).map_err(|error| {
+        FatalError::new(1, format!("Restore failed: {error}. Nothing was changed."))
+    })?;
+    exit::print(&report);
+    Ok(())
+}
+
+fn restore(
+    repository: &Repository,
+    target: RestoreTarget,
+    setting: &RestoreSetting,
+) -> BackupResult<String> {
+    let (path, shown) = (&setting.db_path, setting.db_path.display());
+    let unusable = |error| BackupError::Local(format!("cannot restore into {shown}: {error}"));
+    let plan = RestorePlan::new(repository, target)?;
+    if plan.is_outdated() {
+        exit::print("Warning: the latest writes are not restorable, because they follow a gap.\n");
+    }
+    let mut bar = ProgressBar::start()?;
+    let directory = TargetDirectory::reserve(path).map_err(unusable)?;
+    let documents = open_documents(Some(path), None)?;
+    let point = plan.run(&documents, &mut |phase, fraction| bar.update(phase, fraction))?;
+    let mut report = format!("Restored the state of {point}.\n");
+    if setting.prints_hash {
+        report += &format!("State hash: {}\n", hex_text(&documents.state_hash()?));
+    }
+    let applied = documents.detach_from_replica_set()?;
+    let files = Arc::new(DiskFiles::open(&path.join("log"))?);
+    SegmentLog::open(files, SEGMENT_BYTES)?.restart_after(applied.index, applied.term)?;
+    directory.commit().map_err(unusable)?;
+    Ok(format!("{report}Start the server with: quired --dbpath {shown}\n"))
+}
+
+/// Removes everything that the restore has created, unless it is committed. After a crash, the
+/// marker file keeps a server from starting on the incomplete data.
+struct TargetDirectory<'a> {
+    path: &'a Path,
+    /// The directories that did not exist, innermost first.
+    created: Vec<&'a Path>,
+    is_committed: bool,
+}
+
+impl<'a> TargetDirectory<'a> {
+    fn reserve(path: &'a Path) -> io::Result<TargetDirectory<'a>> {
+        let created = path.ancestors().take_while(|it| !it.exists()).collect();
+        fs::create_dir_all(path)?;
+        if !contents(path)?.is_empty() {
+            return Err(io::Error::other("the directory is not empty; choose an empty or new one"));
+        }
+        File::create_new(path.join(RESTORE_MARKER))?;
+        let reserved = TargetDirectory { path, created, is_committed: false };
+        File::open(path)?.sync_all().map(|()| reserved)
+    }
+
+    fn commit(mut self) -> io::Result<()> {
+        File::open(self.path)?.sync_all()?;
+        fs::remove_file(self.path.join(RESTORE_MARKER))?;
+        File::open(self.path)?.sync_all()?;
+        self.is_committed = true;
+        Ok(())
+    }
+}
+
+impl Drop for TargetDirectory<'_> {
+    fn drop(&mut self) {
+        if self.is_committed {
+            return;
+        }
+        let mut entries = contents(self.path).unwrap_or_default();
+        entries.sort_by_key(|entry| entry.ends_with(RESTORE_MARKER));
+        let remove = |entry| fs::remove_file(entry).or_else(|_| fs::remove_dir_all(entry));
+        let _ = entries.iter().try_for_each(remove);
+        let _ = self.created.iter().try_for_each(fs::remove_dir);
+    }
+}
+
+/// Lists a directory, ignoring the entry that the root of a new file system has.
+fn contents(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    paths
+        .filter(|path: &io::Result<PathBuf>| {
+            !path.as_ref().is_ok_and(|it| it.ends_with("lost+found"))
+        })
+        .collect()
+}
