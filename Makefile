@@ -119,7 +119,7 @@ fmt: ## Format the code
 # ---- The long run
 
 test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
-	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling sim chaos fuzz \
+	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup sim chaos fuzz \
 		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -137,6 +137,10 @@ fresh-security:
 
 long-scaling:
 	QUIRE_LONG=1 tests/drivers/run scaling
+
+long-backup: build
+	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \
+		cargo test --locked --workspace --test system -- backup::history
 
 sim: rocksdb ## Simulate a replica set with fresh seeds (SIM_SECONDS=), one SEED=, or SIM_SEEDS= from SIM_FROM=
 	$(TEST_PROGRAM) quire-sim
@@ -161,6 +165,7 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 MONGOD ?= $(addsuffix /mongod,$(shell tests/mongodb 7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
+	PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \
 		$(MONGOD:%=--mongod %) $(WORKLOAD:%=--workload '%') $(BENCH_ARGS)
 

@@ -62,6 +62,11 @@ impl DaemonLaunch {
         self
     }
 
+    #[must_use]
+    pub fn variables(self, variables: &[(&str, String)]) -> DaemonLaunch {
+        variables.iter().fold(self, |launch, (name, value)| launch.variable(name, value))
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new(binary());
         command

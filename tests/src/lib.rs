@@ -12,6 +12,7 @@ mod log;
 mod login;
 mod random;
 mod replica_set;
+mod s3_server;
 mod small_disk;
 mod transport;
 mod without;
@@ -25,9 +26,11 @@ pub use log::Log;
 pub use login::TestLogin;
 pub use random::Random;
 pub use replica_set::{SET_NAME, TestReplicaSet, free_port, members_of};
+pub use s3_server::S3Server;
 pub use small_disk::SmallDisk;
 pub use without::not_tested_without;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Timeout after which an operation counts as hung. Generous, so that a loaded machine does not
@@ -44,4 +47,16 @@ pub fn env_number(variable: &str, default: u64) -> u64 {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not an integer")),
         Err(_) => default,
     }
+}
+
+/// Returns the path of a file in the `tests` directory.
+///
+/// # Panics
+///
+/// Panics unless Cargo runs the test.
+pub fn test_file(name: &str) -> PathBuf {
+    let package =
+        PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests"));
+    let root = package.ancestors().find(|directory| directory.join("Cargo.lock").exists());
+    root.expect("a workspace").join("tests").join(name)
 }

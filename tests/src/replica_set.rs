@@ -41,14 +41,16 @@ pub struct TestReplicaSet {
     members: Vec<MemberProcess>,
     tls: Option<Arc<ClientConfig>>,
     login: Option<TestLogin>,
+    environment: Vec<(&'static str, String)>,
     _directory: TempDir,
 }
 
 impl TestReplicaSet {
     pub fn uninitiated(count: usize, args: &[&str]) -> TestReplicaSet {
         let directory = TempDir::with_prefix("quire-set-").expect("a temporary directory");
-        let (tls, login) = (None, None);
-        let mut set = TestReplicaSet { members: Vec::new(), tls, login, _directory: directory };
+        let (tls, login, environment) = (None, None, Vec::new());
+        let mut set =
+            TestReplicaSet { members: Vec::new(), tls, login, environment, _directory: directory };
         for _ in 0..count {
             set.add_started(args);
         }
@@ -108,7 +110,8 @@ impl TestReplicaSet {
             &port.to_string(),
         ])
         .with(&[Path::new("--dbpath"), &data])
-        .with(args);
+        .with(args)
+        .variables(&self.environment);
         let daemon = Some(launch.start());
         let extra_args = Vec::new();
         self.members.push(MemberProcess {
@@ -165,6 +168,11 @@ impl TestReplicaSet {
     /// Authenticates all later connections with `login`.
     pub fn log_in(&mut self, login: TestLogin) {
         self.login = Some(login);
+    }
+
+    /// Sets environment variables for the members that are added later.
+    pub fn set_environment(&mut self, environment: Vec<(&'static str, String)>) {
+        self.environment = environment;
     }
 
     /// Uses TLS for all later connections.

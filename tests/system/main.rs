@@ -10,6 +10,7 @@ mod abuse;
 mod admin;
 mod audit;
 mod background;
+mod backup;
 mod connections;
 mod corruption;
 mod cpu_bound;

@@ -3,6 +3,7 @@
 //! With proxies, the configuration contains the proxy addresses, so that partitions affect the
 //! traffic between members.
 
+use crate::backup::ClusterBackup;
 use crate::member::{ClusterMember, MemberCommandResult, MemberHello};
 use crate::node::{ChaosNode, NodeLaunch};
 use crate::proxy::{self, NodeProcesses, ProxyLinks};
@@ -26,6 +27,7 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<ChaosNode>,
     pub(crate) members: Vec<ClusterMember>,
+    pub(crate) backup: Option<ClusterBackup>,
     /// The ports in the replica set configuration.
     public_ports: Vec<u16>,
     links: ProxyLinks,
@@ -50,10 +52,12 @@ impl Cluster {
         network: Network,
         parameters: &[&str],
         security: Option<ClusterSecurity>,
+        backup: Option<ClusterBackup>,
     ) -> TestResult<Cluster> {
         let flags = ["--replSet", SET, "--bind_ip", "127.0.0.1", "--nounixsocket"];
         let parameters = parameters.iter().flat_map(|parameter| ["--setParameter", parameter]);
         let flags = flags.into_iter().chain(parameters).map(str::to_owned);
+        let flags = flags.chain(backup.iter().flat_map(ClusterBackup::server_flags));
         let flags = flags.chain(security.iter().flat_map(ClusterSecurity::server_flags)).collect();
         let launch = NodeLaunch { binary: PathBuf::from(binary), flags };
         let own_ports = free_ports();
@@ -77,6 +81,7 @@ impl Cluster {
         let mut cluster = Cluster {
             nodes,
             members,
+            backup,
             public_ports,
             links,
             processes,
@@ -129,6 +134,10 @@ impl Cluster {
         self.nodes[node].wipe_disk()
     }
 
+    pub(crate) fn set_backup_reachable(&self, is_reachable: bool) -> TestResult<()> {
+        self.backup.as_ref().map_or(Ok(()), |backup| backup.set_reachable(is_reachable))
+    }
+
     /// Heals all injected faults.
     pub(crate) async fn heal(&mut self) -> TestResult<()> {
         self.links.heal();
@@ -136,6 +145,7 @@ impl Cluster {
             node.resume()?;
         }
         self.start_all().await?;
+        self.set_backup_reachable(true)?;
         self.heal_disks().await?;
         self.restore_members().await
     }

@@ -10,6 +10,7 @@
 //!                     nodes
 //! ```
 
+mod backup;
 mod chaos;
 mod cluster;
 mod failover;

@@ -23,6 +23,10 @@ const ERROR_MARKERS: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 const DISK_FULL_ERRORS: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
+/// Matches the errors expected from the backup: an outage, and a gap after a member that was
+/// resynced becomes primary.
+const BACKUP_ERRORS: [&str; 2] = ["cannot access the backup destination", "\"id\":7300001,"];
+
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLaunch {
     pub(crate) binary: PathBuf,
@@ -189,7 +193,7 @@ impl ChaosNode {
 
 fn is_unexpected_error(line: &str) -> bool {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
-    has(&ERROR_MARKERS) && !has(&DISK_FULL_ERRORS)
+    has(&ERROR_MARKERS) && !has(&DISK_FULL_ERRORS) && !has(&BACKUP_ERRORS)
 }
 
 impl Drop for ChaosNode {

@@ -15,6 +15,37 @@ ELSEWHERE = {
     "Safety rules": [
         "system/operators/log_damage.rs::restored_backup_cannot_elect_stale_primary"
     ],
+    "Enable continuous backup": [
+        "system/backup/history.rs::history_with_faults_restores_from_s3"
+    ],
+    "Undo a mistake": [
+        "system/backup/recover.rs::dropped_database_is_recovered_on_all_members"
+    ],
+    "Restore a server": [
+        "system/backup/history.rs::backups_of_earlier_versions_restore"
+    ],
+    "Restore a replica set": [
+        "system/backup/members.rs::restored_server_grows_into_a_secured_set"
+    ],
+    "Seed a new member": [
+        "system/backup/members.rs::new_member_is_seeded_from_the_backup_or_else_from_the_primary"
+    ],
+    "Verify and monitor the backup": [
+        "system/backup/failures.rs::verification_appears_in_status_and_metrics"
+    ],
+    "Encrypt the backup": [
+        "system/backup/failures.rs::failed_restore_changes_nothing"
+    ],
+    "The destination is unreachable or full": [
+        "system/backup/failures.rs::outage_leaves_a_gap_only_beyond_the_log_hold"
+    ],
+    "Another cluster uses the destination": [
+        "system/backup/failures.rs::other_clusters_are_stopped"
+    ],
+    "An object is missing or corrupt": [
+        "../server/backup/tests/backup/damage.rs::server_recovers_from_damage_to_any_object",
+        "../server/backup/tests/backup/damage.rs::spare_replaces_a_lost_manifest",
+    ],
     "Upgrade": ["system/format_versions.rs::newer_data_format_fails_startup"],
     "Corrupt files": [
         "system/corruption.rs::corrupt_sst_is_reported_by_name"

@@ -53,7 +53,7 @@ def rebuild_from(cluster: Cluster, first: Quired, member_id: int | None) -> None
     cluster.assert_replicated()
 
 
-@executes("Back up", "Restore")
+@executes("Copy the data", "Restore a copy")
 def test_restore_at_new_addresses(cluster: Cluster, backup: str) -> None:
     for member in cluster.members:
         member.destroy()
@@ -61,7 +61,7 @@ def test_restore_at_new_addresses(cluster: Cluster, backup: str) -> None:
     assert cluster.direct(cluster.primary()).shop.after.count_documents({}) == 0
 
 
-@executes("Back up", "Restore")
+@executes("Copy the data", "Restore a copy")
 def test_restore_at_the_address_of_another_member(cluster: Cluster, backup: str) -> None:
     first = cluster.primary()
     for member in cluster.members:
@@ -72,7 +72,7 @@ def test_restore_at_the_address_of_another_member(cluster: Cluster, backup: str)
     assert cluster.direct(cluster.primary()).shop.after.count_documents({}) == 0
 
 
-@executes("Back up", "Restore")
+@executes("Copy the data", "Restore a copy")
 def test_trial_restore_with_another_key_leaves_the_set_alone(
     cluster: Cluster, backup: str, tmp_path: Path
 ) -> None:
@@ -84,7 +84,7 @@ def test_trial_restore_with_another_key_leaves_the_set_alone(
     cluster.assert_replicated()
 
 
-@executes("Restore")
+@executes("Restore a copy")
 def test_set_of_one_is_restored_at_a_new_address(tmp_path: Path) -> None:
     with Cluster(tmp_path) as cluster:
         cluster.start(1).write_long_log()
@@ -95,7 +95,7 @@ def test_set_of_one_is_restored_at_a_new_address(tmp_path: Path) -> None:
         rebuild_from(cluster, cluster.primary(), member_id=10)
 
 
-@executes("Restore", "Inspect a member's data")
+@executes("Restore a copy", "Inspect a member's data")
 def test_one_collection_is_restored_from_a_backup(
     cluster: Cluster, backup: str, tmp_path: Path
 ) -> None:

@@ -4,6 +4,7 @@
 
 mod active_streams;
 mod attempts;
+mod backup;
 mod disk;
 mod growth;
 mod idle;
@@ -38,6 +39,7 @@ pub(crate) static ALL: &[&Measure] = &[
     &disk::DISK_PER_DOCUMENT,
     &slow_disk::SLOW_DISK,
     &time_series::DISK_PER_MEASUREMENT,
+    &backup::BACKUP,
 ];
 
 pub(crate) fn by_name(name: &str) -> Option<&'static Measure> {

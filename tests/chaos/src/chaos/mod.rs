@@ -8,6 +8,7 @@ mod verdict;
 
 pub use report::ChaosReport;
 
+use crate::backup::ClusterBackup;
 use crate::cluster::{Cluster, Network};
 use crate::nemesis::{self, ChaosFault, FaultKind, FaultSchedule};
 use crate::scratch::Scratch;
@@ -32,7 +33,8 @@ pub struct Chaos {
     /// Whether members truncate their logs aggressively. This forces snapshot transfers, and makes
     /// change streams resume from positions that are no longer in the log.
     pub truncates_log: bool,
-    /// Members use a key file, clients authenticate, and all connections use TLS.
+    /// Members use a key file, clients authenticate, all connections use TLS, and the backup is
+    /// encrypted.
     pub secured: bool,
 }
 
@@ -59,8 +61,10 @@ impl Chaos {
             false => (PARAMETERS, WORKLOADS),
         };
         let security = self.secured.then(ClusterSecurity::new).transpose()?;
+        let backup = Some(ClusterBackup::new(&self.quired, scratch.path(), self.secured)?);
         let cluster =
-            Cluster::start(&self.quired, scratch.path(), network, parameters, security).await;
+            Cluster::start(&self.quired, scratch.path(), network, parameters, security, backup)
+                .await;
         let mut cluster = cluster.map_err(TestFailure::during(artifacts_message(&scratch)))?;
         let shared = SharedRunState::new();
         let running = start_workloads(&cluster, workloads, &shared, &mut random).await;

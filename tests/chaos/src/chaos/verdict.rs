@@ -45,6 +45,10 @@ pub(super) async fn check_final_state(
             report.findings.extend(found.map(|what| format!("{}: {what}", result.workload)));
         }
     }
+    if let Some(backup) = &cluster.backup {
+        let checked = backup.check(&cluster.members[cluster.wait_until_healthy().await?]).await;
+        report.findings.extend(checked.err().map(|failure| format!("backup: {failure}")));
+    }
     for node in &cluster.nodes {
         report.findings.extend(node.unexpected_errors()?.into_iter().take(REPORTED_MAX));
     }

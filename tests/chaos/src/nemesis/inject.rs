@@ -66,6 +66,7 @@ pub(crate) async fn inject(
                 links.set_bidirectional(Party::Node(node_of(target)), Party::Node(other), slow);
             }
         }
+        ChaosFault::BackupOutage => cluster.set_backup_reachable(false)?,
         ChaosFault::StepDown => step_down(cluster, primary, random).await,
         ChaosFault::DiskFault(target, fault) => {
             cluster.inject_disk_fault(node_of(target), fault).await

@@ -22,6 +22,7 @@ pub(crate) enum FaultKind {
     LoseDisk,
     DiskFault,
     Reconfigure,
+    BackupOutage,
 }
 
 pub(crate) const KINDS: &[FaultKind] = &[
@@ -35,6 +36,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
     FaultKind::LoseDisk,
     FaultKind::DiskFault,
     FaultKind::Reconfigure,
+    FaultKind::BackupOutage,
 ];
 
 /// A specific fault and its target.
@@ -66,6 +68,8 @@ pub(crate) enum ChaosFault {
     Remove,
     /// Raises a secondary's priority.
     Prefer,
+    /// Makes the backup destination unreachable.
+    BackupOutage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +111,7 @@ const FAULTS: &[(FaultKind, ChaosFault)] = &[
     (FaultKind::DiskFault, ChaosFault::DiskFault(Primary, NodeDiskFault::SlowLog)),
     (FaultKind::Reconfigure, ChaosFault::Remove),
     (FaultKind::Reconfigure, ChaosFault::Prefer),
+    (FaultKind::BackupOutage, ChaosFault::BackupOutage),
 ];
 
 /// Draws faults in random order, cycling through all kinds.
