@@ -21,6 +21,8 @@ endif
 QUIRED := $(or $(QUIRE_BIN),$(CARGO_TARGET_DIR)/release/quired)
 
 DATA ?= ./data
+# The console's port. A server on another client port picks a free one, so that several can run at once.
+HTTP_PORT ?= $(if $(filter --port --port=%,$(ARGS)),0,9216)
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # The suites of tests/drivers/run in the merge gate.
@@ -48,9 +50,9 @@ help: ## List the targets
 
 # ---- Build and run
 
-run: build ## Start a server on 127.0.0.1:27017 with its data in ./data (DATA=, ARGS="--port 27018")
+run: build ## Start a server on 127.0.0.1:27017 with its data in ./data (DATA=, HTTP_PORT=, ARGS="--port 27018")
 	@mkdir -p "$(DATA)"
-	@exec "$(QUIRED)" --dbpath "$(DATA)" --bind_ip 127.0.0.1 $(ARGS)
+	@exec "$(QUIRED)" --dbpath "$(DATA)" --bind_ip 127.0.0.1 $(if $(filter --httpPort%,$(ARGS)),,--httpPort $(HTTP_PORT)) $(ARGS)
 
 build: prepare-build rocksdb ## Build the statically linked release binary
 	deploy/build

@@ -29,7 +29,7 @@ USER 10001:10001
 VOLUME /data/db
 EXPOSE 27017
 STOPSIGNAL SIGTERM
-# Command-line flags override these. The HTTP port (health checks and metrics) is reachable only from inside the
+# Command-line flags override these. The HTTP port (console, health checks, metrics) is reachable only from inside the
 # container, unless QUIRE_NET_HTTP_BIND_IP is set.
 ENV QUIRE_NET_BIND_IP=* \
     QUIRE_NET_UNIX_DOMAIN_SOCKET_ENABLED=false \

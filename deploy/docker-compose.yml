@@ -16,6 +16,7 @@
 #     mongodb://root:PASSWORD@quire1:27017,quire2:27018,quire3:27019/?replicaSet=rs0
 #
 # Programs on the host use the same URI, with the line `127.0.0.1 quire1 quire2 quire3` in /etc/hosts.
+# The members' consoles are at http://localhost:9216, :9217 and :9218.
 # Connections are not encrypted. Enable TLS (docs/src/security/tls.md) before publishing a port beyond 127.0.0.1.
 
 x-quired: &quired
@@ -28,6 +29,7 @@ x-quired: &quired
     # The first member in this list initiates the set.
     QUIRE_REPLICATION_INITIATE: quire1:27017,quire2:27018,quire3:27019
     QUIRE_SECURITY_KEY: ${QUIRE_KEY:?set the shared key; see the top of this file}
+    QUIRE_NET_HTTP_BIND_IP: 0.0.0.0
     # Created only if no user exists.
     MONGO_INITDB_ROOT_USERNAME: root
     MONGO_INITDB_ROOT_PASSWORD: ${QUIRE_PASSWORD:?set the root password; see the top of this file}
@@ -43,21 +45,21 @@ services:
     <<: *quired
     hostname: quire1
     command: ["--port", "27017"]
-    ports: ["127.0.0.1:${QUIRE_PORT_1-27017}:27017"]
+    ports: ["127.0.0.1:${QUIRE_PORT_1-27017}:27017", "127.0.0.1:${QUIRE_HTTP_PORT_1-9216}:9216"]
     volumes: ["quire1:/data/db"]
 
   quire2:
     <<: *quired
     hostname: quire2
     command: ["--port", "27018"]
-    ports: ["127.0.0.1:${QUIRE_PORT_2-27018}:27018"]
+    ports: ["127.0.0.1:${QUIRE_PORT_2-27018}:27018", "127.0.0.1:${QUIRE_HTTP_PORT_2-9217}:9216"]
     volumes: ["quire2:/data/db"]
 
   quire3:
     <<: *quired
     hostname: quire3
     command: ["--port", "27019"]
-    ports: ["127.0.0.1:${QUIRE_PORT_3-27019}:27019"]
+    ports: ["127.0.0.1:${QUIRE_PORT_3-27019}:27019", "127.0.0.1:${QUIRE_HTTP_PORT_3-9218}:9216"]
     volumes: ["quire3:/data/db"]
 
 volumes:

@@ -41,9 +41,9 @@ pub use replica_set::{ReplicaSetSetting, SeedAddress, SingleNodeMode};
 pub use secret::SecretText;
 pub use setting::{Alias, FlagSpelling, FlagValue, Setting, SettingKind, Support};
 pub use settings::{
-    AccessMode, CompressorName, LogDestination, LogRotation, Net, Oplog, Process, ProfileMode,
-    ProfilingSettings, RecordingSetting, Security, Settings, Storage, StorageEngine, SystemLog,
-    UnixSockets,
+    AccessMode, CompressorName, ConsoleSettings, LogDestination, LogRotation, Net, Oplog, Process,
+    ProfileMode, ProfilingSettings, RecordingSetting, Security, Settings, Storage, StorageEngine,
+    SystemLog, UnixSockets,
 };
 pub use support::Warning;
 pub use table::{LOG_COMPONENTS, SETTINGS};

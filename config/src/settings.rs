@@ -76,7 +76,15 @@ pub struct Net {
     pub compressors: Vec<CompressorName>,
     /// The HTTP address for health checks and metrics.
     pub admin: Option<SocketAddr>,
+    /// `None` if the console is disabled or there is no HTTP port.
+    pub console: Option<ConsoleSettings>,
     pub tls: Option<TlsSettings>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConsoleSettings {
+    /// Additional host names by which browsers may reach the console.
+    pub allowed_hosts: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -356,6 +364,7 @@ fn net(all: &SettingFields<'_>) -> Result<Net, InvalidConfig> {
     }
     let paths = paths.into_iter().map(PathBuf::from).collect();
     let port = all.number("net.port")?;
+    let admin = admin(all, port)?;
     Ok(Net {
         port,
         addresses,
@@ -365,7 +374,8 @@ fn net(all: &SettingFields<'_>) -> Result<Net, InvalidConfig> {
         connections_override: all.optional_words("net.maxIncomingConnectionsOverride")?,
         unix_sockets: unix_sockets(all, paths)?,
         compressors: compressors(&all.words("net.compression.compressors")?)?,
-        admin: admin(all, port)?,
+        admin,
+        console: console(all)?.filter(|_| admin.is_some()),
         tls: TlsSettings::read(all)?,
     })
 }
@@ -414,6 +424,17 @@ fn compressors(words: &[String]) -> Result<Vec<CompressorName>, InvalidConfig> {
         }
     }
     Ok(compressors)
+}
+
+fn console(all: &SettingFields<'_>) -> Result<Option<ConsoleSettings>, InvalidConfig> {
+    let key = "net.http.allowedHosts";
+    let allowed_hosts = all.optional_words(key)?;
+    if let Some(host) = allowed_hosts.iter().find(|host| host.contains([':', '/', '*'])) {
+        return Err(InvalidConfig::new(format!(
+            "Bad value for {key}: '{host}': expected a name without a scheme, port or wildcard"
+        )));
+    }
+    Ok(all.flag("net.http.console")?.then_some(ConsoleSettings { allowed_hosts }))
 }
 
 fn admin(all: &SettingFields<'_>, client_port: u16) -> Result<Option<SocketAddr>, InvalidConfig> {

@@ -109,13 +109,13 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "net.http.port",
         PORT,
-        "HTTP port for the status page, health checks and metrics; disabled by default.",
+        "HTTP port for the console, health checks and metrics; disabled by default.",
     )
     .flags(&[takes("httpPort")]),
     Setting::new(
         "net.http.RESTInterfaceEnabled",
         Bool,
-        "Serve the status page, health checks and metrics over HTTP, on the client port plus 1000 \
+        "Serve the console, health checks and metrics over HTTP, on the client port plus 1000 \
          unless net.http.port is set.",
     )
     .flags(&[constant_flag("rest", "true")])
@@ -123,6 +123,15 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("net.http.bindIp", Text, "Address that the HTTP port listens on.")
         .flags(&[takes("httpBindIp")])
         .default("127.0.0.1"),
+    Setting::new("net.http.console", Bool, "Serve the web console on the HTTP port.")
+        .flags(&[constant_flag("noConsole", "false")])
+        .default("true"),
+    Setting::new(
+        "net.http.allowedHosts",
+        List,
+        "Additional host names, without ports, by which browsers may reach the console.",
+    )
+    .flags(&[takes("httpAllowedHosts")]),
     // ---- net.tls
     Setting::new(
         TLS_MODE,

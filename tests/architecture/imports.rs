@@ -18,7 +18,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-keys"]),
     ("storage", &["quire-documents"]),
     ("server", &["quire-memory", "quire-recordings", "quire-access", "quire-failpoints"]),
-    ("server", &["quire-query", "quire-consensus", "quire-bucket"]),
+    ("server", &["quire-query", "quire-consensus", "quire-bucket", "quire-console"]),
     ("server", &["quire-javascript", "quire-execution", "quire-backup"]),
     ("server", &["quire-replset", "quire-compat"]),
     ("server", &["quire-groups", "quire-request"]),
@@ -34,6 +34,7 @@ const ORDER: &[(&str, &[&str])] = &[
 /// Crates that only the listed crates may import, apart from tests.
 const RESTRICTED_IMPORTERS: &[(&str, &[&str])] = &[
     ("quire-config", &["quired"]),
+    ("quire-console", &["quired"]),
     ("quire-x509", &["quired"]),
     ("quire-javascript", &["quired"]),
     ("quire-recordings", &["quired"]),
@@ -79,6 +80,7 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("http-body-util", &["quired"]),
     ("rustls", &["quired", "quire-bucket"]),
     ("tokio-rustls", &["quired"]),
+    ("tokio-websockets", &["quired"]),
     ("tracing-subscriber", &["quired"]),
     ("tikv-jemallocator", &["quired"]),
 ];

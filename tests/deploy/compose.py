@@ -67,6 +67,9 @@ class Compose:
             "QUIRE_PORT_1": "",
             "QUIRE_PORT_2": "",
             "QUIRE_PORT_3": "",
+            "QUIRE_HTTP_PORT_1": "",
+            "QUIRE_HTTP_PORT_2": "",
+            "QUIRE_HTTP_PORT_3": "",
             "QUIRE_PASSWORD": PASSWORD,
             "QUIRE_KEY": "a2V5IGZvciB0aGVzZSB0ZXN0cw==",
         }

@@ -22,7 +22,7 @@ const ELECTION_TIMEOUT_MILLIS: i32 = 3_000;
 
 pub const SET_NAME: &str = "rs0";
 
-/// Test server ports. These and the status page ports (1000 higher) avoid common services and the
+/// Test server ports. These and the HTTP ports (1000 higher) avoid common services and the
 /// ephemeral range.
 const PORTS: std::ops::Range<u16> = 20_000..31_700;
 

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 const SERVING_ADMIN: i64 = 7_100_041;
 
-fn address(fresh: &FreshServer) -> SocketAddr {
+pub(crate) fn address(fresh: &FreshServer) -> SocketAddr {
     let line = fresh.daemon.logged(SERVING_ADMIN);
     let text = line.pointer("/attr/address").and_then(|a| a.as_str()).expect("an address");
     text.parse().expect("an address")

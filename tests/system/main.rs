@@ -12,6 +12,7 @@ mod audit;
 mod background;
 mod backup;
 mod connections;
+mod console;
 mod corruption;
 mod cpu_bound;
 mod crash;

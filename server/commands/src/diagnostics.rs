@@ -13,6 +13,7 @@ mod get_parameter;
 mod host_info;
 mod list_commands;
 mod lock_info;
+mod quire_metrics_history;
 mod server_status;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,7 @@ pub const COMMANDS: &[&Command] = &[
     &host_info::COMMAND,
     &list_commands::COMMAND,
     &lock_info::COMMAND,
+    &quire_metrics_history::COMMAND,
     &server_status::COMMAND,
     &top::COMMAND,
     &whats_my_uri::COMMAND,

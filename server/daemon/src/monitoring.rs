@@ -1,7 +1,7 @@
-//! The HTTP port: health checks, Prometheus metrics and the status page.
+//! The HTTP port: health checks, Prometheus metrics and the console.
 
 pub(crate) mod admin;
+pub(crate) mod console;
 pub(crate) mod history;
 pub(crate) mod metrics;
 pub(crate) mod oplog_window;
-pub(crate) mod status_page;

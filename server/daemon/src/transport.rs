@@ -3,3 +3,4 @@
 pub(crate) mod http_client;
 pub(crate) mod socket;
 pub(crate) mod tls;
+pub(crate) mod websocket;

@@ -1,10 +1,11 @@
 //! Operation counters and latency histograms for `serverStatus`, `top` and metrics.
 
 use crate::api_usage::ApiUsage;
+use crate::history::SampleHistory;
 use crate::top::{CollectionScan, Top};
 use parking_lot::Mutex;
 use quire_errors::{Code, CommandError};
-use quire_request::command::{CommandProperties, LatencyClass};
+use quire_request::command::{CommandProperties, LatencyClass, OperationClass};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -76,6 +77,7 @@ pub struct Counters {
     pub ttl_passes: AtomicU64,
     pub ttl_deleted: AtomicU64,
     pub top: Top,
+    pub history: SampleHistory,
     pub api_usage: ApiUsage,
     /// Calls and failures of each command.
     pub by_command: Mutex<BTreeMap<&'static str, (u64, u64)>>,
@@ -97,12 +99,6 @@ impl Counters {
             LatencyClass::Writes => &self.writes,
             LatencyClass::Commands => &self.commands,
         }
-    }
-
-    pub fn operations(&self) -> u64 {
-        let classes =
-            [&self.insert, &self.query, &self.update, &self.delete, &self.getmore, &self.command];
-        classes.iter().fold(0, |sum, class| class.load(Ordering::Relaxed).saturating_add(sum))
     }
 
     pub fn slow_operations(&self) -> u64 {
@@ -136,7 +132,12 @@ impl Counters {
         took: Duration,
         error: Option<&CommandError>,
     ) {
-        self.latency(command.data_use.latency()).add(took);
+        let class = command.data_use.latency();
+        self.latency(class).add(took);
+        // A `getMore` may wait for new data, which would distort the percentiles.
+        if class != LatencyClass::Commands && command.class != OperationClass::GetMore {
+            self.history.add_latency(took);
+        }
         if let Some(error) = error {
             self.failed(error);
         }

@@ -2,6 +2,7 @@
 
 pub mod api_usage;
 pub mod counters;
+pub mod history;
 pub mod operation_report;
 pub mod profiling;
 pub mod query_stats;

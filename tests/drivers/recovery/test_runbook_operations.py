@@ -96,14 +96,13 @@ def test_status_and_metrics(cluster: Cluster) -> None:
     assert sorted(status["quire"]["voters"]) == sorted(shown["_id"] for shown in status["members"])
     get("/healthz")
     get("/readyz")
-    for path in ("/", "/metrics"):
-        with pytest.raises(urllib.error.HTTPError, match="401"):
-            get(path)
+    with pytest.raises(urllib.error.HTTPError, match="401"):
+        get("/metrics")
     cluster.admin(
         "createUser", "monitor", pwd="watch", roles=["clusterMonitor"], writeConcern={"w": 3}
     )
-    assert "SECONDARY" in get("/", "monitor:watch")
     metrics = get("/metrics", "monitor:watch")
+    assert "quire_replica_set_state 2" in metrics
     assert (
         "quire_replica_set_member_lag_seconds" in metrics
         and "quire_oplog_window_seconds" in metrics

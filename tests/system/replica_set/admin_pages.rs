@@ -1,5 +1,6 @@
-//! Health, readiness, status page and metrics of replica set members on the admin port.
+//! Health, readiness, console and metrics of replica set members on the admin port.
 
+use quire_bson::doc;
 use quire_tests::{TestReplicaSet, get};
 
 #[test]
@@ -14,7 +15,7 @@ fn admin_pages_reflect_member_state() {
         let page = get(admin, "GET", "/");
         assert_eq!(page.status, 200);
         assert!(page.head.contains("text/html"), "{}", page.head);
-        assert!(page.body.contains("STARTUP") && page.body.contains("no configuration yet"));
+        set.connect(number).ok("admin", doc! { "quireMetricsHistory": 1 });
     }
 
     let hosts = set.hosts();
@@ -30,17 +31,13 @@ fn admin_pages_reflect_member_state() {
         assert_eq!(set.metric(number, "quire_replica_set_is_primary"), is_primary);
         assert_eq!(set.metric(number, "quire_replica_set_is_writable"), is_primary);
         assert_eq!(set.metric(number, "quire_replica_set_state"), 2 - is_primary);
-        let page = get(admin, "GET", "/").body;
         let metrics = get(admin, "GET", "/metrics").body;
         for host in &hosts {
-            assert!(page.contains(&format!("<td>{host}")), "{host} is not in {page}");
             let up = format!("quire_replica_set_member_up{{member=\"{host}\"}} 1");
             assert!(metrics.contains(&up), "{metrics}");
             let lag = format!("quire_replica_set_member_lag_seconds{{member=\"{host}\"}} ");
             assert!(metrics.contains(&lag), "{metrics}");
         }
-        assert!(page.contains("PRIMARY") && page.contains("SECONDARY"), "{page}");
-        assert!(page.contains("Replication lag") && page.contains("Oplog window"), "{page}");
         // A new replica set has a short oplog window.
         let window = set.metric(number, "quire_oplog_window_seconds");
         assert!((0..3_600).contains(&window), "{window}");

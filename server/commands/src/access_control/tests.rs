@@ -1,8 +1,8 @@
 //! Tests for authentication and authorisation.
 
 mod attacks;
+mod http_auth;
 mod oidc;
-mod status_page;
 mod user_roles_variable;
 
 use quire_access::{PresentedCertificate, RoleName};

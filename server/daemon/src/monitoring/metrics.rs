@@ -1,4 +1,4 @@
-//! The content of the admin port: readiness, the status page and Prometheus metrics.
+//! The content of the admin port: readiness, the console and Prometheus metrics.
 
 mod backup;
 mod process;
@@ -7,9 +7,8 @@ mod text;
 
 use crate::logging::Logging;
 use crate::monitoring::admin::AdminSource;
-use crate::monitoring::history::{SampleHistory, ServerSample};
+use crate::monitoring::console::ConsoleAccess;
 use crate::monitoring::oplog_window::OplogWindow;
-use crate::monitoring::status_page::StatusPage;
 use crate::process::shutdown::Shutdown;
 use quire_context::Server;
 use quire_replset::MemberState;
@@ -25,7 +24,7 @@ pub(crate) struct Metrics {
     pub(crate) server: Arc<Server>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) logging: Arc<Logging>,
-    pub(crate) history: Arc<SampleHistory>,
+    pub(crate) console: Option<Arc<ConsoleAccess>>,
 }
 
 impl AdminSource for Metrics {
@@ -48,34 +47,16 @@ impl AdminSource for Metrics {
         authorize_http_request(self.server.security(), remote, authorization)
     }
 
-    fn page(&self) -> String {
-        let set_stats = self.server.replica_set().map(|set| set.stats());
-        let own = set_stats.iter().flat_map(|set| &set.members).find(|member| member.is_self);
-        let facts = self.server.info();
-        let problem = self.ready().err();
-        let data = self.server.groups().replicated().documents.engine_stats().disk_bytes;
-        let log = self.server.groups().replicated().replica().stats().log.disk_bytes;
-        let mut samples = self.history.samples();
-        samples.push(ServerSample::of(&self.server));
-        let page = StatusPage {
-            // Prefer the host name from the replica set configuration.
-            address: &own.map_or_else(|| facts.address(), |own| own.host.to_string()),
-            version: &format!(
-                "{} (Quire {})",
-                facts.emulated_version.version(),
-                env!("CARGO_PKG_VERSION")
-            ),
-            uptime: facts.started.elapsed(),
-            connections: self.server.host().connections().current,
-            operations: self.server.operations().count(),
-            not_ready_reason: problem.as_deref(),
-            data_bytes: data.saturating_add(log),
-            disk: self.server.host().disk(),
-            samples: &samples,
-            oplog: self.oplog_window(),
-            set: set_stats.as_ref(),
-        };
-        page.to_string()
+    fn is_own_name(&self, name: &str) -> bool {
+        let members = self.server.replica_set().map(|set| set.stats().members).unwrap_or_default();
+        self.server.info().host.eq_ignore_ascii_case(name)
+            || members
+                .iter()
+                .any(|member| member.is_self && member.host.host().eq_ignore_ascii_case(name))
+    }
+
+    fn console(&self) -> Option<&ConsoleAccess> {
+        self.console.as_deref()
     }
 
     fn metrics(&self, out: &mut String) {

@@ -20,12 +20,12 @@ use quire_config::Net;
 use quire_config::exit::NET_ERROR;
 use quire_context::Server;
 use quire_errors::Code;
-use quire_request::client::Client;
+use quire_request::client::{Client, RemoteEnd};
 use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
 use quire_security::access::pre_auth_limits;
 use std::fs::Permissions;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -106,6 +106,10 @@ impl Listeners {
         let bound: Vec<SocketAddr> = bound.collect::<Option<_>>()?;
         let is_local = bound.iter().all(|address| address.ip().is_loopback());
         bound.first().copied().filter(|_| is_local)
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
+        self.tcp.iter().filter_map(|listener| Some(listener.local_addr().ok()?.ip())).collect()
     }
 
     /// Spawns the accept loops, which run until shutdown.
@@ -243,6 +247,29 @@ impl Acceptor {
         W: AsyncWrite + SocketHalf,
         SharedSocket<R, W>: Socket,
     {
+        let remote_end = stream.remote_end();
+        self.start_stream(stream, ends, remote_end);
+    }
+
+    /// Serves a client that connected through the HTTP port, which has already handled TLS. The
+    /// connection cannot become a member link.
+    pub(crate) fn start_tunnel<S: Socket>(
+        &self,
+        stream: S,
+        remote: SocketAddr,
+        reached: SocketAddr,
+        remote_end: Box<dyn RemoteEnd>,
+    ) {
+        let acceptor = Acceptor { links: None, tls: None, ..self.clone() };
+        acceptor.start_stream(stream, Some(TcpEnds { remote, reached: Some(reached) }), remote_end);
+    }
+
+    fn start_stream<S: Socket>(
+        &self,
+        stream: S,
+        ends: Option<TcpEnds>,
+        remote_end: Box<dyn RemoteEnd>,
+    ) {
         let remote = ends.map(|ends| ends.remote);
         let traffic = self.traffic.clone();
         let current = traffic.current.fetch_add(1, Ordering::Relaxed) + 1;
@@ -254,7 +281,7 @@ impl Acceptor {
         let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
         let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
         if self.server.info().emulated_version.has(Behaviour::StopsForTheGone) {
-            client.watch_remote_end(stream.remote_end());
+            client.watch_remote_end(remote_end);
         }
         if !self.is_quiet() {
             tracing::info!(

@@ -11,7 +11,8 @@ use crate::cluster::replication::Replication;
 use crate::cluster::{local_group, single_node, standalone};
 use crate::logging::{Logging, audit_file, startup_log};
 use crate::monitoring::admin::{AdminLimits, AdminServer};
-use crate::monitoring::history::{self, SampleHistory};
+use crate::monitoring::console::ConsoleAccess;
+use crate::monitoring::history;
 use crate::monitoring::metrics::Metrics;
 use crate::network::connections::Connections;
 use crate::network::listener::{Acceptor, Listeners};
@@ -157,13 +158,14 @@ async fn run(
     if let Some(replication) = &replication {
         replication.serve(&server, &shutdown);
     }
+    let console = ConsoleAccess::of(&settings.net, listeners.addresses(), tls.clone());
     if let Some(admin) = admin {
-        serve_admin(admin, &server, &shutdown, &logging);
+        serve_admin(admin, console.clone(), &server, &shutdown, &logging);
     }
     let data = settings.storage.on_disk();
     first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
     let port = listeners.port;
-    let acceptors = listeners.accept(&Acceptor {
+    let acceptor = Acceptor {
         server: server.clone(),
         traffic,
         connections,
@@ -174,7 +176,11 @@ async fn run(
         script_threads: Arc::new(ScriptThreads::new()),
         tls: tls.clone(),
         recorder,
-    });
+    };
+    let acceptors = listeners.accept(&acceptor);
+    if let Some(console) = console {
+        let _ = console.acceptor.set(acceptor);
+    }
     startup_log::log_listening(port, tls.is_some());
     if let Some(replication) = &replication {
         replication.auto_initiate(&shutdown);
@@ -597,6 +603,7 @@ fn install_signal_handlers(
 
 fn serve_admin(
     admin: AdminServer,
+    console: Option<Arc<ConsoleAccess>>,
     server: &Arc<Server>,
     shutdown: &Arc<Shutdown>,
     logging: &Arc<Logging>,
@@ -610,21 +617,17 @@ fn serve_admin(
             "Serving health and metrics"
         );
     }
-    let history = Arc::new(SampleHistory::default());
+    if console.is_some() {
+        background::spawn(shutdown, history::record_samples(server.clone()));
+    }
     let metrics = Metrics {
         server: server.clone(),
         shutdown: shutdown.clone(),
         logging: logging.clone(),
-        history: history.clone(),
+        console,
     };
-    let (server, shutdown) = (server.clone(), shutdown.clone());
-    tokio::spawn(async move {
-        let serving = admin.serve(Arc::new(metrics), async move { shutdown.started().await });
-        tokio::select! {
-            () = serving => {}
-            () = history::record_samples(history, server) => {}
-        }
-    });
+    let shutdown = shutdown.clone();
+    tokio::spawn(admin.serve(Arc::new(metrics), async move { shutdown.started().await }));
 }
 
 fn write_pid_file(settings: &Settings) -> Result<(), FatalError> {

@@ -1,4 +1,4 @@
-//! HTTP Basic authentication (RFC 7617) for the status page and the metrics endpoint.
+//! HTTP Basic authentication (RFC 7617) for the metrics endpoint.
 //!
 //! Access requires the `serverStatus` privilege. Credentials are sent with each request, and
 //! failures are delayed and logged like any other failed login.

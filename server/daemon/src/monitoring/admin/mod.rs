@@ -1,10 +1,11 @@
-//! The HTTP(S) admin port: status page, health checks and Prometheus metrics at `/`, `/healthz`,
-//! `/readyz` and `/metrics`.
+//! The HTTP(S) admin port: the console at `/` and `/wire`, health checks at `/healthz` and
+//! `/readyz`, and Prometheus metrics at `/metrics`.
 //!
 //! Connection count, request size and connection lifetime are limited, so that a misbehaving
-//! scraper cannot exhaust memory. The port is read-only and exposes only what [`AdminSource`]
-//! provides.
+//! scraper cannot exhaust memory. A connection that upgrades at `/wire` becomes a database client,
+//! and the database port's limits apply to it instead.
 
+mod browser;
 mod respond;
 
 use std::collections::HashMap;
@@ -14,16 +15,23 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::StatusCode;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
+use quire_request::client::RemoteEnd;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time;
 
+use crate::monitoring::console::ConsoleAccess;
+use crate::transport::socket::SharedSocket;
 use crate::transport::tls::TlsContext;
+use crate::transport::websocket::WebSocketTunnel;
 use respond::{ResponseDelay, is_protected_path, respond};
 
 /// The server state that the admin port exposes.
@@ -31,7 +39,7 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
     /// Checks whether the server is ready for clients. The error gives a short reason if it is not.
     fn ready(&self) -> Result<(), String>;
 
-    /// Checks that a client may see the status page and the metrics.
+    /// Checks that a client may see the metrics.
     ///
     /// # Errors
     ///
@@ -42,7 +50,11 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         authorization: Option<&str>,
     ) -> Result<(), Duration>;
 
-    fn page(&self) -> String;
+    /// Returns whether a host name is this machine's, or this member's in the replica set.
+    fn is_own_name(&self, name: &str) -> bool;
+
+    /// Returns `None` if the console is disabled.
+    fn console(&self) -> Option<&ConsoleAccess>;
 
     /// Appends the metrics in Prometheus's text format.
     fn metrics(&self, out: &mut String);
@@ -81,6 +93,13 @@ const WORKERS_MAX: usize = 2;
 struct Responder {
     source: Arc<dyn AdminSource>,
     workers: Arc<Semaphore>,
+}
+
+#[derive(Clone, Copy)]
+struct HttpEnds {
+    remote: SocketAddr,
+    reached: SocketAddr,
+    is_encrypted: bool,
 }
 
 pub(crate) struct AdminServer {
@@ -162,21 +181,27 @@ async fn detect_tls_and_serve(
     source: Responder,
     limits: AdminLimits,
 ) {
-    let (remote, reached) = (stream.peer_addr().ok(), stream.local_addr().ok());
-    let Some(tls) = tls else { return serve_connection(stream, remote, source, limits).await };
+    let (Ok(remote), Ok(reached)) = (stream.peer_addr(), stream.local_addr()) else { return };
+    let _ = stream.set_nodelay(true);
     let mut first = [0];
-    let peeked = time::timeout(limits.request_timeout, stream.peek(&mut first)).await;
-    if !peeked.is_ok_and(|peeked| peeked.is_ok()) {
-        return;
-    }
-    if first == [TLS_HANDSHAKE] {
-        if let Ok(encrypted) = tls.accept_admin(stream, limits.request_timeout).await {
-            serve_connection(encrypted, remote, source, limits).await;
+    if tls.is_some() {
+        let peeked = time::timeout(limits.request_timeout, stream.peek(&mut first)).await;
+        if !peeked.is_ok_and(|peeked| peeked.is_ok()) {
+            return;
         }
-        return;
     }
-    if is_local_client(remote, reached) || !tls.is_required_for_admin() {
-        serve_connection(stream, remote, source, limits).await;
+    let ends = HttpEnds { remote, reached, is_encrypted: first == [TLS_HANDSHAKE] };
+    let stream = SharedSocket::from(stream);
+    let remote_end = stream.remote_end();
+    match tls {
+        Some(tls) if ends.is_encrypted => {
+            if let Ok(encrypted) = tls.accept_admin(stream, limits.request_timeout).await {
+                serve_connection(encrypted, ends, remote_end, source, limits).await;
+            }
+        }
+        Some(tls)
+            if tls.is_required_for_admin() && !is_local_client(Some(remote), Some(reached)) => {}
+        _ => serve_connection(stream, ends, remote_end, source, limits).await,
     }
 }
 
@@ -190,15 +215,20 @@ fn is_local_client(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> b
 /// Serves HTTP on one connection. Errors affect only that client and are ignored.
 async fn serve_connection<S>(
     stream: S,
-    remote: Option<SocketAddr>,
-    source: Responder,
+    ends: HttpEnds,
+    remote_end: Box<dyn RemoteEnd>,
+    responder: Responder,
     limits: AdminLimits,
 ) where
-    S: AsyncRead + AsyncWrite + Unpin,
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let source = responder.source.clone();
+    let accepted_upgrade = Arc::new(Mutex::new(None::<OnUpgrade>));
+    let accepted = accepted_upgrade.clone();
     // Responses read system and log files, so they are built on a blocking thread.
-    let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
-        let Responder { source, workers } = source.clone();
+    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+        let Responder { source, workers } = responder.clone();
+        let (upgrade, accepted) = (hyper::upgrade::on(&mut request), accepted.clone());
         async move {
             let permit = match is_protected_path(request.uri().path()) {
                 true => workers.acquire_owned().await.ok(),
@@ -208,9 +238,12 @@ async fn serve_connection<S>(
             // if the connection is closed.
             let response = tokio::task::spawn_blocking(move || {
                 let _permit = permit;
-                respond(&request, remote, source.as_ref())
+                respond(&request, ends, source.as_ref())
             })
             .await?;
+            if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+                *accepted.lock() = Some(upgrade);
+            }
             if let Some(ResponseDelay(delay)) = response.extensions().get().copied() {
                 time::sleep(delay).await;
             }
@@ -222,8 +255,15 @@ async fn serve_connection<S>(
         .header_read_timeout(limits.request_timeout)
         .max_buf_size(REQUEST_BYTES_MAX)
         .max_headers(HEADERS_MAX)
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
     let _ = time::timeout(limits.connection_timeout, connection).await;
+    let Some(upgrade) = accepted_upgrade.lock().take() else { return };
+    let Ok(upgraded) = upgrade.await else { return };
+    if let Some(acceptor) = source.console().and_then(|console| console.acceptor.get()) {
+        let tunnel = WebSocketTunnel::new(TokioIo::new(upgraded));
+        acceptor.start_tunnel(tunnel, ends.remote, ends.reached, remote_end);
+    }
 }
 
 #[cfg(test)]

@@ -3,18 +3,24 @@
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{
-    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE,
-    X_CONTENT_TYPE_OPTIONS,
+    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONNECTION, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
+    HeaderValue, REFERRER_POLICY, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION,
+    UPGRADE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, Request, Response, StatusCode};
 
-use super::AdminSource;
-use std::net::SocketAddr;
+use super::browser::{check_host, check_origin, header, is_browser};
+use super::{AdminSource, HttpEnds};
+use crate::monitoring::console::ConsoleAccess;
+use crate::transport::websocket::accept_key;
 use std::time::Duration;
 
 const TEXT: &str = "text/plain; charset=utf-8";
-const PAGE: &str = "text/html; charset=utf-8";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; \
+    img-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; \
+    form-action 'none'";
 
 /// A response extension that delays sending the response.
 #[derive(Clone, Copy)]
@@ -23,30 +29,43 @@ pub(super) struct ResponseDelay(pub(super) Duration);
 /// Returns whether a path requires authentication and is expensive to render, unlike the health
 /// checks.
 pub(super) fn is_protected_path(path: &str) -> bool {
-    matches!(path, "/" | "/metrics")
+    path == "/metrics"
 }
 
 /// Builds the response to a request, ignoring its body.
 pub(super) fn respond<B>(
     request: &Request<B>,
-    remote: Option<SocketAddr>,
+    ends: HttpEnds,
     source: &dyn AdminSource,
 ) -> Response<Full<Bytes>> {
     let path = request.uri().path();
-    if !matches!(path, "/" | "/healthz" | "/readyz" | "/metrics") {
-        return text(StatusCode::NOT_FOUND, TEXT, "not found\n".to_owned());
+    let asset = quire_console::asset(path);
+    let console = source.console().filter(|_| asset.is_some() || path == "/wire");
+    if console.is_none() && !matches!(path, "/healthz" | "/readyz" | "/metrics") {
+        return text(StatusCode::NOT_FOUND, TEXT, "not found\n");
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        let mut response =
-            text(StatusCode::METHOD_NOT_ALLOWED, TEXT, "method not allowed\n".to_owned());
+        let mut response = text(StatusCode::METHOD_NOT_ALLOWED, TEXT, "method not allowed\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
+    }
+    let checks_host =
+        console.is_some() || (is_protected_path(path) && is_browser(request.headers()));
+    if checks_host && let Err(why) = check_host(request.headers(), source) {
+        return forbidden(&why);
+    }
+    if let Some(console) = console {
+        return match (console.check(ends.reached.ip(), ends.is_encrypted), asset) {
+            (Err(why), _) => forbidden(&why),
+            (Ok(()), Some((kind, content))) => text(StatusCode::OK, kind, content),
+            (Ok(()), None) => upgrade(request, ends, console),
+        };
     }
     // Health checks need no authentication.
     let authorization =
         request.headers().get(AUTHORIZATION).and_then(|authorization| authorization.to_str().ok());
     if is_protected_path(path)
-        && let Err(delay) = source.admit(remote, authorization)
+        && let Err(delay) = source.admit(Some(ends.remote), authorization)
     {
         let message = "Authentication required: log in as a user of the admin database with the \
              serverStatus privilege\n"
@@ -58,12 +77,11 @@ pub(super) fn respond<B>(
         return response;
     }
     match path {
-        "/" => text(StatusCode::OK, PAGE, source.page()),
         // Any response shows that the process is alive. Readiness is reported separately, by
         // `/readyz`.
-        "/healthz" => text(StatusCode::OK, TEXT, "ok\n".to_owned()),
+        "/healthz" => text(StatusCode::OK, TEXT, "ok\n"),
         "/readyz" => match source.ready() {
-            Ok(()) => text(StatusCode::OK, TEXT, "ok\n".to_owned()),
+            Ok(()) => text(StatusCode::OK, TEXT, "ok\n"),
             Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
         },
         _ => {
@@ -74,12 +92,48 @@ pub(super) fn respond<B>(
     }
 }
 
-fn text(status: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(Bytes::from(body)));
+/// Responds to a WebSocket opening handshake (RFC 6455, section 4.2).
+fn upgrade<B>(
+    request: &Request<B>,
+    ends: HttpEnds,
+    console: &ConsoleAccess,
+) -> Response<Full<Bytes>> {
+    let headers = request.headers();
+    if let Err(why) = check_origin(headers, ends.is_encrypted) {
+        return forbidden(&why);
+    }
+    let key = header(headers, SEC_WEBSOCKET_KEY);
+    let is_valid = *request.method() == Method::GET
+        && header(headers, UPGRADE).eq_ignore_ascii_case("websocket")
+        && header(headers, SEC_WEBSOCKET_VERSION) == "13"
+        && !key.is_empty();
+    let Some(accept) = HeaderValue::from_str(&accept_key(key)).ok().filter(|_| is_valid) else {
+        return text(StatusCode::BAD_REQUEST, TEXT, "expected a WebSocket handshake, version 13\n");
+    };
+    if console.acceptor.get().is_none_or(|acceptor| acceptor.shutdown.has_started()) {
+        return text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "starting or shutting down\n");
+    }
+    let mut response = Response::new(Full::new(Bytes::new()));
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    let headers = response.headers_mut();
+    headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
+    headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+    headers.insert(SEC_WEBSOCKET_ACCEPT, accept);
+    response
+}
+
+fn forbidden(why: &str) -> Response<Full<Bytes>> {
+    text(StatusCode::FORBIDDEN, TEXT, format!("{why}\n"))
+}
+
+fn text(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::<Bytes>::new(body.into()));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     response
 }

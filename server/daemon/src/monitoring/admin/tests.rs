@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
 use super::{AdminLimits, AdminServer, AdminSource, is_local_client, victim};
+use crate::monitoring::console::ConsoleAccess;
 use crate::transport::tls::TlsContext;
 use crate::transport::tls::tests::certified_by;
 use quire_x509::authority::TestAuthority;
@@ -38,8 +39,12 @@ impl AdminSource for Source {
         admits.then_some(()).ok_or(Duration::ZERO)
     }
 
-    fn page(&self) -> String {
-        "<p>well".to_owned()
+    fn is_own_name(&self, _: &str) -> bool {
+        false
+    }
+
+    fn console(&self) -> Option<&ConsoleAccess> {
+        None
     }
 
     fn metrics(&self, out: &mut String) {
@@ -113,9 +118,6 @@ async fn routes_return_expected_responses() {
         ("GET /metrics", "200 OK", "# TYPE quire_up gauge\nquire_up 1\n"),
         ("GET /metrics?x=1", "200 OK", "# TYPE quire_up gauge\nquire_up 1\n"),
         ("HEAD /metrics", "200 OK", ""),
-        ("GET /", "200 OK", "<p>well"),
-        ("GET /?all", "200 OK", "<p>well"),
-        ("POST /", "405 Method Not Allowed", "method not allowed\n"),
         ("GET //", "404 Not Found", "not found\n"),
         ("GET /metrics/", "404 Not Found", "not found\n"),
         ("POST /nonsense", "404 Not Found", "not found\n"),
@@ -134,13 +136,12 @@ async fn routes_return_expected_responses() {
 async fn metrics_require_auth_but_health_does_not() {
     let port = open(AdminLimits::default()).await;
     port.source.is_secured.store(true, Ordering::Relaxed);
-    for path in ["GET /", "GET /metrics"] {
-        let (status, head, body) = port.request(path).await;
-        assert_eq!(status, "HTTP/1.1 401 Unauthorized");
-        assert!(head.contains("www-authenticate: basic realm="), "{head}");
-        assert!(!body.contains("quire_up") && !body.contains("well"), "{body}");
-        assert_eq!(port.request_as("Basic YTpi", path).await.0, "HTTP/1.1 200 OK");
-    }
+    let path = "GET /metrics";
+    let (status, head, body) = port.request(path).await;
+    assert_eq!(status, "HTTP/1.1 401 Unauthorized");
+    assert!(head.contains("www-authenticate: basic realm="), "{head}");
+    assert!(!body.contains("quire_up"), "{body}");
+    assert_eq!(port.request_as("Basic YTpi", path).await.0, "HTTP/1.1 200 OK");
     assert_eq!(port.request("GET /healthz").await.0, "HTTP/1.1 200 OK");
     assert_eq!(port.request("GET /readyz").await.0, "HTTP/1.1 503 Service Unavailable");
 }
@@ -150,8 +151,6 @@ async fn responses_have_content_type_and_allow_headers() {
     let port = open(AdminLimits::default()).await;
     let (_, head, _) = port.request("GET /metrics").await;
     assert!(head.contains("content-type: text/plain; version=0.0.4"), "{head}");
-    let (_, head, _) = port.request("GET /").await;
-    assert!(head.contains("content-type: text/html; charset=utf-8"), "{head}");
     let (_, head, _) = port.request("PUT /metrics").await;
     assert!(head.contains("allow: get, head"), "{head}");
 }

@@ -224,6 +224,10 @@ impl TlsContext {
         self.requires_tls()
     }
 
+    pub(crate) fn requires_client_certificates(&self) -> bool {
+        self.settings.needs_client_certificates && self.configs().has_authorities()
+    }
+
     pub(crate) fn requires_member_certificates(&self) -> bool {
         self.cluster_auth.needs_certificates()
     }

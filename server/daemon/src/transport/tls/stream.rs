@@ -69,8 +69,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<S> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            // A plain socket has no user-space buffer to flush.
-            MaybeTlsStream::Plain(_) => Poll::Ready(Ok(())),
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_flush(cx),
             MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_flush(cx),
         }
     }

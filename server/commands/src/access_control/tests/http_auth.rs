@@ -1,4 +1,4 @@
-//! Tests for access control on the HTTP status page.
+//! Tests for access control on the HTTP metrics endpoint.
 
 use super::secured;
 use base64::Engine;
@@ -8,7 +8,7 @@ use quire_rig::Rig;
 use quire_security::access::authorize_http_request;
 
 #[test]
-fn status_page_requires_server_status_privilege() {
+fn metrics_require_server_status_privilege() {
     let (rig, root) = secured();
     for (user, roles) in [("collector", vec!["clusterMonitor"]), ("reader", vec![])] {
         root.ok("admin", doc! {"createUser": user, "pwd": "p:q", "roles": roles});

@@ -1,0 +1,62 @@
+//! Access rules of the web console, which must not admit a client that the database port would
+//! reject. See design record 0013.
+
+use crate::network::listener::Acceptor;
+use crate::transport::tls::TlsContext;
+use quire_config::Net;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+pub(crate) struct ConsoleAccess {
+    /// The names in `net.http.allowedHosts` and `net.bindIp`.
+    names: Vec<String>,
+    /// The addresses that the database port listens on.
+    listening: Vec<IpAddr>,
+    tls: Option<Arc<TlsContext>>,
+    /// Set once the database port accepts clients.
+    pub(crate) acceptor: OnceLock<Acceptor>,
+}
+
+impl ConsoleAccess {
+    /// Returns `None` if the console is disabled.
+    pub(crate) fn of(
+        net: &Net,
+        listening: Vec<IpAddr>,
+        tls: Option<Arc<TlsContext>>,
+    ) -> Option<Arc<Self>> {
+        let allowed = &net.console.as_ref()?.allowed_hosts;
+        let names = allowed.iter().chain(&net.addresses).cloned().collect();
+        Some(Arc::new(Self { names, listening, tls, acceptor: OnceLock::new() }))
+    }
+
+    pub(super) fn allows_host(&self, name: &str) -> bool {
+        self.names.iter().any(|allowed| allowed.eq_ignore_ascii_case(name))
+    }
+
+    /// Applies the database port's address and TLS requirements. The error names the remedy.
+    pub(super) fn check(&self, reached: IpAddr, is_encrypted: bool) -> Result<(), String> {
+        let reached = reached.to_canonical();
+        let covers = |bound: &IpAddr| {
+            *bound == reached || (bound.is_unspecified() && (bound.is_ipv6() || reached.is_ipv4()))
+        };
+        if !self.listening.iter().any(covers) {
+            return Err(format!(
+                "The console is unavailable at {reached} because the database port does not listen \
+                 on that address; add it to net.bindIp (--bind_ip)"
+            ));
+        }
+        // In the other TLS modes, the database port accepts plaintext clients.
+        let Some(tls) = self.tls.as_ref().filter(|tls| tls.is_required_for_admin()) else {
+            return Ok(());
+        };
+        if tls.requires_client_certificates() {
+            let message = "The console is unavailable because the server requires client \
+                certificates; set net.tls.allowConnectionsWithoutCertificates to use it";
+            return Err(message.to_owned());
+        }
+        if !is_encrypted {
+            return Err("The server requires TLS; open the console with https://".to_owned());
+        }
+        Ok(())
+    }
+}
