@@ -30,4 +30,9 @@ impl InvalidConfig {
             "Error parsing command line: {message}; try 'quired --help' for more information"
         ))
     }
+
+    /// Makes a command line error refer to the help of a subcommand.
+    pub(crate) fn in_subcommand(self, name: &str) -> Self {
+        Self::new(self.message.replace("'quired --help'", &format!("'quired {name} --help'")))
+    }
 }

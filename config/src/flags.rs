@@ -4,13 +4,14 @@
 use crate::error::InvalidConfig;
 use crate::layer::Layer;
 use crate::setting::{FlagSpelling, FlagValue, Setting, SettingKind};
-use crate::table;
+use crate::{help, subcommands, suggestion, table};
 
 #[derive(Debug, Default)]
 pub(crate) struct CommandLine {
     pub(crate) layer: Layer,
     pub(crate) config_file: Option<String>,
     pub(crate) help: bool,
+    pub(crate) help_all: bool,
     pub(crate) version: bool,
     /// The original arguments, with passwords redacted.
     pub(crate) argv: Vec<String>,
@@ -49,8 +50,11 @@ impl Reader {
                     None => short,
                 },
                 _ => {
+                    let is_first = self.line.argv.len() == 1;
+                    let names = if is_first { subcommands::first_words() } else { Vec::new() };
+                    let hint = suggestion::hint(word, "", names);
                     return Err(InvalidConfig::command_line(format!(
-                        "unexpected positional argument '{word}'"
+                        "unexpected positional argument '{word}'{hint}"
                     )));
                 }
             },
@@ -74,7 +78,8 @@ impl Reader {
         flag_text: &str,
     ) -> Result<(), InvalidConfig> {
         match name {
-            "help" => {
+            "help" | "help-all" => {
+                self.line.help_all |= name == "help-all";
                 self.line.help = true;
                 return no_argument(argument, flag_text);
             }
@@ -99,7 +104,11 @@ impl Reader {
             _ => {}
         }
         let Some((setting, spelling)) = table::by_flag(name) else {
-            return Err(InvalidConfig::command_line(format!("unrecognised option '{flag_text}'")));
+            let names = help::entries::of_server().into_iter().map(|entry| entry.name);
+            let hint = suggestion::hint(name, "--", names);
+            return Err(InvalidConfig::command_line(format!(
+                "unrecognised option '{flag_text}'{hint}"
+            )));
         };
         if setting.kind == SettingKind::Parameters {
             let pair = self.argument(argument, flag_text, false)?;

@@ -11,12 +11,13 @@ use crate::error::InvalidConfig;
 use crate::layer::Layer;
 use crate::settings::Settings;
 use crate::tools::Tool;
-use crate::{Tree, environment, file, first_start, flags, ini, support, tools};
+use crate::{Tree, environment, file, first_start, flags, help, ini, support, tools};
 
 /// The action that the command line selects.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Launch {
-    Help,
+    /// Print this text and exit: help, a completion script or the man page.
+    Print(String),
     Version,
     Run(Box<Settings>),
     Tool(Tool),
@@ -60,7 +61,7 @@ pub fn load(source: ProcessInputs<'_>) -> Result<Launch, InvalidConfig> {
     }
     let line = flags::read(program, args)?;
     if line.help {
-        return Ok(Launch::Help);
+        return Ok(Launch::Print(help::for_server(line.help_all)));
     }
     if line.version {
         return Ok(Launch::Version);

@@ -17,6 +17,7 @@ mod fields;
 mod file;
 mod first_start;
 mod flags;
+mod help;
 mod ini;
 mod launch;
 mod layer;
@@ -24,6 +25,8 @@ mod replica_set;
 mod secret;
 mod setting;
 mod settings;
+mod subcommands;
+mod suggestion;
 mod support;
 mod table;
 mod test_server;
@@ -48,7 +51,7 @@ pub use settings::{
 pub use support::Warning;
 pub use table::{LOG_COMPONENTS, SETTINGS};
 pub use test_server::TestServer;
-pub use text::{help, markdown_table, version};
+pub use text::{markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
 pub use tools::{BackupAction, MatrixSetting, ReplayDestination, RestoreSetting, Tool};
 

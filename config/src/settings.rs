@@ -174,6 +174,8 @@ pub struct SystemLog {
     pub components: BTreeMap<String, u8>,
     /// Suppress connection log messages.
     pub quiet: bool,
+    /// Write the complete JSON log even to a terminal.
+    pub always_json: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -571,12 +573,19 @@ fn system_log(all: &SettingFields<'_>) -> Result<SystemLog, InvalidConfig> {
     }
     let mut components = BTreeMap::new();
     component_levels("", all.table(COMPONENTS)?, &mut components)?;
+    let verbosity: u8 = all.number("systemLog.verbosity")?;
+    // Plain output would omit the debug messages, and the report of a repair.
+    let always_json = all.text("systemLog.format")? == "json"
+        || verbosity > 0
+        || components.values().any(|level| *level > 0)
+        || storage(all)?.repair;
     Ok(SystemLog {
         destination: match path {
             Some(path) => LogDestination::File { path, append, rotation },
             None => LogDestination::Stdout,
         },
-        verbosity: all.number("systemLog.verbosity")?,
+        verbosity,
+        always_json,
         components,
         quiet: all.flag("systemLog.quiet")?,
     })

@@ -513,6 +513,14 @@ pub const SETTINGS: &[Setting] = &[
         .ignored("syslog is not supported"),
     Setting::new("systemLog.path", Path, "Log file; defaults to standard output.")
         .flags(&[takes("logpath")]),
+    Setting::new(
+        "systemLog.format",
+        Choice(&["auto", "json"]),
+        "Log format. auto prints a summary, warnings and errors as plain text on a terminal, \
+         and JSON elsewhere or with --verbose.",
+    )
+    .flags(&[takes("logFormat")])
+    .default("auto"),
     Setting::new("systemLog.logAppend", Bool, "Append to an existing log file.")
         .flags(&[constant_flag("logappend", "true")])
         .default("false"),

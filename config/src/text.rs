@@ -1,45 +1,9 @@
-//! Generates `--help`, `--version` and the Markdown settings reference from the settings table.
+//! Generates `--version`, the descriptions of flags and the Markdown settings reference.
 
 use std::fmt::Write as _;
 
 use crate::setting::{FlagSpelling, FlagValue, Setting, Support};
 use crate::table::SETTINGS;
-use crate::tools;
-
-/// Returns the `--help` text.
-#[must_use]
-pub fn help() -> String {
-    let mut text = String::from("Usage: quired [options]\n");
-    text.push_str(tools::USAGE);
-    text.push_str(
-        "\nGeneral:\n\x20 -h [ --help ]                         Show this help and exit.\n\x20 --version                             Show the version and exit.\n\x20 -f [ --config ] arg                   YAML configuration file.\n",
-    );
-    let mut section = "";
-    for setting in SETTINGS {
-        if setting.flags.is_empty() {
-            continue;
-        }
-        let first = setting.key.split('.').next().unwrap_or_default();
-        if first != section {
-            section = first;
-            let _ = write!(text, "\n{section}:\n");
-        }
-        for flag in setting.flags {
-            let argument = match flag.value_source {
-                FlagValue::Value | FlagValue::Mapped(_) => " arg",
-                FlagValue::Optional(_) => " [=arg]",
-                FlagValue::Constant(_) => "",
-            };
-            let _ = writeln!(
-                text,
-                "  {:<37} {}",
-                format!("--{}{argument}", flag.name),
-                flag_description(setting, flag)
-            );
-        }
-    }
-    text
-}
 
 /// Renders the table of settings for `docs/src/reference/settings.md`.
 #[must_use]
@@ -95,7 +59,7 @@ fn remark(setting: &Setting) -> Option<String> {
     }
 }
 
-fn flag_description(setting: &Setting, flag: &FlagSpelling) -> String {
+pub(crate) fn flag_description(setting: &Setting, flag: &FlagSpelling) -> String {
     let meaning = setting.description;
     let (meaning, remark) = match flag.value_source {
         FlagValue::Constant(value) => {

@@ -6,6 +6,8 @@ use crate::backup::BackupLocation;
 use crate::error::InvalidConfig;
 use crate::launch::Launch;
 use crate::replica_set::SeedAddress;
+use crate::subcommands::{self, SUBCOMMANDS};
+use crate::{help, suggestion};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupAction {
@@ -70,64 +72,83 @@ pub struct MatrixSetting {
     pub command: Vec<String>,
 }
 
-/// The subcommands' usage lines, for `--help`.
-pub(crate) const USAGE: &str = "       quired restore URL --dbpath DIR [--to TIME] [--backupKeyFile FILE] [--stateHash]\n\
-     \x20      quired backup list URL [--backupKeyFile FILE]\n\
-     \x20      quired backup verify URL [--backupKeyFile FILE] [--tempDir DIR]\n\
-     \x20      quired backup rekey URL --backupKeyFile FILE --newKeyFile FILE\n\
-     \x20      quired replay RECORDING... [--against host:port | --emulateVersion arg]\n\
-     \x20      quired lint RECORDING... [--versions 7.0,9.0]\n\
-     \x20      quired matrix [--versions 8.0,9.0] [--atOnce | --port arg] [--record arg] -- npm test\n";
-
 const BACKUP_KEY: &str = "backupKeyFile";
 
 /// Parses the arguments as a subcommand. Returns `None` if they do not start with one.
 pub(crate) fn read(args: &[String]) -> Result<Option<Launch>, InvalidConfig> {
     let Some((name, args)) = args.split_first() else { return Ok(None) };
-    let read = match name.as_str() {
-        "restore" => restore,
-        "backup" => backup,
-        "replay" => replay,
-        "lint" => lint,
-        "matrix" => matrix,
-        _ => return Ok(None),
-    };
-    if args.iter().take_while(|word| *word != "--").any(|word| word == "--help" || word == "-h") {
-        return Ok(Some(Launch::Help));
+    if !subcommands::first_words().contains(&name.as_str()) {
+        return Ok(None);
     }
-    read(args).map(|tool| Some(Launch::Tool(tool)))
+    if args.iter().take_while(|word| *word != "--").any(|word| word == "--help" || word == "-h") {
+        return Ok(Some(Launch::Print(help_text(name, args))));
+    }
+    let launch = match name.as_str() {
+        "restore" => restore(args).map(Launch::Tool),
+        "backup" => backup(args).map(Launch::Tool),
+        "replay" => replay(args).map(Launch::Tool),
+        "lint" => lint(args).map(Launch::Tool),
+        "matrix" => matrix(args).map(Launch::Tool),
+        "completions" => completions(args).map(Launch::Print),
+        "man" if args.is_empty() => Ok(Launch::Print(help::man_page::render())),
+        _ => Err(InvalidConfig::command_line(format!("'{name}' takes no arguments"))),
+    };
+    launch.map(Some).map_err(|error| error.in_subcommand(name))
+}
+
+/// Returns a subcommand's help. For `backup` without an action, returns that of every action.
+fn help_text(name: &str, args: &[String]) -> String {
+    if let Some(action) =
+        args.first().and_then(|word| subcommands::by_name(&format!("{name} {word}")))
+    {
+        return help::for_subcommand(action);
+    }
+    let commands = SUBCOMMANDS.iter().filter(|command| command.first_word() == name);
+    commands.map(help::for_subcommand).collect::<Vec<_>>().join("\n")
+}
+
+fn completions(args: &[String]) -> Result<String, InvalidConfig> {
+    let script = match args {
+        [shell] => help::completions::script(shell),
+        _ => None,
+    };
+    script.ok_or_else(|| {
+        InvalidConfig::command_line("expected bash, zsh or fish after 'completions'")
+    })
 }
 
 fn restore(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, &["dbpath", "to", BACKUP_KEY], &["stateHash"])?;
+    let mut parsed = ToolArguments::read(args, "restore")?;
     let (location, db_path) = (parsed.backup_location()?, parsed.required_path("dbpath")?);
     let (to, prints_hash) = (parsed.take("to"), parsed.take("stateHash").is_some());
     Ok(Tool::Backup(location, BackupAction::Restore(RestoreSetting { db_path, to, prints_hash })))
 }
 
 fn backup(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let read = |flags| ToolArguments::read(args.get(1..).unwrap_or_default(), flags, &[]);
+    let read = |name: &str| ToolArguments::read(args.get(1..).unwrap_or_default(), name);
     let (action, mut parsed) = match args.first().map(String::as_str) {
-        Some("list") => (BackupAction::List, read(&[BACKUP_KEY])?),
+        Some("list") => (BackupAction::List, read("backup list")?),
         Some("verify") => {
-            let mut parsed = read(&[BACKUP_KEY, "tempDir"])?;
+            let mut parsed = read("backup verify")?;
             (BackupAction::Verify { directory: parsed.take("tempDir").map(PathBuf::from) }, parsed)
         }
         Some("rekey") => {
-            let mut parsed = read(&[BACKUP_KEY, "newKeyFile"])?;
+            let mut parsed = read("backup rekey")?;
             (BackupAction::Rekey { new_key_file: parsed.required_path("newKeyFile")? }, parsed)
         }
-        _ => {
-            return Err(InvalidConfig::command_line(
-                "expected list, verify or rekey after 'backup'",
-            ));
+        other => {
+            let hint =
+                suggestion::hint(other.unwrap_or_default(), "", subcommands::backup_actions());
+            return Err(InvalidConfig::command_line(format!(
+                "expected list, verify or rekey after 'backup'{hint}"
+            )));
         }
     };
     Ok(Tool::Backup(parsed.backup_location()?, action))
 }
 
 fn replay(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, &["against", "emulateVersion"], &[])?;
+    let mut parsed = ToolArguments::read(args, "replay")?;
     let against = match (parsed.take("against"), parsed.take("emulateVersion")) {
         (Some(_), Some(_)) => {
             return Err(InvalidConfig::command_line(
@@ -145,12 +166,12 @@ fn replay(args: &[String]) -> Result<Tool, InvalidConfig> {
 }
 
 fn lint(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, &["versions"], &[])?;
+    let mut parsed = ToolArguments::read(args, "lint")?;
     Ok(Tool::Lint { versions: parsed.versions(), recordings: parsed.recordings()? })
 }
 
 fn matrix(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, &["versions", "port", "record"], &["atOnce"])?;
+    let mut parsed = ToolArguments::read(args, "matrix")?;
     if let Some(word) = parsed.positional.first() {
         return Err(InvalidConfig::command_line(format!(
             "unexpected argument '{word}': put the test command after --"
@@ -189,11 +210,9 @@ struct ToolArguments {
 
 impl ToolArguments {
     /// Separates flags with a value, boolean flags and positional arguments.
-    fn read(
-        args: &[String],
-        take_arguments: &[&'static str],
-        switches: &[&'static str],
-    ) -> Result<ToolArguments, InvalidConfig> {
+    fn read(args: &[String], subcommand: &str) -> Result<ToolArguments, InvalidConfig> {
+        let flags =
+            subcommands::by_name(subcommand).map(|command| command.flags).unwrap_or_default();
         let mut parsed = ToolArguments::default();
         let mut args = args.iter();
         while let Some(word) = args.next() {
@@ -209,14 +228,18 @@ impl ToolArguments {
                 Some((name, argument)) => (name, Some(argument.to_owned())),
                 None => (flag, None),
             };
-            let known = |names: &[&'static str]| names.iter().find(|own| **own == name).copied();
-            let (name, argument) = match (known(take_arguments), known(switches), attached) {
-                (Some(name), _, Some(argument)) => (name, argument),
-                (Some(name), _, None) => (name, next_argument(&mut args, name)?),
-                (None, Some(name), None) => (name, String::new()),
-                (None, _, _) => {
+            let known = flags.iter().copied().find(|(own, ..)| *own == name);
+            let (name, argument) = match (known, attached) {
+                (Some((name, "", _)), None) => (name, String::new()),
+                (Some((name, ..)), None) => (name, next_argument(&mut args, name)?),
+                (Some((name, placeholder, _)), Some(argument)) if !placeholder.is_empty() => {
+                    (name, argument)
+                }
+                _ => {
+                    let others = flags.iter().map(|(own, ..)| *own).filter(|own| *own != name);
+                    let hint = suggestion::hint(name, "--", others);
                     return Err(InvalidConfig::command_line(format!(
-                        "unrecognised option '{word}'"
+                        "unrecognised option '{word}'{hint}"
                     )));
                 }
             };
@@ -376,6 +399,5 @@ mod tests {
             assert!(error.contains(fragment), "{line}: {error}");
         }
         assert_eq!((launch(""), launch("--port 1")), (Ok(None), Ok(None)));
-        assert_eq!(launch("matrix --help"), Ok(Some(Launch::Help)));
     }
 }

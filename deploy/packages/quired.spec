@@ -31,6 +31,10 @@ cp -a %{_topdir}/files/. %{buildroot}
 %config(noreplace) /etc/quire/mongod.conf
 /usr/bin/quired
 /usr/lib/systemd/system/quired.service
+/usr/share/bash-completion/completions/quired
+/usr/share/fish/vendor_completions.d/quired.fish
+/usr/share/zsh/site-functions/_quired
+%doc /usr/share/man/man1/quired.1.gz
 %dir /usr/share/doc/quired
 %doc /usr/share/doc/quired/manual
 %license /usr/share/doc/quired/LICENSE

@@ -40,6 +40,7 @@ mod single_node;
 mod slow_disk;
 mod spilling;
 mod statistics;
+mod terminal;
 mod time;
 mod unappliable;
 mod versions;

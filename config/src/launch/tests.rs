@@ -482,8 +482,8 @@ fn cluster_key_from_environment_is_redacted() {
 
 #[test]
 fn help_and_version_take_precedence() {
-    assert_eq!(launch("", &[], &["--help"]), Ok(Launch::Help));
-    assert_eq!(launch("", &[], &["-h"]), Ok(Launch::Help));
+    assert_eq!(launch("", &[], &["--help"]), Ok(Launch::Print(crate::help::for_server(false))));
+    assert_eq!(launch("", &[], &["-h"]), Ok(Launch::Print(crate::help::for_server(false))));
     assert_eq!(launch("", &[("QUIRE_NET_NONSENSE", "1")], &["--version"]), Ok(Launch::Version));
 }
 
@@ -817,35 +817,6 @@ fn only_relevant_inputs_must_be_utf8() {
     assert!(load(vec!["quired".into(), bad()], vec![]).is_err());
     assert!(load(vec!["quired".into()], vec![("QUIRE_NET_PORT".into(), bad())]).is_err());
     assert!(load(vec!["quired".into()], vec![("OTHER".into(), bad()), (bad(), bad())]).is_ok());
-}
-
-#[test]
-fn help_and_readme_list_every_flag() {
-    let help = crate::help();
-    let readme = crate::markdown_table();
-    for flag in SETTINGS.iter().flat_map(|setting| setting.flags) {
-        assert!(help.contains(&format!("  --{} ", flag.name)), "{}", flag.name);
-        assert!(readme.contains(&format!("`--{}`", flag.name)), "{}", flag.name);
-    }
-}
-
-#[test]
-fn help_describes_flags_in_plain_text() {
-    let help = crate::help();
-    for markdown in ["*Accepted", "*Rejected", "`"] {
-        assert!(!help.contains(markdown), "{markdown}: {help}");
-    }
-    for (flag, fragment) in [
-        ("--quiet", "Do not log connection events."),
-        ("--nounixsocket", "Do not listen on a Unix domain socket."),
-        ("--noscripting", "Do not enable server-side JavaScript in queries and mapReduce."),
-        ("--noauth", "Do not require clients to authenticate."),
-        ("--auth", "Require clients to authenticate."),
-        ("--bind_ip_all", "Same as net.bindIp: *."),
-    ] {
-        let line = help.lines().find(|line| line.trim_start().starts_with(&format!("{flag} ")));
-        assert!(line.is_some_and(|line| line.contains(fragment)), "{flag}: {line:?}");
-    }
 }
 
 #[test]

@@ -37,8 +37,8 @@ pub fn main() -> ExitCode {
 
 fn run() -> Result<(), FatalError> {
     match quire_config::load(ProcessInputs::from_current_process())? {
-        Launch::Help => {
-            exit::print(&quire_config::help());
+        Launch::Print(text) => {
+            exit::print(&text);
             Ok(())
         }
         Launch::Version => {

@@ -19,6 +19,7 @@ from conftest import PACKAGES, run, without
 
 CONFIGURATION = "etc/quire/mongod.conf"
 CONTENT = ["usr/bin/quired", "usr/lib/systemd/system/quired.service"]
+CONTENT += ["usr/share/bash-completion/completions/quired", "usr/share/fish/vendor_completions.d/quired.fish"]
 EXPECTED_NOTICES = [
     *(f"\n{crate} " for crate in ["tokio", "raft", "rustls", "ring", "Rust standard library"]),
     *(f"including {library}" for library in ["RocksDB", "jemalloc", "QuickJS", "ICU", "Zstandard", "LZ4"]),

@@ -36,6 +36,7 @@ mod line;
 mod queue;
 mod recent;
 pub(crate) mod startup_log;
+pub(crate) mod terminal;
 pub(crate) mod timestamp;
 mod writer;
 
@@ -58,6 +59,8 @@ use recent::RecentLines;
 #[derive(Debug, Clone)]
 pub(crate) enum Destination {
     Stdout,
+    /// Standard output, in plain text.
+    Terminal,
     File(FileOptions),
 }
 
@@ -76,6 +79,7 @@ impl Logging {
     pub(crate) fn start(destination: Destination, verbosity: u8) -> io::Result<Arc<Self>> {
         let output = match destination {
             Destination::Stdout => writer::LogOutput::Stdout(io::stdout()),
+            Destination::Terminal => writer::LogOutput::Terminal(io::stdout()),
             Destination::File(options) => writer::LogOutput::File(file::LogFile::open(options)?),
         };
         let queue = Arc::new(LineQueue::default());

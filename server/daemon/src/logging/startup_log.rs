@@ -3,7 +3,7 @@
 //!
 //! Each message has the same numeric `id` as in mongod, because tools and operators search for it.
 
-use crate::logging::{Component, Destination, FileOptions, Logging, Rotation};
+use crate::logging::{Component, Destination, FileOptions, Logging, Rotation, terminal};
 use crate::process::exit::FatalError;
 use crate::process::machine;
 use quire_compat::emulated_version::EmulatedVersion;
@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Starts logging according to the `systemLog` settings.
 pub(crate) fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
     let destination = match &log.destination {
+        LogDestination::Stdout if terminal::is_plain(log) => Destination::Terminal,
         // With `--fork`, the parent process reads standard output only for the readiness signal.
         LogDestination::Stdout => Destination::Stdout,
         LogDestination::File { path, append, rotation } => Destination::File(FileOptions {

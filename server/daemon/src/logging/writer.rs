@@ -6,22 +6,36 @@ use std::sync::Arc;
 use std::thread;
 
 use super::file::LogFile;
-use super::line;
 use super::queue::{LineQueue, QueuedLine};
+use super::{line, terminal};
 
 pub(super) enum LogOutput {
     Stdout(io::Stdout),
+    Terminal(io::Stdout),
     File(LogFile),
     #[cfg(test)]
     Memory(Arc<std::sync::Mutex<Vec<u8>>>),
 }
 
 impl LogOutput {
+    /// Appends a line to a batch, in the format of this output.
+    fn append_line(&self, bytes: &mut Vec<u8>, line: &str) {
+        if matches!(self, LogOutput::Terminal(_)) {
+            let Some(plain) = terminal::plain_line(line) else { return };
+            bytes.extend_from_slice(plain.as_bytes());
+        } else {
+            bytes.extend_from_slice(line.as_bytes());
+        }
+        bytes.push(b'\n');
+    }
+
     /// Writes bytes, ignoring errors: there is nowhere to report them, and a full log disk must not
     /// stop the server.
     fn write(&mut self, bytes: &[u8]) {
         let _ = match self {
-            LogOutput::Stdout(stdout) => stdout.write_all(bytes).and_then(|()| stdout.flush()),
+            LogOutput::Stdout(stdout) | LogOutput::Terminal(stdout) => {
+                stdout.write_all(bytes).and_then(|()| stdout.flush())
+            }
             LogOutput::File(file) => file.write(bytes),
             #[cfg(test)]
             LogOutput::Memory(memory) => memory.lock().expect("lock").write_all(bytes),
@@ -30,7 +44,7 @@ impl LogOutput {
 
     fn rotate(&mut self) -> io::Result<()> {
         match self {
-            LogOutput::Stdout(_) => Ok(()),
+            LogOutput::Stdout(_) | LogOutput::Terminal(_) => Ok(()),
             LogOutput::File(file) => file.rotate(),
             #[cfg(test)]
             LogOutput::Memory(_) => Ok(()),
@@ -57,13 +71,9 @@ fn write_all(queue: &LineQueue, output: &mut LogOutput, bytes: &mut Vec<u8>) {
         match entry {
             QueuedLine::Line(line) => {
                 taken = taken.saturating_add(line.len());
-                bytes.extend_from_slice(line.as_bytes());
-                bytes.push(b'\n');
+                output.append_line(bytes, &line);
             }
-            QueuedLine::Dropped(count) => {
-                bytes.extend_from_slice(line::of_dropped(count).as_bytes());
-                bytes.push(b'\n');
-            }
+            QueuedLine::Dropped(count) => output.append_line(bytes, &line::of_dropped(count)),
             QueuedLine::Rotate(answer) => {
                 // Lines queued before the rotation belong in the old file.
                 output.write(bytes);

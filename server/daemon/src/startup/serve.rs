@@ -9,7 +9,7 @@ use crate::cluster::member_client::{MemberCredential, MemberLogin};
 use crate::cluster::peers::Keys;
 use crate::cluster::replication::Replication;
 use crate::cluster::{local_group, single_node, standalone};
-use crate::logging::{Logging, audit_file, startup_log};
+use crate::logging::{Logging, audit_file, startup_log, terminal};
 use crate::monitoring::admin::{AdminLimits, AdminServer};
 use crate::monitoring::console::ConsoleAccess;
 use crate::monitoring::history;
@@ -96,6 +96,7 @@ async fn run(
     (started, umask): (Instant, InheritedUmask),
 ) -> Result<(), FatalError> {
     let emulated_version = emulated_version(&settings)?;
+    terminal::print_version(&logging, &settings, emulated_version);
     startup_log::log_startup(&settings, emulated_version);
     if settings.storage.repair {
         // Run the repair before signal handlers are installed, so that a signal can abort it.
@@ -120,6 +121,7 @@ async fn run(
     let listeners = Listeners::bind(&settings.net).await?;
     let admin = bind_admin(&settings.net, tls.clone()).await?;
     let recorder = recorder(&settings, &parameters, emulated_version, listeners.port)?;
+    let http_address = admin.as_ref().and_then(|admin| admin.local_addr().ok());
     let mut server_info = server_info(&settings, emulated_version, listeners.port, started);
     let member = (keys.as_ref(), tls.clone());
     let (stores, replication) = open_stores(&settings, &parameters, &server_info, member)?;
@@ -186,6 +188,7 @@ async fn run(
         replication.auto_initiate(&shutdown);
     }
     announce(&settings, &logging)?;
+    terminal::print_ready(&logging, &settings, port, http_address);
     tokio::select! {
         () = shutdown.started() => {}
         error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),

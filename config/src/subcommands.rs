@@ -1,0 +1,126 @@
+//! The table of subcommands, which their parser, help, completions and man page share.
+
+pub(crate) struct Subcommand {
+    /// One word, or two as in `backup list`.
+    pub(crate) name: &'static str,
+    pub(crate) arguments: &'static str,
+    pub(crate) summary: &'static str,
+    /// Each flag's name, the placeholder for its value (empty for a switch), and its description.
+    pub(crate) flags: &'static [(&'static str, &'static str, &'static str)],
+    /// The arguments of a typical invocation.
+    pub(crate) example: &'static str,
+}
+
+pub(crate) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
+
+const KEY_FILE: (&str, &str, &str) = ("backupKeyFile", "PATH", "Key file of an encrypted backup.");
+
+pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
+    Subcommand {
+        name: "restore",
+        arguments: "URL --dbpath PATH [options]",
+        summary: "Restore a backup into a new data directory.",
+        flags: &[
+            ("dbpath", "PATH", "Data directory to restore into."),
+            ("to", "TIME", "RFC 3339 time or cluster time to restore to. [default: the latest]"),
+            KEY_FILE,
+            ("stateHash", "", "Print a hash of the restored data."),
+        ],
+        example: "s3://bucket/prefix --dbpath restored --to 2026-12-24T18:29:00Z",
+    },
+    Subcommand {
+        name: "backup list",
+        arguments: "URL [options]",
+        summary: "Show the times to which a backup can be restored.",
+        flags: &[KEY_FILE],
+        example: "s3://bucket/prefix",
+    },
+    Subcommand {
+        name: "backup verify",
+        arguments: "URL [options]",
+        summary: "Check a backup by restoring it into a temporary directory.",
+        flags: &[
+            KEY_FILE,
+            ("tempDir", "PATH", "Directory for the restores. [default: TMPDIR or /tmp]"),
+        ],
+        example: "/mnt/backup --tempDir /var/tmp",
+    },
+    Subcommand {
+        name: "backup rekey",
+        arguments: "URL --backupKeyFile PATH --newKeyFile PATH",
+        summary: "Change the key of an encrypted backup.",
+        flags: &[KEY_FILE, ("newKeyFile", "PATH", "File with the new key.")],
+        example: "/mnt/backup --backupKeyFile old.key --newKeyFile new.key",
+    },
+    Subcommand {
+        name: "replay",
+        arguments: "RECORDING... [options]",
+        summary: "Replay recorded requests and report replies that differ.",
+        flags: &[
+            ("against", "HOST:PORT", "Server to replay against. [default: a temporary server]"),
+            (
+                "emulateVersion",
+                "VERSION",
+                "Version of the temporary server. [default: as recorded]",
+            ),
+        ],
+        example: "recording.bson --against localhost:27018",
+    },
+    Subcommand {
+        name: "lint",
+        arguments: "RECORDING... [options]",
+        summary: "Find recorded requests that depend on the MongoDB version.",
+        flags: &[("versions", "LIST", "Comma-separated MongoDB versions. [default: all]")],
+        example: "recording.bson --versions 7.0,9.0",
+    },
+    Subcommand {
+        name: "matrix",
+        arguments: "[options] -- COMMAND...",
+        summary: "Run a test suite against several emulated MongoDB versions.",
+        flags: &[
+            ("versions", "LIST", "MongoDB versions; the first is the baseline. [default: all]"),
+            ("atOnce", "", "Test all versions concurrently; conflicts with --port."),
+            ("port", "N", "Port of each server. [default: a free port]"),
+            ("record", "PATH", "Directory in which to keep recordings and output."),
+        ],
+        example: "--versions 8.0,9.0 -- npm test",
+    },
+    Subcommand {
+        name: "completions",
+        arguments: "bash|zsh|fish",
+        summary: "Print a shell completion script.",
+        flags: &[],
+        example: "fish > ~/.config/fish/completions/quired.fish",
+    },
+    Subcommand {
+        name: "man",
+        arguments: "",
+        summary: "Print the man page.",
+        flags: &[],
+        example: "| man -l -",
+    },
+];
+
+impl Subcommand {
+    pub(crate) fn first_word(&self) -> &'static str {
+        self.name.split_once(' ').map_or(self.name, |(first, _)| first)
+    }
+
+    pub(crate) fn usage(&self) -> String {
+        format!("quired {} {}", self.name, self.arguments).trim_end().to_owned()
+    }
+}
+
+pub(crate) fn by_name(name: &str) -> Option<&'static Subcommand> {
+    SUBCOMMANDS.iter().find(|command| command.name == name)
+}
+
+pub(crate) fn first_words() -> Vec<&'static str> {
+    let mut words: Vec<_> = SUBCOMMANDS.iter().map(Subcommand::first_word).collect();
+    words.dedup();
+    words
+}
+
+pub(crate) fn backup_actions() -> Vec<&'static str> {
+    SUBCOMMANDS.iter().filter_map(|command| command.name.strip_prefix("backup ")).collect()
+}
