@@ -39,6 +39,7 @@ pub use cluster_catalog::stage as cluster_catalog_stage;
 pub use coll_stats::{append_oplog_stats, stage as coll_stats_stage};
 pub(crate) use compact::free_space_target;
 pub use create::create_as;
+pub(crate) use sizes::Sizes;
 pub use time_series::describe as describe_series;
 
 use quire_context::Command;

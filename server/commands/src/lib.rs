@@ -5,6 +5,7 @@
 
 pub mod access_control;
 pub mod administration;
+mod advisor;
 mod apply_ops;
 mod backup;
 pub mod catalog;
@@ -28,6 +29,7 @@ pub const FAMILIES: &[&[&Command]] = &[
     access_control::COMMANDS,
     administration::COMMANDS,
     administration::SEARCH_COMMANDS,
+    advisor::COMMANDS,
     &[&apply_ops::COMMAND],
     backup::COMMANDS,
     catalog::COMMANDS,

@@ -1,9 +1,10 @@
 //! Selects the requests recorded for `$queryStats` and adds their metrics.
 
-use quire_bson::RawValue;
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_context::Context;
 use quire_documents::Catalog;
 use quire_request::command::DataUse;
+use quire_request::generic_arguments::is_generic;
 use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::query_stats::{QueryKey, QueryRecord, QueryRun};
 use std::sync::Arc;
@@ -12,6 +13,9 @@ use std::sync::atomic::Ordering;
 /// The maximum size of a request recorded for `$queryStats`. Computing the query shape of a larger
 /// request is too expensive.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
+
+/// The maximum size of a request that is retained as the example of its query shape.
+const EXAMPLE_BYTES_MAX: usize = 16 << 10;
 
 /// Starts a statistics record if the query is selected for recording.
 pub fn begin(context: &Context<'_>) {
@@ -29,9 +33,21 @@ pub fn begin(context: &Context<'_>) {
     let client = context.client.metadata();
     let key = QueryKey::of(context.body(), context.database(), client, kind);
     if let Some(key) = key {
-        let record = QueryRecord::new(server.query_stats().clone(), key);
+        let record = QueryRecord::new(server.query_stats().clone(), key, example(context.body()));
         let _ = context.query_record.set(Arc::new(record));
     }
+}
+
+/// Copies a command without its generic arguments, so that it can run in another session.
+fn example(body: RawDoc<'_>) -> Option<DocBuf> {
+    if body.as_bytes().len() > EXAMPLE_BYTES_MAX {
+        return None;
+    }
+    let mut command = DocBuilder::new();
+    for element in body.iter().filter(|element| !is_generic(element.key())) {
+        command.append_element(element);
+    }
+    Some(command.finish())
 }
 
 /// Returns the query's `collectionType`, as MongoDB names it.

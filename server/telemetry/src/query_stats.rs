@@ -7,11 +7,13 @@ mod identifier_hasher;
 mod key;
 mod metrics;
 mod record;
+mod summary;
 
 pub use identifier_hasher::IdentifierHasher;
 pub use key::QueryKey;
 pub use metrics::QueryRun;
 pub use record::QueryRecord;
+pub use summary::{QueryExample, QueryShapeSummary};
 
 use metrics::{QueryExecution, QueryShapeMetrics};
 use parking_lot::Mutex;
@@ -36,6 +38,8 @@ pub struct QueryStats {
 struct QueryStatsEntry {
     key: Arc<QueryKey>,
     metrics: QueryShapeMetrics,
+    /// The slowest execution whose command was retained.
+    example: Option<QueryExample>,
 }
 
 impl QueryStats {
@@ -49,7 +53,7 @@ impl QueryStats {
         self.window.fetch_update(Ordering::Relaxed, Ordering::Relaxed, counted).is_ok()
     }
 
-    fn note(&self, key: &Arc<QueryKey>, execution: &QueryExecution) {
+    fn note(&self, key: &Arc<QueryKey>, execution: &QueryExecution, command: Option<DocBuf>) {
         let mut entries = self.entries.lock();
         if entries.len() >= ENTRIES_MAX && !entries.contains_key(key.hash()) {
             let oldest = entries.iter().min_by_key(|(_, entry)| entry.metrics.seen());
@@ -60,8 +64,12 @@ impl QueryStats {
         let entry = entries.entry(key.hash().to_owned()).or_insert_with(|| QueryStatsEntry {
             key: key.clone(),
             metrics: QueryShapeMetrics::default(),
+            example: None,
         });
         entry.metrics.add(execution);
+        let micros = execution.micros();
+        let example = command.map(|command| QueryExample { command: Arc::new(command), micros });
+        entry.example = QueryExample::slower(entry.example.take(), example);
     }
 
     /// Returns the output of `$queryStats`, optionally with identifiers hashed.
@@ -71,7 +79,7 @@ impl QueryStats {
             DocBuf::from(&doc! {
                 "key": entry.key.document(hasher),
                 "keyHash": entry.key.hash(),
-                "queryShapeHash": entry.key.shape_hash(),
+                "queryShapeHash": entry.key.shape().hash(),
                 "metrics": entry.metrics.document(),
                 "asOf": DateTime::from_millis(now_millis),
             })
@@ -89,7 +97,7 @@ mod tests {
     fn run(stats: &Arc<QueryStats>, field: &str, at_millis: i64) {
         let command = DocBuf::from(&doc! {"find": "c", "filter": {field: 1}});
         let key = QueryKey::of(command.as_raw(), "db", None, "collection").unwrap();
-        let record = QueryRecord::new(stats.clone(), key);
+        let record = QueryRecord::new(stats.clone(), key, None);
         record.add(QueryRun { at_millis, ..QueryRun::default() });
     }
 

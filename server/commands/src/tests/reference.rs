@@ -33,6 +33,7 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Administration", administration::COMMANDS),
     ("Administration", &[&crate::apply_ops::COMMAND]),
     ("Diagnostics and monitoring", diagnostics::COMMANDS),
+    ("Diagnostics and monitoring", crate::advisor::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),
     (LEGACY, legacy::COMMANDS),
     ("Atlas Search commands (not supported)", administration::SEARCH_COMMANDS),

@@ -45,7 +45,7 @@ fn typical_request(name: &str) -> Document {
         "createRole" => doc! {name: "r", "privileges": [], "roles": []},
         "createUser" => doc! {name: "u", "pwd": "p", "roles": []},
         "dataSize" => doc! {name: "db.c"},
-        "explain" => doc! {name: {"find": "c"}},
+        "explain" | "quireAdviseIndex" => doc! {name: {"find": "c"}},
         "filemd5" | "profile" | "rolesInfo" | "usersInfo" => doc! {name: 1},
         "findAndModify" => doc! {name: "c", "update": {"a": 1}},
         "grantPrivilegesToRole" | "revokePrivilegesFromRole" => {

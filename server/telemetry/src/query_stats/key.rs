@@ -46,8 +46,8 @@ impl QueryKey {
         &self.hash
     }
 
-    pub(super) fn shape_hash(&self) -> &str {
-        self.shape.hash()
+    pub fn shape(&self) -> &QueryShape {
+        &self.shape
     }
 
     pub(super) fn document(&self, hasher: Option<&IdentifierHasher>) -> Document {

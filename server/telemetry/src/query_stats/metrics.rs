@@ -1,5 +1,6 @@
 //! Aggregated execution metrics for `$queryStats`.
 
+use super::QueryShapeSummary;
 use quire_bson::{Bson, DateTime, Decimal128, Document, doc};
 
 /// The metrics of one request that belongs to a query: the initial command or a `getMore`.
@@ -23,6 +24,10 @@ pub(super) struct QueryExecution {
 impl QueryExecution {
     pub(super) fn begin(first: QueryRun) -> QueryExecution {
         QueryExecution { first_micros: first.micros, all: first }
+    }
+
+    pub(super) fn micros(&self) -> u64 {
+        self.all.micros
     }
 
     pub(super) fn add_run(&mut self, run: QueryRun) {
@@ -66,6 +71,16 @@ impl QueryShapeMetrics {
         self.returned.add(all.returned);
         self.keys_examined.add(all.keys_examined);
         self.docs_examined.add(all.docs_examined);
+    }
+
+    pub(super) fn add_to(&self, summary: &mut QueryShapeSummary) {
+        summary.count = summary.count.saturating_add(self.executions);
+        summary.max_micros = summary.max_micros.max(self.micros.max);
+        let total = &mut summary.total;
+        total.micros = total.micros.saturating_add(self.micros.sum);
+        total.returned = total.returned.saturating_add(self.returned.sum);
+        total.keys_examined = total.keys_examined.saturating_add(self.keys_examined.sum);
+        total.docs_examined = total.docs_examined.saturating_add(self.docs_examined.sum);
     }
 
     pub(super) fn seen(&self) -> i64 {
