@@ -26,7 +26,7 @@ HTTP_PORT ?= $(if $(filter --port --port=%,$(ARGS)),0,9216)
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # The suites of tests/drivers/run in the merge gate.
-SUITES := python older_python node unified unified_timeouts mongosh django django_atomic beanie parse socketio \
+SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
 	anywhere harnesses projects readme security scaling recovery differential
 # An optional directory of recorded MongoDB replies; see tests/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)

@@ -11,7 +11,7 @@ use crate::subcommands::{SUBCOMMANDS, Subcommand};
 use entries::{COMPATIBILITY, HelpEntry};
 
 const SUMMARY: &str = "a document database that is compatible with MongoDB";
-const EXAMPLE: &str = "mkdir -p data && quired --dbpath data --httpPort 28017";
+const EXAMPLE: &str = "mkdir -p data && quired --dbpath data --httpPort 9216";
 
 const LINE_WIDTH: usize = 80;
 const LABEL_WIDTH: usize = 26;

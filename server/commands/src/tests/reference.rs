@@ -32,6 +32,7 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Replica sets", replica_set::COMMANDS),
     ("Administration", administration::COMMANDS),
     ("Administration", &[&crate::apply_ops::COMMAND]),
+    ("Backup", crate::backup::COMMANDS),
     ("Diagnostics and monitoring", diagnostics::COMMANDS),
     ("Diagnostics and monitoring", crate::advisor::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),

@@ -41,8 +41,9 @@ pub(crate) fn print_ready(
     };
     let scheme = if settings.net.tls.is_some() { "https" } else { "http" };
     let console = match http {
+        Some(_) if settings.net.console.is_none() => "off".to_owned(),
         Some(http) => format!("{scheme}://{}/", authority(&http.ip().to_string(), http.port())),
-        None => "off; enable it with --httpPort 28017".to_owned(),
+        None => "off; enable it with --httpPort 9216".to_owned(),
     };
     let uri = connection_string(settings, port);
     let summary = format!(

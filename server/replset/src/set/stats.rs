@@ -1,4 +1,4 @@
-//! Replica set statistics for metrics and the status page.
+//! Replica set statistics for metrics.
 
 use super::ReplicaSet;
 use crate::{HostPort, MemberState, OpTime};
