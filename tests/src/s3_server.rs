@@ -73,7 +73,8 @@ impl S3Server {
         shell.args(["-logtostderr", "shell", &flag("master", master), &flag("filer", filer)]);
         shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut shell = shell.spawn().expect("weed runs");
-        writeln!(shell.stdin.take()?, "s3.bucket.create -name {}", Self::BUCKET).expect("a pipe");
+        let input = shell.stdin.as_mut().expect("a pipe");
+        writeln!(input, "s3.bucket.create -name {}", Self::BUCKET).expect("a pipe");
         let output = shell.wait_with_output().expect("weed exits");
         assert!(String::from_utf8_lossy(&output.stdout).contains("created"), "{output:?}");
         Some(server)

@@ -31,7 +31,7 @@ pub const COMMAND: Command = Command::new(
     "Restores a collection or database from the backup under a new name",
     Authorization::ByRequest(
         Resource::Named,
-        &[BACKUP_ACTION, Find, CreateCollection, CreateIndex, Insert],
+        &[Find, CreateCollection, CreateIndex, Insert],
         required_privileges,
     ),
     DataUse::Alters,
