@@ -21,6 +21,10 @@ impl Faults {
         Faults(points)
     }
 
+    pub(super) fn is_on(&self) -> bool {
+        self.0.as_ref().is_some_and(|points| points.quire_peer_traffic.is_on())
+    }
+
     /// Returns the fault to inject for one message, if any.
     pub(super) fn fault(
         &self,
@@ -36,8 +40,7 @@ impl Faults {
 
     /// Removes dropped messages from an outgoing batch, and returns what to do with the rest.
     pub(super) fn filter_outgoing(&self, host: &str, batch: &mut Vec<Message>) -> SendAction {
-        let is_off = |points: &Arc<FailPoints>| !points.quire_peer_traffic.is_on();
-        if self.0.as_ref().is_none_or(is_off) {
+        if !self.is_on() {
             return SendAction::Now;
         }
         let mut action = SendAction::Now;

@@ -70,7 +70,8 @@ impl PeerLinks {
         (remote, caller): (&str, Option<IpAddr>),
     ) {
         let shared = &self.shared;
-        let opener = Opening::parse(first.body()).map(|opening| opening.host);
+        let opener = Opening::parse(first.body())
+            .map(|it| shared.registry.get(it.node).map_or(it.host, |peer| peer.host.clone()));
         if opener.is_ok_and(|host| shared.faults.cut(TrafficDirection::In, &host)) {
             return;
         }
@@ -186,6 +187,10 @@ impl LinksShared {
         let mut closing = self.closing.subscribe();
         loop {
             let Some(member) = self.member() else { return LinkEndReason::Closing };
+            // Fail points use the configured name, which the peer may not have known when it
+            // connected.
+            let peer = self.faults.is_on().then(|| self.registry.get(node)).flatten();
+            let host = peer.as_ref().map_or(host, |peer| &peer.host);
             let mut has_waited = false;
             loop {
                 match frames.next() {
