@@ -61,6 +61,7 @@ fn rules() -> Vec<(String, String)> {
         (" ".to_owned(), format!("{first_words} {}", flag_names(&server))),
         (" backup".to_owned(), subcommands::backup_actions().join(" ")),
         (" completions".to_owned(), SHELLS.join(" ")),
+        ("* -f".to_owned(), String::new()),
     ];
     let scopes = SUBCOMMANDS
         .iter()

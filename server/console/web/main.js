@@ -35,6 +35,7 @@ function Login({ onLogin }) {
       <label class="field">Authentication database<input name="database" defaultValue="admin" required /></label>
       <${Failure} error=${action.error} />
       <button class="primary" disabled=${action.isRunning}>Log in</button>
+      <span class="muted">On a new server, create the first user with mongosh.</span>
     </form>`;
 }
 
@@ -77,7 +78,8 @@ function Frame({ user }) {
 
 function Console() {
   const [user, setUser] = useState();
-  const { data, error } = useRequest(() => admin({ listDatabases: 1, nameOnly: true }), []);
+  // The localhost exception does not permit this command.
+  const { data, error } = useRequest(() => admin({ quireMetricsHistory: 1, after: new Date() }), []);
   if (error?.code === UNAUTHORIZED && !user) return html`<${Login} onLogin=${setUser} />`;
   if (error && !error.code) return html`<div class="card login"><${Brand} /><${Failure} error=${error} /></div>`;
   return (data || error) && html`<${Frame} user=${user} />`;

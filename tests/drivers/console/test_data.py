@@ -8,7 +8,8 @@ from datetime import datetime
 import bson
 import pytest
 from bson.raw_bson import DEFAULT_RAW_BSON_OPTIONS, RawBSONDocument
-from console import Console, address
+from cluster import quire
+from console import HTTP, Console, address
 from playwright.sync_api import Browser, expect
 from quired import Quired
 
@@ -61,13 +62,26 @@ def test_empty_server(console: Console, server: Quired) -> None:
     expect(console.card("Results")).to_contain_text("No documents")
 
 
+def test_server_without_users_asks_for_one(console: Console) -> None:
+    with quire(*HTTP, "--auth") as server:
+        console.page.goto(f"http://{address(server)}/")
+        expect(console.page.locator("form")).to_contain_text("create the first user")
+
+
 def test_queries_show_results_and_errors(console: Console, server: Quired) -> None:
     server.client().db.c.insert_many({"_id": n, "name": f"name {n}"} for n in range(50))
     console.open(server, "data/db/c")
     console.click("Next")
     expect(console.card("Results")).to_contain_text("21–40")
     error = console.main.locator("form").get_by_role("alert")
-    for text, message in [("{a: alert(1)}", "Expected a value"), ("{a: {$no: 1}}", "unknown operator: $no")]:
+    for text, message in [
+        ("{a: alert(1)}", "Expected a value"),
+        ("{a: new Date(2026, 0, 15)}", "Too many arguments"),
+        ("{a: ISODate('2026-02-30')}", "Invalid date"),
+        ("{a: Double('1,5')}", "1,5"),
+        ("{a: Decimal128(0.1)}", "as a string"),
+        ("{a: {$no: 1}}", "unknown operator: $no"),
+    ]:
         console.fill("Filter", text)
         console.click("Run")
         expect(error).to_contain_text(message)

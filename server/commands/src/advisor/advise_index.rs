@@ -103,7 +103,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Ok(reply(name, &[], &current.summary(), &reason));
     }
     let reason = match (advised.len(), plan.is_bounded(), plan.provides_sort) {
-        (0, false, false) => "The query has no condition or sort that a new index would serve.",
+        (0, false, false) => "No index was found for the query's conditions or sort.",
         (0, ..) => "An existing index already serves the query.",
         (1, true, true) => "The index finds the matching documents in the requested order.",
         (1, true, false) => "The index narrows the scan to documents that can match the filter.",

@@ -54,16 +54,23 @@ export function format(root, { limit = Infinity, width = LINE_WIDTH } = {}) {
 export const formatLine = (value, limit = 300) => format(value, { limit, width: Infinity });
 
 function date(value) {
+  if (value === undefined) return new Date();
+  const isText = typeof value === "string";
   // As in mongosh, a time without an offset is in UTC.
-  const text = typeof value === "string" && value.replace(/[T ]([\d:.]+)$/, "T$1Z");
-  const parsed = value === undefined ? new Date() : new Date(text || Number(String(value)));
-  if (Number.isNaN(parsed.getTime())) throw new SyntaxError(`Invalid date: ${value}`);
+  const parsed = new Date(isText ? value.replace(/[T ]([\d:.]+)$/, "T$1Z") : Number(String(value)));
+  // JavaScript would turn 30 February into 2 March.
+  const isDay = (day) => new Date(day).toJSON()?.startsWith(day);
+  if (!parsed.toJSON() || (isText && !isDay(value.split(/[T ]/)[0]))) throw new SyntaxError(`Invalid date: ${value}`);
   return parsed;
+}
+
+function decimal(value) {
+  if (typeName(value) === "Double") throw new SyntaxError('Write a decimal as a string, such as Decimal128("0.1")');
+  return new BSON.Decimal128(String(value));
 }
 
 const int32 = (it) => BSON.Int32.fromString(String(it));
 const long = (it) => BSON.Long.fromStringStrict(String(it));
-const decimal = (it) => new BSON.Decimal128(String(it));
 
 const CONSTRUCTORS = {
   __proto__: null,
@@ -73,7 +80,7 @@ const CONSTRUCTORS = {
   NumberLong: long,
   Decimal128: decimal,
   NumberDecimal: decimal,
-  Double: (it) => new BSON.Double(Number(it)),
+  Double: (it) => (typeof it === "string" ? BSON.Double.fromString(it) : new BSON.Double(Number(it))),
   Date: date,
   ISODate: date,
   ObjectId: (hex) => new BSON.ObjectId(hex),
@@ -94,6 +101,7 @@ export function parse(text) {
   };
   const visit = (node) => {
     const constructor = CONSTRUCTORS[node.callee?.name];
+    if (node.arguments?.length > constructor?.length) throw new SyntaxError(`Too many arguments for ${node.callee.name}`);
     if (constructor) return constructor(...node.arguments.map(visit));
     if (node.type === "ArrayExpression") return node.elements.map((it) => visit(it ?? unsupported(node)));
     if (node.type === "ObjectExpression") {

@@ -52,7 +52,7 @@ export function typeName(value) {
 
 /** Lists the paths that exist in both values, but with different types. */
 export function typeChanges(before, after, path = []) {
-  const [from, to] = [typeName(before), typeName(after)];
+  const [from, to] = [before, after].map((it) => (typeName(it) === "Binary" ? `BinData(${it.sub_type})` : typeName(it)));
   if (from !== to) return [`${path.join(".")}: ${from} → ${to}`];
   if (from !== "Document" && from !== "Array") return [];
   const others = new Map(after.entries());

@@ -39,7 +39,7 @@ function Missing() {
       <${Failure} error=${error} />
       ${advice && html`<${Advice} database=${shape.database} advice=${advice} onCreated=${request.reload} />`}
     </article>`;
-  const list = (found) => (found.length ? found.map(item) : html`<${Empty}>No recorded query needs a new index.<//>`);
+  const list = (found) => (found.length ? found.map(item) : html`<${Empty}>No recorded query needs a new index. Updates and deletes are not recorded.<//>`);
   return html`<${Card} title="Suggested indexes"><${Loaded} request=${request}>${list}<//><//>`;
 }
 

@@ -32,7 +32,7 @@ function Shapes() {
     ["Returned", (it) => quantity(it.returned / it.count), "number"],
     ["", (it) => html`<button onClick=${() => select(it)}>Plan</button>`, "number"],
   ];
-  const note = html`<span class="muted">Sampled on this member. Documents examined and returned are per run.</span>`;
+  const note = html`<span class="muted">Reads, sampled on this member. Documents examined and returned are per run.</span>`;
   return html`
     <${Card} title="Query shapes" tools=${note}>
       <${Loaded} request=${request}>

@@ -26,11 +26,12 @@ pub(crate) fn print_version(logging: &Logging, settings: &Settings, emulated: Em
 }
 
 /// Prints where the data is and how to connect, given the bound port and HTTP address.
+/// `http` holds the reason if the console is unavailable at that address.
 pub(crate) fn print_ready(
     logging: &Logging,
     settings: &Settings,
     port: u16,
-    http: Option<SocketAddr>,
+    http: Option<Result<SocketAddr, String>>,
 ) {
     if !is_plain(&settings.log) {
         return;
@@ -42,7 +43,8 @@ pub(crate) fn print_ready(
     let scheme = if settings.net.tls.is_some() { "https" } else { "http" };
     let console = match http {
         Some(_) if settings.net.console.is_none() => "off".to_owned(),
-        Some(http) => format!("{scheme}://{}/", authority(&http.ip().to_string(), http.port())),
+        Some(Err(reason)) => reason,
+        Some(Ok(http)) => format!("{scheme}://{}/", authority(&http.ip().to_string(), http.port())),
         None => "off; enable it with --httpPort 9216".to_owned(),
     };
     let uri = connection_string(settings, port);

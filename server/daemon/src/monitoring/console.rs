@@ -4,7 +4,7 @@
 use crate::network::listener::Acceptor;
 use crate::transport::tls::TlsContext;
 use quire_config::Net;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 pub(crate) struct ConsoleAccess {
@@ -31,6 +31,14 @@ impl ConsoleAccess {
 
     pub(super) fn allows_host(&self, name: &str) -> bool {
         self.names.iter().any(|allowed| allowed.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns an address of the console, given the HTTP listener's, or why it is unavailable.
+    pub(crate) fn address(&self, mut bound: SocketAddr) -> Result<SocketAddr, String> {
+        if let Some(ip) = self.listening.first().filter(|_| bound.ip().is_unspecified()) {
+            bound.set_ip(*ip);
+        }
+        self.check(bound.ip(), true).map(|()| bound)
     }
 
     /// Applies the database port's address and TLS requirements. The error names the remedy.

@@ -49,10 +49,7 @@ impl AdminSource for Metrics {
 
     fn is_own_name(&self, name: &str) -> bool {
         let members = self.server.replica_set().map(|set| set.stats().members).unwrap_or_default();
-        self.server.info().host.eq_ignore_ascii_case(name)
-            || members
-                .iter()
-                .any(|member| member.is_self && member.host.host().eq_ignore_ascii_case(name))
+        members.iter().any(|member| member.is_self && member.host.host().eq_ignore_ascii_case(name))
     }
 
     fn console(&self) -> Option<&ConsoleAccess> {

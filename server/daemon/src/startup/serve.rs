@@ -180,7 +180,7 @@ async fn run(
         recorder,
     };
     let acceptors = listeners.accept(&acceptor);
-    if let Some(console) = console {
+    if let Some(console) = &console {
         let _ = console.acceptor.set(acceptor);
     }
     startup_log::log_listening(port, tls.is_some());
@@ -188,7 +188,8 @@ async fn run(
         replication.auto_initiate(&shutdown);
     }
     announce(&settings, &logging)?;
-    terminal::print_ready(&logging, &settings, port, http_address);
+    let http = http_address.map(|bound| console.map_or(Ok(bound), |it| it.address(bound)));
+    terminal::print_ready(&logging, &settings, port, http);
     tokio::select! {
         () = shutdown.started() => {}
         error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),

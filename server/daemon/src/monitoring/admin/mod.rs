@@ -50,7 +50,7 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         authorization: Option<&str>,
     ) -> Result<(), Duration>;
 
-    /// Returns whether a host name is this machine's, or this member's in the replica set.
+    /// Returns whether a host name is this member's in the replica set.
     fn is_own_name(&self, name: &str) -> bool;
 
     /// Returns `None` if the console is disabled.
