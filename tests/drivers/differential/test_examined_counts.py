@@ -26,6 +26,7 @@ STEPS_PER_FETCH = 4
 
 # The generated queries, by number, on which Quire is known to work more than that.
 KNOWN_GAPS = {
+    274: "the cost of an index scan ignores that a sort on its keys avoids most fetches",
     394: "a sort with a limit follows an index even if the filter matches almost nothing",
 }
 

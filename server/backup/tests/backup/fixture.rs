@@ -126,7 +126,7 @@ impl TestMember {
             Timestamp(wall_millis as u64).max(self.documents.applied().timestamp.next());
         let effects =
             Effects { wall_millis, effects: vec![effect(timestamp)], ..Effects::default() };
-        let (term, payload) = (self.term, effects.encode().into());
+        let (term, payload) = (self.term, effects.encode());
         self.append(&[Entry { index, term, timestamp, kind: EntryKind::Effects, payload }]);
     }
 
