@@ -19,10 +19,13 @@ function markElections(plot, samples) {
   const { ctx, bbox } = plot;
   ctx.save();
   Object.assign(ctx, { fillStyle: ELECTION, textAlign: "right", font: `${10 * devicePixelRatio}px system-ui` });
+  const label = "election ";
+  let previous = bbox.left;
   for (const sample of elections(samples)) {
     const x = plot.valToPos(seconds(sample), "x", true);
     ctx.fillRect(x, bbox.top, devicePixelRatio, bbox.height);
-    ctx.fillText("election ", x, bbox.top + 6 * devicePixelRatio);
+    if (x - previous > ctx.measureText(label).width) ctx.fillText(label, x, bbox.top + 6 * devicePixelRatio);
+    previous = x;
   }
   ctx.restore();
 }
