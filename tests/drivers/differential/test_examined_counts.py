@@ -201,6 +201,8 @@ def test_work_is_comparable_to_mongod(comparison: Comparison) -> None:
     mongod, quire = comparison.both
     load(mongod)
     load(quire)
+    # Estimates are coarser for data files than for memory, so a checkpoint must not decide the result.
+    assert quire.run(DATABASE, {"compact": "c", "force": True})["ok"]
     rng = random.Random(1)
     failures = []
     for number in range(QUERIES):

@@ -234,6 +234,8 @@ fn counting_budget(
     let plans = u64::try_from(plans).unwrap_or(u64::MAX).max(1);
     // A query shape does not include the skip and the limit, so its history may be of smaller pages.
     let page = wanted.unwrap_or(0).saturating_mul(KEYS_FOR_DOCUMENT);
+    // The margin lets the count reach the end of a scan of the usual length.
+    let usual_work = usual_work.map(|work| work.saturating_add(work / 8));
     let each = usual_work.map_or(u64::MAX, |work| page.max(work / plans)).min(COUNTED_MAX / plans);
     each.min(is_enough).max(FEW)
 }

@@ -5,7 +5,7 @@
 //! if it finds matches quickly; only otherwise are the others tried. Results are not cached, since
 //! the best plan depends on the queried values.
 
-use super::{CandidatePlan, Contender, PlanTrial};
+use super::{COUNTED_MAX, CandidatePlan, Contender, PlanTrial};
 use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
@@ -30,7 +30,8 @@ pub(super) fn choose_by_trial(
     // Skip the trials if the best plan scans its whole range anyway, since its cost then does not
     // depend on where the matches are.
     let Some(first) = first else { return Ok(likely) };
-    let most = (first.cost / EXAMINED_PART).clamp(EXAMINED_LEAST, EXAMINED_MAX);
+    let expected = first.cost;
+    let most = (expected / EXAMINED_PART).clamp(EXAMINED_LEAST, EXAMINED_MAX);
     let target_matches = wanted.min(TARGET_MATCHES_MAX);
     for contender in contenders.iter_mut().filter(|it| it.provides_sort) {
         checkpoint()?;
@@ -42,8 +43,19 @@ pub(super) fn choose_by_trial(
         }
         contender.learn(trial, wanted);
     }
-    let best = contenders.iter().min_by_key(|it| (it.cost, it.position));
-    Ok(best.map_or(likely, |it| it.position))
+    contenders.sort_by_key(|it| (it.cost, it.position));
+    let Some((best, others)) = contenders.split_first_mut() else { return Ok(likely) };
+    if best.provides_sort && best.cost / 2 > expected {
+        // Matches are rarer than estimated. Estimates count whole storage blocks, so another plan's
+        // range may be much shorter than it seemed. Its cost is certain, unlike the trial's.
+        for other in others.iter_mut().filter(|it| it.is_bounded && !it.is_at_end) {
+            other.count(best.cost.saturating_mul(2).min(COUNTED_MAX))?;
+            if other.is_at_end {
+                return Ok(other.position);
+            }
+        }
+    }
+    Ok(best.position)
 }
 
 impl Contender<'_> {
