@@ -224,6 +224,8 @@ impl World {
         let (halted, line) = (running.member.is_halted(), changed.then(|| describe(&observation)));
 
         let synced = log.syncs.load(Ordering::Relaxed) - syncs;
+        // A crash below must close the log, or its thread could overwrite the restarted log's files.
+        drop((log, outbox.log));
         let (latency, stalls) = self.latency(synced);
         if let Some(node) = self.nodes.get_mut(slot) {
             let was_busy = node.busy_until > self.now;
