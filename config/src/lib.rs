@@ -53,7 +53,9 @@ pub use table::{LOG_COMPONENTS, SETTINGS};
 pub use test_server::TestServer;
 pub use text::{markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
-pub use tools::{BackupAction, MatrixSetting, ReplayDestination, RestoreSetting, Tool};
+pub use tools::{
+    BackupAction, MatrixSetting, MigrateSetting, ReplayDestination, RestoreSetting, Tool,
+};
 
 /// A JSON value, as reported by `getCmdLineOpts`.
 pub use serde_json::Value as Tree;

@@ -15,6 +15,14 @@ pub(crate) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
 
 const KEY_FILE: (&str, &str, &str) = ("backupKeyFile", "PATH", "Key file of an encrypted backup.");
 
+const FROM: (&str, &str, &str) =
+    ("from", "URI", "MongoDB's connection string, or @FILE that contains it.");
+const TO: (&str, &str, &str) =
+    ("to", "URI", "Quire's connection string, or @FILE that contains it.");
+const INCLUDE: (&str, &str, &str) =
+    ("include", "LIST", "Namespaces such as shop,crm.users,logs.2026*. [default: all]");
+const EXCLUDE: (&str, &str, &str) = ("exclude", "LIST", "Namespaces to leave out.");
+
 pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
     Subcommand {
         name: "restore",
@@ -51,6 +59,67 @@ pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
         summary: "Change the key of an encrypted backup.",
         flags: &[KEY_FILE, ("newKeyFile", "PATH", "File with the new key.")],
         example: "/mnt/backup --backupKeyFile old.key --newKeyFile new.key",
+    },
+    Subcommand {
+        name: "migrate check",
+        arguments: "--from URI --to URI [options]",
+        summary: "List what would prevent a migration from MongoDB.",
+        flags: &[FROM, TO, INCLUDE, EXCLUDE],
+        example: "--from mongodb://mongo1 --to mongodb://quire1",
+    },
+    Subcommand {
+        name: "migrate status",
+        arguments: "--to URI",
+        summary: "Show the progress of a migration.",
+        flags: &[TO],
+        example: "--to mongodb://quire1",
+    },
+    Subcommand {
+        name: "migrate verify",
+        arguments: "--to URI [options]",
+        summary: "Compare data and query results with MongoDB.",
+        flags: &[TO, ("log", "PATH", "MongoDB log file with queries to replay.")],
+        example: "--to mongodb://quire1 --log mongod.log",
+    },
+    Subcommand {
+        name: "migrate cutover",
+        arguments: "--to URI [options]",
+        summary: "Block writes in MongoDB and accept them in Quire.",
+        flags: &[
+            TO,
+            ("back", "", "Return from Quire to MongoDB."),
+            ("lock", "", "Also take MongoDB's fsync lock, which no user can bypass."),
+            ("force", "", "Ignore connected users who can bypass the write block."),
+            ("noWayBack", "", "Do not keep MongoDB up to date afterwards."),
+        ],
+        example: "--to mongodb://quire1",
+    },
+    Subcommand {
+        name: "migrate resume",
+        arguments: "--to URI [options]",
+        summary: "Continue after an error, or unlock MongoDB.",
+        flags: &[
+            TO,
+            FROM,
+            EXCLUDE,
+            ("recopy", "LIST", "Collections to copy again, or * for everything."),
+            ("unlock", "", "Release the fsync lock that the cut-over took."),
+        ],
+        example: "--to mongodb://quire1 --recopy shop.orders",
+    },
+    Subcommand {
+        name: "migrate finish",
+        arguments: "--to URI [options]",
+        summary: "End a migration and remove MongoDB's credentials.",
+        flags: &[TO, ("force", "", "Abandon the migration without a cut-over.")],
+        example: "--to mongodb://quire1",
+    },
+    Subcommand {
+        name: "migrate",
+        arguments: "--from URI --to URI [options]",
+        summary: "Copy a running MongoDB into Quire and follow its writes.",
+        flags: &[FROM, TO, INCLUDE, EXCLUDE],
+        example: "--from mongodb://mongo1 --to mongodb://quire1",
     },
     Subcommand {
         name: "replay",
@@ -121,6 +190,9 @@ pub(crate) fn first_words() -> Vec<&'static str> {
     words
 }
 
-pub(crate) fn backup_actions() -> Vec<&'static str> {
-    SUBCOMMANDS.iter().filter_map(|command| command.name.strip_prefix("backup ")).collect()
+pub(crate) fn actions(first_word: &str) -> Vec<&'static str> {
+    SUBCOMMANDS
+        .iter()
+        .filter_map(|command| command.name.strip_prefix(first_word)?.strip_prefix(' '))
+        .collect()
 }

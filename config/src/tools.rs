@@ -1,4 +1,4 @@
-//! Argument parsing for the subcommands, which work with backups and request recordings.
+//! Argument parsing for the subcommands, which work with backups, migrations and request recordings.
 
 use std::path::PathBuf;
 
@@ -6,6 +6,7 @@ use crate::backup::BackupLocation;
 use crate::error::InvalidConfig;
 use crate::launch::Launch;
 use crate::replica_set::SeedAddress;
+use crate::secret::SecretText;
 use crate::subcommands::{self, SUBCOMMANDS};
 use crate::{help, suggestion};
 
@@ -33,6 +34,7 @@ pub struct RestoreSetting {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tool {
     Backup(BackupLocation, BackupAction),
+    Migrate(MigrateSetting),
     /// Replays recorded requests against a server and reports the replies that differ.
     Replay {
         recordings: Vec<PathBuf>,
@@ -72,6 +74,17 @@ pub struct MatrixSetting {
     pub command: Vec<String>,
 }
 
+/// The action, switches and lists have the same names in the `quireMigrate` command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MigrateSetting {
+    pub action: &'static str,
+    pub to: SecretText,
+    pub from: Option<SecretText>,
+    pub log: Option<PathBuf>,
+    pub switches: Vec<&'static str>,
+    pub lists: Vec<(&'static str, Vec<String>)>,
+}
+
 const BACKUP_KEY: &str = "backupKeyFile";
 
 /// Parses the arguments as a subcommand. Returns `None` if they do not start with one.
@@ -86,6 +99,7 @@ pub(crate) fn read(args: &[String]) -> Result<Option<Launch>, InvalidConfig> {
     let launch = match name.as_str() {
         "restore" => restore(args).map(Launch::Tool),
         "backup" => backup(args).map(Launch::Tool),
+        "migrate" => migrate(args).map(Launch::Tool),
         "replay" => replay(args).map(Launch::Tool),
         "lint" => lint(args).map(Launch::Tool),
         "matrix" => matrix(args).map(Launch::Tool),
@@ -138,13 +152,41 @@ fn backup(args: &[String]) -> Result<Tool, InvalidConfig> {
         }
         other => {
             let hint =
-                suggestion::hint(other.unwrap_or_default(), "", subcommands::backup_actions());
+                suggestion::hint(other.unwrap_or_default(), "", subcommands::actions("backup"));
             return Err(InvalidConfig::command_line(format!(
                 "expected list, verify or rekey after 'backup'{hint}"
             )));
         }
     };
     Ok(Tool::Backup(parsed.backup_location()?, action))
+}
+
+fn migrate(args: &[String]) -> Result<Tool, InvalidConfig> {
+    let actions = subcommands::actions("migrate");
+    let named = actions.iter().find(|action| args.first().is_some_and(|word| word == *action));
+    let (action, mut parsed) = match named {
+        Some(action) => (*action, ToolArguments::read(&args[1..], &format!("migrate {action}"))?),
+        None => ("start", ToolArguments::read(args, "migrate")?),
+    };
+    // The argument is not quoted, because it may be a connection string.
+    if !parsed.positional.is_empty() || !parsed.command.is_empty() {
+        let message = format!("unexpected argument; the actions are {}", actions.join(", "));
+        return Err(InvalidConfig::command_line(message));
+    }
+    let (from, to) = (parsed.secret("from")?, parsed.secret("to")?.ok_or_else(|| missing("to"))?);
+    if from.is_none() && matches!(action, "start" | "check") {
+        return Err(missing("from"));
+    }
+    let list = |text: String| text.split(',').map(|name| name.trim().to_owned()).collect();
+    let lists = ["include", "exclude", "recopy"].into_iter();
+    let lists = lists.filter_map(|name| Some((name, list(parsed.take(name)?)))).collect();
+    let log = parsed.take("log").map(PathBuf::from);
+    let switches = parsed.flags.iter().map(|(name, _)| *name).collect();
+    Ok(Tool::Migrate(MigrateSetting { action, to, from, log, switches, lists }))
+}
+
+fn missing(name: &str) -> InvalidConfig {
+    InvalidConfig::command_line(format!("the option '--{name}' is required"))
 }
 
 fn replay(args: &[String]) -> Result<Tool, InvalidConfig> {
@@ -259,8 +301,19 @@ impl ToolArguments {
     }
 
     fn required_path(&mut self, name: &str) -> Result<PathBuf, InvalidConfig> {
-        let missing = || InvalidConfig::command_line(format!("the option '--{name}' is required"));
-        self.take(name).filter(|path| !path.is_empty()).map(PathBuf::from).ok_or_else(missing)
+        self.take(name)
+            .filter(|path| !path.is_empty())
+            .map(PathBuf::from)
+            .ok_or_else(|| missing(name))
+    }
+
+    /// The value `@FILE` keeps a secret out of the process list.
+    fn secret(&mut self, name: &str) -> Result<Option<SecretText>, InvalidConfig> {
+        let Some(value) = self.take(name) else { return Ok(None) };
+        let Some(path) = value.strip_prefix('@') else { return Ok(Some(SecretText::new(value))) };
+        let text = std::fs::read_to_string(path);
+        let text = text.map_err(|why| InvalidConfig::new(format!("Cannot read {path}: {why}")))?;
+        Ok(Some(SecretText::new(text.trim().to_owned())))
     }
 
     fn backup_location(&mut self) -> Result<BackupLocation, InvalidConfig> {

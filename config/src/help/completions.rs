@@ -59,7 +59,11 @@ fn rules() -> Vec<(String, String)> {
     let first_words = subcommands::first_words().join(" ");
     let mut rules = vec![
         (" ".to_owned(), format!("{first_words} {}", flag_names(&server))),
-        (" backup".to_owned(), subcommands::backup_actions().join(" ")),
+        (" backup".to_owned(), subcommands::actions("backup").join(" ")),
+        (
+            " migrate".to_owned(),
+            format!("{} --from --to", subcommands::actions("migrate").join(" ")),
+        ),
         (" completions".to_owned(), SHELLS.join(" ")),
         ("* -f".to_owned(), String::new()),
     ];

@@ -38,7 +38,7 @@ mod view_definition;
 pub use cluster_catalog::stage as cluster_catalog_stage;
 pub use coll_stats::{append_oplog_stats, stage as coll_stats_stage};
 pub(crate) use compact::free_space_target;
-pub use create::create_as;
+pub use create::{create_as, rejections};
 pub(crate) use sizes::Sizes;
 pub use time_series::describe as describe_series;
 

@@ -16,6 +16,7 @@ pub mod diagnostics;
 mod first_batch;
 pub mod handshake;
 pub mod legacy;
+mod migration;
 pub mod replica_set;
 pub mod session_commands;
 pub mod test_commands;
@@ -37,6 +38,7 @@ pub const FAMILIES: &[&[&Command]] = &[
     diagnostics::COMMANDS,
     handshake::COMMANDS,
     legacy::COMMANDS,
+    migration::COMMANDS,
     replica_set::COMMANDS,
     session_commands::COMMANDS,
     test_commands::COMMANDS,

@@ -35,6 +35,7 @@ const FILES: &[(&str, &[u8])] = embed!("web":
     "/pages/data.js",
     "/pages/document.js",
     "/pages/faults.js",
+    "/pages/migration.js",
     "/pages/overview.js",
     "/pages/queries.js",
 );

@@ -8,6 +8,7 @@ import { IndexAdvice } from "./pages/advice.js";
 import { Backups } from "./pages/backups.js";
 import { Data } from "./pages/data.js";
 import { Faults } from "./pages/faults.js";
+import { Migration } from "./pages/migration.js";
 import { Overview } from "./pages/overview.js";
 import { Queries } from "./pages/queries.js";
 
@@ -19,6 +20,7 @@ const PAGES = [
   { id: "advice", title: "Index advice", Content: IndexAdvice, icon: "M3 5h14M3 10h8M3 15h5M12 14l2 2 4-5" },
   { id: "data", title: "Data", Content: Data, icon: "M4 5c0-3 12-3 12 0s-12 3-12 0v10c0 3 12 3 12 0V5M4 10c0 3 12 3 12 0" },
   { id: "backups", title: "Backups", Content: Backups, icon: "M3 11a7 7 0 1 0 1-4.5M3 3v4h4M10 6.5V10l2.5 2" },
+  { id: "migration", title: "Migration", Content: Migration, icon: "M3 7h13l-3-3M17 13H4l3 3" },
   { id: "faults", title: "Faults", Content: Faults, icon: "M11 2L4 11h5l-1 7 8-9h-5z" },
 ];
 

@@ -4,7 +4,7 @@
 //! On a replica set only the primary maintains replicated data; secondaries follow its log. Each
 //! member maintains its own `local` database in any state.
 
-use crate::Server;
+use crate::{Server, write_block};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::capped_trim::trim_capped;
 use quire_execution::wait::race;
@@ -87,6 +87,16 @@ impl Server {
             .collect()
     }
 
+    /// Returns the Raft groups in which this member deletes expired and surplus documents. During a
+    /// migration, those deletes come from the source.
+    fn expiring_groups(&self) -> MaintainedGroups<'_> {
+        let mut groups = self.maintained_groups();
+        if write_block::check_migration(self.groups()).is_err() {
+            groups.retain(|(group, _)| !std::ptr::eq(*group, self.groups().replicated()));
+        }
+        groups
+    }
+
     /// Runs one TTL monitor pass. Called every `ttlMonitorSleepSecs`.
     pub async fn ttl_pass(&self) {
         if let Err(error) = self.delete_expired().await {
@@ -101,7 +111,7 @@ impl Server {
 
     /// Deletes expired documents and returns how many were deleted.
     pub async fn delete_expired(&self) -> Result<u64> {
-        let (now, maintained_groups) = (self.now_millis(), self.maintained_groups());
+        let (now, maintained_groups) = (self.now_millis(), self.expiring_groups());
         self.counters()
             .ttl_passes
             .fetch_add(u64::from(!maintained_groups.is_empty()), Ordering::Relaxed);
@@ -137,7 +147,7 @@ impl Server {
     /// Trims capped collections to their limits. Returns false if it must be retried.
     pub async fn trim_capped(&self) -> bool {
         let mut is_done = true;
-        for (group, watch) in self.maintained_groups() {
+        for (group, watch) in self.expiring_groups() {
             let trimmed = trim_capped(&group.sequencer, watch.as_ref()).await;
             // Do not report errors caused by a step-down: the next primary trims the collections.
             if let Err(error) = trimmed

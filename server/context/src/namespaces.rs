@@ -84,6 +84,7 @@ impl<'a> Context<'a> {
     ) -> Result<WriteContext<'w>> {
         match (namespace.database(), namespace.collection()) {
             ("admin", "system.users" | "system.roles") => {
+                write_block::admit(self, "admin")?;
                 Ok(self.internal_writer(namespace, constants, false))
             }
             _ => Err(CommandError::internal(format!("{namespace} does not hold users or roles"))),

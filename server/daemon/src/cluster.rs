@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod key_file;
 pub(crate) mod local_group;
 pub(crate) mod member_client;
+pub(crate) mod migration;
 pub(crate) mod peers;
 pub(crate) mod replication;
 pub(crate) mod single_node;

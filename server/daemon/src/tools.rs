@@ -1,5 +1,5 @@
-//! The subcommands that work with backups (`quired restore`, `quired backup`) and with traffic
-//! recordings (`quired replay`, `quired lint`, `quired matrix`).
+//! The subcommands that work with backups (`quired restore`, `quired backup`), with migrations
+//! (`quired migrate`) and with traffic recordings (`quired replay`, `quired lint`, `quired matrix`).
 //!
 //! They are synchronous, print a report, and exit with code 1 if anything differs or fails.
 
@@ -9,6 +9,7 @@ mod child_server;
 mod files;
 mod lint;
 mod matrix;
+mod migrate;
 mod progress_bar;
 mod replay;
 mod restore;
@@ -21,6 +22,7 @@ use quire_config::Tool;
 pub(crate) fn run(tool: Tool) -> Result<(), FatalError> {
     match tool {
         Tool::Backup(location, action) => backup::run(&location, action),
+        Tool::Migrate(setting) => migrate::run(&setting),
         Tool::Replay { recordings, against } => replay::run(&recordings, &against),
         Tool::Lint { recordings, versions } => lint::run(&recordings, &versions),
         Tool::Matrix(setting) => matrix::run(&setting),

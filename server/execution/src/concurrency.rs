@@ -35,6 +35,7 @@
 
 mod batch;
 mod capped;
+mod import;
 mod key_names;
 mod pending;
 mod proposed_position;
@@ -50,6 +51,7 @@ pub use batch::{
     Admitted, BatchMode, BatchRejection, ChangeVerdict, PlannedEntry, PreparedWrites, RowChange,
     StatementRecord, WriteBatch,
 };
+pub use import::Import;
 pub use proposed_position::ProposedPosition;
 pub use row::{CurrentRow, IdLocation, Lookup};
 pub use transaction::{EntrySizes, Transaction};

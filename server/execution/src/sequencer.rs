@@ -8,6 +8,7 @@ mod catalog_changes;
 mod changed_rows;
 mod cold_reads;
 mod commit_wait;
+mod import;
 mod long_hold;
 mod rejection;
 mod retryable_writes;

@@ -9,6 +9,10 @@ use std::ops::ControlFlow;
 
 pub const DATABASE: &str = "config";
 
+/// The collection that stores the state of a migration, including the source's credentials. Its
+/// name is also the prefix of the migration's other collections.
+pub const MIGRATION: &str = "system.migration";
+
 /// A cluster-wide setting, identified by the collection and `_id` of its document.
 pub struct SharedSetting<'i> {
     pub collection: &'static str,

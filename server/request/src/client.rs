@@ -32,6 +32,8 @@ pub struct Client {
     pub certificate: OnceLock<PresentedCertificate>,
     /// The local address that the client connected to; `None` for a Unix socket.
     pub local_address: Option<SocketAddr>,
+    /// Whether this is the internal client of a migration, which bypasses write blocks.
+    pub is_migration: bool,
     metadata: OnceLock<DocBuf>,
     compressors: Mutex<Vec<&'static str>>,
     /// The topology version last sent by a streaming `hello` on this connection.
@@ -60,6 +62,7 @@ impl Client {
             login: LoginState::default(),
             certificate: OnceLock::new(),
             local_address: None,
+            is_migration: false,
             metadata: OnceLock::new(),
             compressors: Mutex::new(Vec::new()),
             streamed: Mutex::new(None),

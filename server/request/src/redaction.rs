@@ -9,10 +9,11 @@ use quire_bson::{Bson, Document, RawDoc, RawValue};
 const SECRET_COMMANDS: &[&str] = &["authenticate", "getnonce", "saslContinue", "saslStart"];
 
 /// Commands that can contain a field in `SECRET_FIELDS`.
-const COMMANDS_WITH_SECRETS: &[&str] = &["createUser", "hello", "isMaster", "updateUser"];
+const COMMANDS_WITH_SECRETS: &[&str] =
+    &["createUser", "hello", "isMaster", "quireMigrate", "updateUser"];
 
 /// Fields that hold passwords or authentication payloads, redacted in any command.
-const SECRET_FIELDS: &[&str] = &["payload", "pwd", "speculativeAuthenticate"];
+const SECRET_FIELDS: &[&str] = &["payload", "pwd", "sourceUri", "speculativeAuthenticate"];
 
 /// The SCRAM credential fields of a user document.
 const CREDENTIALS: &[&str] = &["serverKey", "storedKey"];

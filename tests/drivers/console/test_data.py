@@ -41,6 +41,7 @@ def test_empty_server(console: Console, server: Quired) -> None:
         ("Queries", "No queries have run yet"),
         ("Index advice", "No recorded query needs"),
         ("Backups", "--backupUrl"),
+        ("Migration", "quired migrate"),
         ("Faults", "enableTestCommands"),
         ("Data", "Databases"),
     ]:

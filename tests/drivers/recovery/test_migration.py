@@ -22,7 +22,7 @@ def fingerprint(directory: str) -> dict[Path, tuple[int, str]]:
     return {path: (path.stat().st_mtime_ns, digests.get(path, "")) for path in paths}
 
 
-@executes("Migrate from MongoDB")
+@executes("Migrate with a dump")
 def test_mongod_directory_is_rejected_and_migrated_by_a_dump(tmp_path: Path) -> None:
     with Cluster(tmp_path, Mongod) as old, Cluster(tmp_path) as new:
         mongod = old.start(1).members[0]

@@ -12,6 +12,11 @@ DOCS = TESTS.parent / "docs/src"
 
 # Procedures that other suites execute, as `file::test`. Tests in this suite use `@executes`.
 ELSEWHERE = {
+    **dict.fromkeys(
+        ["Check the source", "Copy and follow", "Verify the copy", "Cut over", "Go back", "Finish the migration"],
+        ["drivers/migration/test_procedures.py::test_guide"],
+    ),
+    "The migration stopped": ["drivers/migration/test_procedures.py::test_unknown_entry_stops_the_migration"],
     "Safety rules": [
         "system/operators/log_damage.rs::restored_backup_cannot_elect_stale_primary"
     ],

@@ -5,9 +5,9 @@ mod encrypted_fields;
 mod id_index;
 mod options;
 
-use super::{listing, view_definition};
+use super::{index_spec, listing, view_definition};
 use options::CreateOptions;
-use quire_bson::{RawDoc, RawValue, shell_text};
+use quire_bson::{DocBuf, Document, RawDoc, RawValue, shell_text};
 use quire_compat::stable_api::{Api, check_pipeline};
 use quire_context::namespaces::target_of;
 use quire_context::{Command, Context, Handler};
@@ -126,6 +126,22 @@ pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
         )),
         Creation::Exists(_) | Creation::Created => Ok(()),
     }
+}
+
+/// Returns the errors with which this `create` command and the creation of the given indexes would
+/// fail. Creates nothing.
+pub fn rejections(context: &Context<'_>, indexes: &[Document]) -> Vec<String> {
+    let check_index = |spec: &Document| {
+        let order = quire_query::ValueOrder::BYTES;
+        let constants = context.constants(None, order.clone())?;
+        index_spec::parse(DocBuf::from(spec).as_raw(), &order, &constants)
+    };
+    let of_indexes = indexes.iter().filter_map(|spec| {
+        let error = check_index(spec).err()?;
+        Some(format!("index {}: {}", spec.get_str("name").unwrap_or_default(), error.message()))
+    });
+    let of_collection = wanted(context).err().map(|it| it.message().replace("quireMigrate.", ""));
+    of_collection.into_iter().chain(of_indexes).collect()
 }
 
 /// Parses and validates a `create` command into a collection definition.

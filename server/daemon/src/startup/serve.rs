@@ -6,6 +6,7 @@
 use crate::cluster::backup::BackupTasks;
 use crate::cluster::key_file::KeyFile;
 use crate::cluster::member_client::{MemberCredential, MemberLogin};
+use crate::cluster::migration::keep_migrating;
 use crate::cluster::peers::Keys;
 use crate::cluster::replication::Replication;
 use crate::cluster::{local_group, single_node, standalone};
@@ -166,6 +167,10 @@ async fn run(
     }
     let data = settings.storage.on_disk();
     first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
+    background::spawn(
+        &shutdown,
+        keep_migrating(server.clone(), shutdown.clone(), data.map(Into::into)),
+    );
     let port = listeners.port;
     let acceptor = Acceptor {
         server: server.clone(),

@@ -13,6 +13,9 @@ pub(crate) const LOCK_FILE: &str = "mongod.lock";
 /// Exists while `quired restore` fills the directory.
 pub(crate) const RESTORE_MARKER: &str = "restore.incomplete";
 
+/// Exists if the restored data contains a migration that has not been stopped yet.
+pub(crate) const RESTORED_MIGRATION: &str = "restored-migration";
+
 /// Files that only mongod creates: WiredTiger's files and the storage engine metadata.
 const MONGOD_FILES: [&str; 5] =
     ["WiredTiger", "WiredTiger.turtle", "WiredTiger.wt", "_mdb_catalog.wt", "storage.bson"];

@@ -11,7 +11,7 @@ const WIDTH: usize = 30;
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(100);
 /// A file or pipe receives whole lines, so it is updated rarely.
 const PIPE_INTERVAL: Duration = Duration::from_secs(10);
-const CLEAR_LINE: &str = "\r\x1b[K";
+pub(super) const CLEAR_LINE: &str = "\r\x1b[K";
 
 pub(super) struct ProgressBar {
     phase: &'static str,

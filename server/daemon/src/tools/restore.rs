@@ -4,11 +4,12 @@ use super::progress_bar::ProgressBar;
 use crate::process::exit::{self, FatalError};
 use crate::process::file_modes;
 use crate::storage::backup_repository::open_documents;
-use crate::storage::data_directory::RESTORE_MARKER;
+use crate::storage::data_directory::{RESTORE_MARKER, RESTORED_MIGRATION};
 use quire_backup::{BackupError, BackupResult, Repository, RestorePlan, RestoreTarget};
 use quire_bson::hex_text;
 use quire_config::RestoreSetting;
 use quire_config::exit::BAD_OPTIONS;
+use quire_groups::shared_settings::{DATABASE, MIGRATION};
 use quire_log::{DiskFiles, LogStore, SEGMENT_BYTES, SegmentLog};
 use std::fs::{self, File};
 use std::io;
@@ -45,6 +46,9 @@ fn restore(
     let mut report = format!("Restored the state of {point}.\n");
     if setting.prints_hash {
         report += &format!("State hash: {}\n", hex_text(&documents.state_hash()?));
+    }
+    if documents.catalog().find_by_name(DATABASE, MIGRATION).is_some() {
+        File::create(path.join(RESTORED_MIGRATION)).map_err(unusable)?;
     }
     let applied = documents.detach_from_replica_set()?;
     let files = Arc::new(DiskFiles::open(&path.join("log"))?);

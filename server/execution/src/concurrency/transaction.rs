@@ -11,6 +11,7 @@
 mod admission;
 mod split;
 
+pub(super) use admission::check_same;
 pub use split::EntrySizes;
 
 use super::unique::{self, PreparedChange};

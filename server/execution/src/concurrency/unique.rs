@@ -65,7 +65,7 @@ pub(super) fn prepare(
     Ok(prepared)
 }
 
-fn prepare_one(
+pub(super) fn prepare_one(
     collection: &Collection,
     rules: &DocumentRules,
     change: RowChange,

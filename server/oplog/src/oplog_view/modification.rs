@@ -21,7 +21,7 @@ impl<'a> Modification<'a> {
         b.finish()
     }
 
-    pub(crate) fn read(image: RawDoc<'a>) -> Option<Modification<'a>> {
+    pub fn read(image: RawDoc<'a>) -> Option<Modification<'a>> {
         let (request, state_before) =
             (image.get("request")?.as_document()?, image.get("before")?.as_document()?);
         Some(Modification { request, state_before })

@@ -15,6 +15,7 @@ use quire_documents::{
     UpdatedRow,
 };
 use quire_errors::{Code, CommandError, Result};
+use quire_groups::shared_settings::MIGRATION;
 use quire_log::{Entry, EntryKind, Term, Timestamp};
 use quire_replset::{BoundConfig, OpTime};
 use transaction::OplogTransaction;
@@ -152,6 +153,10 @@ fn operation<'a>(
     effect: &'a Effect,
     image: Option<RawDoc<'a>>,
 ) -> Option<Operation<'a>> {
+    let written = effect.collection().and_then(|id| target(content, id));
+    if written.is_some_and(|it| it.namespace.collection().starts_with(MIGRATION)) {
+        return Some(note("migration in progress"));
+    }
     let row = |op, collection: CollectionId, o: RawDoc<'a>, id| match target(content, collection) {
         Some(target) => Operation::Row { op, target, o, id },
         None => unknown(),

@@ -272,7 +272,10 @@ fn contested_row(change: &PreparedChange) -> Option<&[u8]> {
 }
 
 /// Fails if the collection's name, options or indexes changed since the transaction started.
-fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRejection> {
+pub(in crate::concurrency) fn check_same(
+    catalog: &Catalog,
+    then: &Collection,
+) -> Result<(), BatchRejection> {
     let is_same = |now: &Arc<Collection>| {
         let mut indexes = now.indexes.iter().zip(&then.indexes);
         now.namespace == then.namespace

@@ -43,7 +43,7 @@ impl ConcurrencyControl {
     ///
     /// The reserved timestamps precede those of the transaction's rows. Otherwise, applying one of
     /// the entries would advance the applied timestamp past rows that are not committed yet.
-    pub(super) fn reserve_part_times(
+    pub(in crate::concurrency) fn reserve_part_times(
         &mut self,
         (bytes, changes): (usize, usize),
         now_millis: i64,
@@ -58,7 +58,7 @@ impl ConcurrencyControl {
 
     /// Builds the log entries of a split transaction: the parts that hold its changes, then the
     /// commit entry, which gets the last assigned timestamp.
-    pub(super) fn entry_in_parts(
+    pub(in crate::concurrency) fn entry_in_parts(
         &self,
         catalog: &Catalog,
         (session, txn_number): (SessionKey, i64),

@@ -1,0 +1,32 @@
+//! Live migration from MongoDB, and the way back. See `docs/src/design/0014-migration.md`.
+//!
+//! A migration is a replicated state machine. Commands ([`control`]) only change its stored state.
+//! The primary runs the job for the current state ([`run`]), and cancels it whenever the state or the
+//! primary changes. Every job must therefore be safe to cancel at any point, as it is after a crash.
+
+mod changes;
+mod check;
+pub mod control;
+mod cutover;
+mod definition;
+mod error;
+mod filter;
+mod follower;
+mod job;
+mod local;
+mod principals;
+mod remote;
+mod reverse;
+mod series;
+mod state;
+mod verify;
+
+pub use check::Validator;
+pub use definition::Definition;
+pub use error::is_transient;
+pub use filter::NamespaceFilter;
+pub use job::{run, wait_until_needed};
+pub use local::Executor;
+pub use remote::Remote;
+pub use state::CutoverOptions;
+pub use verify::QuerySample;
