@@ -6,8 +6,10 @@ import os
 import re
 import subprocess
 import threading
+from pathlib import Path
 
 import pytest
+from certificates import Certificates
 from deployments import MONGODB_PASSWORD, TESTS, Deployment, eventually, mongodb, quired
 from migration import Migration
 from pymongo import MongoClient
@@ -198,4 +200,16 @@ def test_restored_backup_does_not_continue_by_itself(migration: Migration) -> No
     assert "restored" in eventually(lambda: migration.status().get("error"), "the migration to stop")
     migration.run("resume")
     migration.run("cutover", "--force")
+    migration.assert_equal()
+
+
+def test_source_with_tls_and_x509(migration: Migration, tmp_path: Path) -> None:
+    files = Certificates(tmp_path)
+    flags = ["--tlsMode", "allowTLS", "--tlsCertificateKeyFile", str(files.server), "--tlsCAFile", str(files.authority)]
+    source = migration.source.standalone(mongodb("7.0.34") / "mongod", *flags, "--setParameter", "enforceUserClusterSeparation=false")
+    source.client["$external"].command("createUser", "CN=client,O=Quire", roles=[{"role": "backup", "db": "admin"}])
+    source.client.shop.orders.insert_one({})
+    migration.target.replica_set(quired())
+    options = f"tls=true&tlsCAFile={files.authority}&tlsCertificateKeyFile={files.client}&authMechanism=MONGODB-X509"
+    migration.run("--from", f"mongodb://{source.hosts}/?{options}")
     migration.assert_equal()
