@@ -15,9 +15,6 @@ use quire_context::Server;
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// The longest time for which a cut-over may block writes before it is undone.
-const CUTOVER_MILLIS: i64 = 30_000;
-
 fn rejected(message: &str) -> CommandError {
     CommandError::illegal_operation(message)
 }
@@ -119,7 +116,7 @@ pub async fn cut_over(server: &Arc<Server>, options: CutoverOptions) -> Result<(
 pub async fn cut_back(server: &Arc<Server>) -> Result<()> {
     let (local, mut state) = current(server)?;
     match state.phase {
-        Phase::Returning | Phase::Unblocking | Phase::Returned => return Ok(()),
+        Phase::CatchingUp | Phase::Returning | Phase::Unblocking | Phase::Returned => return Ok(()),
         Phase::Switched if state.cutover.lock && !state.may_unlock => {
             return Err(rejected(
                 "MongoDB is still locked; run 'quired migrate resume --unlock' first",
@@ -131,12 +128,13 @@ pub async fn cut_back(server: &Arc<Server>) -> Result<()> {
         Phase::Switched if state.cutover.keeps_way_back => check_running(&state)?,
         _ => return Err(rejected("Quire is not keeping MongoDB up to date")),
     }
-    state.phase = Phase::Returning;
+    state.phase = Phase::CatchingUp;
     begin_cutover(&local, state).await
 }
 
 async fn begin_cutover(local: &Local, mut state: State) -> Result<()> {
-    state.cutover_deadline_millis = local.server.now_millis().saturating_add(CUTOVER_MILLIS);
+    state.cutover_deadline_millis =
+        local.server.now_millis().saturating_add(cutover::TIMEOUT_MILLIS);
     (state.cutover_error, state.verifying) = (None, None);
     state.commit(local, Vec::new()).await
 }

@@ -12,8 +12,11 @@ use quire_errors::{Code, Result};
 use std::time::{Duration, Instant};
 
 /// Writes are blocked only once the follower can catch up this quickly.
-const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(500);
-const CATCH_UP_ROUNDS: usize = 5;
+pub(crate) const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(500);
+pub(crate) const CATCH_UP_ROUNDS: usize = 5;
+
+/// The longest time for which a cut-over may block writes before it is undone.
+pub(crate) const TIMEOUT_MILLIS: i64 = 30_000;
 
 /// Checks that the source can be blocked reliably, and returns the options to use for it.
 pub(crate) async fn prepare(
@@ -87,6 +90,7 @@ async fn reject_exempt_clients(source: &Remote) -> Result<()> {
 /// Returns once Quire has every write of the blocked source, with the time at which blocking began.
 pub(crate) async fn drain(follower: &mut Follower<'_>) -> Result<Instant> {
     let source = follower.source;
+
     for _ in 0..CATCH_UP_ROUNDS {
         let started = Instant::now();
         follower.complete_copy().await?;

@@ -148,6 +148,20 @@ impl Job {
                 let source = self.connect(state).await?;
                 return Reverse::open(&self.local, &source, state).await?.follow().await;
             }
+            Phase::CatchingUp => {
+                let source = self.connect(state).await?;
+                let mut reverse = Reverse::open(&self.local, &source, state).await?;
+                for _ in 0..cutover::CATCH_UP_ROUNDS {
+                    let started = Instant::now();
+                    reverse.catch_up().await?;
+                    if started.elapsed() < cutover::CATCH_UP_TIME_MAX {
+                        break;
+                    }
+                }
+                next.cutover_deadline_millis =
+                    self.local.server.now_millis() + cutover::TIMEOUT_MILLIS;
+                next.phase = Phase::Returning;
+            }
             Phase::Returning => {
                 let (blocked, source) = (Instant::now(), self.connect(state).await?);
                 self.before_deadline(state, async {
@@ -192,9 +206,10 @@ impl Job {
     async fn record_failure(&mut self, mut state: State, error: &CommandError) -> Result<()> {
         let message = Some(format!("{:.2000}", error.message()));
         self.local.sequencer().caught_up().await;
-        let blocks_writes = matches!(state.phase, Phase::CuttingOver | Phase::Returning);
+        let has_deadline =
+            matches!(state.phase, Phase::CuttingOver | Phase::CatchingUp | Phase::Returning);
         let is_overdue =
-            blocks_writes && self.local.server.now_millis() > state.cutover_deadline_millis;
+            has_deadline && self.local.server.now_millis() > state.cutover_deadline_millis;
         if is_transient(error) && !is_overdue {
             // The driver permanently forgets a member that it has seen outside its replica set.
             self.connection = None;
@@ -211,7 +226,9 @@ impl Job {
         tracing::error!(target: "REPL", id = 7_400_002, error = message, "Migration step failed");
         match state.phase {
             Phase::CuttingOver => (state.phase, state.cutover_error) = (Phase::Aborting, message),
-            Phase::Returning => (state.phase, state.cutover_error) = (Phase::Switched, message),
+            Phase::CatchingUp | Phase::Returning => {
+                (state.phase, state.cutover_error) = (Phase::Switched, message)
+            }
             // If the error also concerns following, it recurs.
             _ if state.verifying.take().is_some() => {
                 state.verification = Some(doc! { "error": message })

@@ -130,7 +130,9 @@ impl Remote {
             Ok(reply) => {
                 reply.get_document("featureCompatibilityVersion").cloned().unwrap_or(reply)
             }
-            Err(error) if crate::error::is_transient(&error) => return Err(error),
+            Err(error) if crate::error::is_transient(&error) && topology != Topology::Sharded => {
+                return Err(error);
+            }
             Err(_) => self.run("admin", doc! { "buildInfo": 1 }).await?,
         };
         let text = reported.get_str("version").unwrap_or_default();

@@ -312,7 +312,8 @@ impl<'a> Reverse<'a> {
         while !statements.is_empty() {
             let mut command = DocBuilder::new();
             command.append_str(name, collection);
-            if name != "delete" {
+            // Only time series are inserted outside a transaction, and they reject this option.
+            if name == "update" || name == "insert" && transaction.is_some() {
                 command.append_bool("bypassDocumentValidation", true);
             }
             let chunk = take_chunk(&mut statements);

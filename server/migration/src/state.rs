@@ -15,7 +15,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// ```text
-///  Following ─► CuttingOver ─► Switched ◄─► Returning ─► Unblocking ─► Returned
+///  Following ─► CuttingOver ─► Switched ◄─► CatchingUp ─► Returning ─► Unblocking ─► Returned
 ///      ▲            │
 ///      └─ Aborting ◄┘                  any phase ─► Finishing
 /// ```
@@ -30,6 +30,8 @@ pub(crate) enum Phase {
     Aborting,
     /// Quire is the system of record.
     Switched,
+    /// Before writes are blocked for the return, MongoDB must have little left to apply.
+    CatchingUp,
     Returning,
     /// MongoDB is the system of record again, but may still be blocked.
     Unblocking,
@@ -131,7 +133,7 @@ impl State {
         let expected = self.version;
         self.version += 1;
         more.extend(write(local, State::ID, Some(&self), Some(expected))?);
-        let blocks = !matches!(self.phase, Phase::Switched | Phase::Finishing);
+        let blocks = !matches!(self.phase, Phase::Switched | Phase::CatchingUp | Phase::Finishing);
         more.extend(write(local, MIGRATION_BLOCK.id, blocks.then_some(&Document::new()), None)?);
         local.commit(more).await
     }

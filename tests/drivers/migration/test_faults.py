@@ -10,6 +10,7 @@ from deployments import Deployment, eventually, mongodb, quired
 from migration import IS_LONG, Migration
 from pymongo import MongoClient
 from pymongo.errors import PyMongoError
+from pymongo.read_concern import ReadConcern
 from workloads import ACCOUNTS, APP_ROLES, fill, populate, random_ddl, random_write, running
 
 FORWARD_FAULTS, REVERSE_FAULTS = (100, 20) if IS_LONG else (8, 4)
@@ -37,7 +38,8 @@ def test_faults_during_copy_writes_and_ddl(migration: Migration) -> None:
     rng, copies = random.Random(1), 0
 
     def sees_whole_transactions(_: random.Random) -> None:
-        balances = [it["balance"] for it in target.client.shop.accounts.find()]
+        accounts = target.client.shop.accounts.with_options(read_concern=ReadConcern("snapshot"))
+        balances = [it["balance"] for it in accounts.find()]
         assert len(balances) < ACCOUNTS or sum(balances) == 0
 
     def load(side: Deployment) -> object:

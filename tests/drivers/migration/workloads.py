@@ -169,7 +169,8 @@ def running(*steps: Callable[[random.Random], object]) -> Iterator[None]:
         stop.set()
     for thread in threads:
         thread.join()
-    assert not failures
+    if failures:
+        raise failures[0]
 
 
 class Application:

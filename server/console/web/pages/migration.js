@@ -34,7 +34,7 @@ function Verification({ status: { phase, verifying, verification: result }, relo
 
 function Status({ status, reload }) {
   const { phase, collections, lagMillis, estimatedSeconds, error } = status;
-  const title = phase[0].toUpperCase() + phase.slice(1).replace("O", " o");
+  const title = phase[0].toUpperCase() + phase.slice(1).replace(/[A-Z]/, (it) => ` ${it.toLowerCase()}`);
   const notices = [["Stopped", error], ["The last cut-over was undone", status.cutoverError], ["Retrying after", status.retrying]];
   return html`
     <div class="stats">

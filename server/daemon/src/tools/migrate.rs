@@ -68,7 +68,8 @@ async fn migrate(setting: &MigrateSetting) -> Result<()> {
         }
         "cutover" => {
             let is_over = |it: &Document| {
-                !["cuttingOver", "aborting", "returning", "unblocking"].contains(&text(it, "phase"))
+                !["cuttingOver", "aborting", "catchingUp", "returning", "unblocking"]
+                    .contains(&text(it, "phase"))
             };
             let status = wait(&quire, is_over).await?;
             let wanted = if setting.switches.contains(&"back") { "returned" } else { "switched" };

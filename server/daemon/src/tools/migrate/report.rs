@@ -70,6 +70,7 @@ pub(super) fn status(status: &Document) -> String {
         "returned" => {
             "MongoDB accepts writes again. Move the applications back, then run 'quired migrate finish'."
         }
+        "catchingUp" | "finishing" => "Quire accepts writes.",
         _ => "Quire rejects writes.",
     };
     let mut out = format!("{}\n", progress(status));
