@@ -58,7 +58,9 @@ def test_round_trip(migration: Migration, topology: str, binary: str, compatibil
 
     application = Application(*(MongoClient(it.uri_of("app", "app")) for it in (source, target)))
     writers = [application.write] * (64 if version >= (6, 0) else 0)
-    with running(*writers):
+    # The way back needs a write rate that MongoDB can sustain, and the 8.x binaries are debug builds.
+    pause = 0.5 if old.server_info()["debug"] else 0.05
+    with running(*writers, pause=pause):
         eventually(lambda: not writers or application.is_on(0), "writes to MongoDB")
         migration.run("cutover", "--force")
         eventually(lambda: not writers or application.is_on(1), "writes to Quire")
@@ -70,7 +72,7 @@ def test_round_trip(migration: Migration, topology: str, binary: str, compatibil
     new.spread.followed.update_many({}, {"$inc": {"k": 30}})
     new.admin.command("createRole", "reader", privileges=[], roles=["readAnyDatabase"])
     new.admin.command("createUser", "late", pwd="late", roles=["reader"])
-    with running(*writers):
+    with running(*writers, pause=pause):
         migration.run("cutover", "--back")
         eventually(lambda: not writers or application.is_on(0), "writes to MongoDB")
     assert set(old.app.orders.distinct("_id")) >= {it[0] for it in application.acknowledged}

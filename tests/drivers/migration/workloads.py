@@ -146,13 +146,13 @@ def random_ddl(db: Database, rng: random.Random) -> None:
 
 
 @contextmanager
-def running(*steps: Callable[[random.Random], object]) -> Iterator[None]:
+def running(*steps: Callable[[random.Random], object], pause: float = 0.005) -> Iterator[None]:
     """Repeats each step on its own thread, ignoring the errors that faults cause."""
     stop, failures = threading.Event(), []
 
     def repeat(seed: int, step: Callable[[random.Random], object]) -> None:
         rng = random.Random(seed)
-        while not stop.wait(0.005):
+        while not stop.wait(rng.uniform(0, 2 * pause)):
             try:
                 step(rng)
             except PyMongoError:
