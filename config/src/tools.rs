@@ -117,6 +117,11 @@ fn help_text(name: &str, args: &[String]) -> String {
     {
         return help::for_subcommand(action);
     }
+    if let Some(own) = subcommands::by_name(name) {
+        let actions = subcommands::actions(name).join(", ");
+        let more = if actions.is_empty() { actions } else { format!("\nActions: {actions}\n") };
+        return help::for_subcommand(own) + &more;
+    }
     let commands = SUBCOMMANDS.iter().filter(|command| command.first_word() == name);
     commands.map(help::for_subcommand).collect::<Vec<_>>().join("\n")
 }

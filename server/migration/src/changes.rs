@@ -7,7 +7,7 @@ mod stream;
 use crate::definition::Definition;
 use crate::error::{fatal, malformed, transient};
 use crate::filter::NamespaceFilter;
-use crate::remote::{Background, Batch, Cursor, Remote, Topology};
+use crate::remote::{Background, CursorBatch, DeploymentKind, Remote, RemoteCursor};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, difference};
 use quire_documents::{Namespace, id_document};
 use quire_errors::Result;
@@ -143,7 +143,7 @@ struct Parser {
 
 pub(crate) struct ChangeReader {
     parser: Parser,
-    next: Background<(Cursor, Result<Option<Batch>>)>,
+    next: Background<(RemoteCursor, Result<Option<CursorBatch>>)>,
     transaction_bytes_max: usize,
     /// Only for a sharded cluster.
     ticker: Option<Background<()>>,
@@ -152,13 +152,13 @@ pub(crate) struct ChangeReader {
 impl ChangeReader {
     pub(crate) async fn open(
         source: &Remote,
-        topology: Topology,
+        topology: DeploymentKind,
         filter: NamespaceFilter,
         after: Timestamp,
         transaction_bytes_max: usize,
     ) -> Result<ChangeReader> {
         let (cursor, ticker) = match topology {
-            Topology::Sharded => (
+            DeploymentKind::Sharded => (
                 stream::open(source, after).await?,
                 Some(Background::start(stream::tick(source.clone()))),
             ),
@@ -200,7 +200,7 @@ pub(crate) fn check_size(bytes: usize, bytes_max: usize) -> Result<()> {
     }
 }
 
-fn fetch(mut cursor: Cursor) -> Background<(Cursor, Result<Option<Batch>>)> {
+fn fetch(mut cursor: RemoteCursor) -> Background<(RemoteCursor, Result<Option<CursorBatch>>)> {
     Background::start(async move {
         let batch = cursor.next().await;
         (cursor, batch)

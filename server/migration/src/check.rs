@@ -3,9 +3,9 @@
 use crate::definition::{self, Definition};
 use crate::error::{except, excerpt, is_transient};
 use crate::filter::{NamespaceFilter, POSITION_DATABASE};
-use crate::local::Local;
+use crate::local::LocalPrimary;
 use crate::principals::Kind;
-use crate::remote::{Deployment, Remote, Topology, documents_in};
+use crate::remote::{Deployment, DeploymentKind, Remote, documents_in};
 use quire_bson::{Bson, Document, doc};
 use quire_errors::{Code, Result};
 use quire_execution::BUCKETS;
@@ -56,15 +56,15 @@ impl Report {
     }
 }
 
-pub(crate) struct Check<'a> {
-    pub(crate) local: &'a Local,
+pub(crate) struct SourceCheck<'a> {
+    pub(crate) local: &'a LocalPrimary,
     pub(crate) source: &'a Remote,
     pub(crate) deployment: Deployment,
     pub(crate) filter: &'a NamespaceFilter,
     pub(crate) validator: &'a dyn Validator,
 }
 
-impl Check<'_> {
+impl SourceCheck<'_> {
     pub(crate) async fn run(&self) -> Result<Report> {
         let mut report = Report::default();
         report.errors.extend(occupied(self.local, self.filter));
@@ -82,7 +82,7 @@ impl Check<'_> {
         for kind in Kind::ALL {
             self.principals(kind, &mut report).await?;
         }
-        if self.deployment.topology != Topology::Standalone
+        if self.deployment.topology != DeploymentKind::Standalone
             && let Some(login) = self.source.login().await?
         {
             let databases = definitions.iter().map(|it| it.namespace.database()).collect();
@@ -94,7 +94,7 @@ impl Check<'_> {
             report.warnings.extend(
                 for_way_back.iter().map(|it| format!("missing privilege for the way back: {it}")),
             );
-            if self.deployment.topology == Topology::Sharded {
+            if self.deployment.topology == DeploymentKind::Sharded {
                 report.errors.extend(
                     missing(&login, None, &["appendOplogNote"])
                         .map(|it| format!("missing privilege: {it}")),
@@ -115,7 +115,7 @@ impl Check<'_> {
 
     async fn deployment(&self, report: &mut Report) -> Result<()> {
         let Deployment { topology, version } = self.deployment;
-        let oldest = if topology == Topology::Sharded { (6, 0) } else { (4, 4) };
+        let oldest = if topology == DeploymentKind::Sharded { (6, 0) } else { (4, 4) };
         if !(oldest..=(8, 3)).contains(&version) {
             report.errors.push(format!(
                 "MongoDB {}.{} is not supported: replica sets need 4.4 to 8.3, and sharded clusters 6.0 to 8.3",
@@ -129,11 +129,11 @@ impl Check<'_> {
             report.errors.push("the connection string must lead to the primary".to_owned());
         }
         match topology {
-            Topology::Standalone => report.warnings.push(
+            DeploymentKind::Standalone => report.warnings.push(
                 "the source is a standalone, so it is copied once; stop its writers first"
                     .to_owned(),
             ),
-            Topology::ReplicaSet => {
+            DeploymentKind::ReplicaSet => {
                 report.attempt(
                     "find on local.oplog.rs",
                     crate::changes::latest_entry(self.source, "majority").await,
@@ -152,7 +152,7 @@ impl Check<'_> {
                     );
                 }
             }
-            Topology::Sharded => {
+            DeploymentKind::Sharded => {
                 let stream = doc! { "aggregate": 1, "pipeline": [{ "$changeStream": { "allChangesForCluster": true } }], "cursor": {} };
                 report.attempt(
                     "changeStream on all databases",
@@ -192,7 +192,7 @@ impl Check<'_> {
         if self.source.all(database, search).await.is_ok_and(|found| !found.is_empty()) {
             report.warnings.push(about("search indexes are not copied"));
         }
-        if self.deployment.topology != Topology::Sharded {
+        if self.deployment.topology != DeploymentKind::Sharded {
             return Ok(());
         }
         if database == "admin" {
@@ -256,7 +256,7 @@ impl Check<'_> {
 }
 
 /// Describes the selected namespaces that already exist in Quire.
-pub(crate) fn occupied(local: &Local, filter: &NamespaceFilter) -> Vec<String> {
+pub(crate) fn occupied(local: &LocalPrimary, filter: &NamespaceFilter) -> Vec<String> {
     let catalog = local.catalog();
     let names = catalog.collections().map(|it| &it.namespace).filter(|it| filter.selects(it));
     names.map(|it| format!("{it} already exists in Quire; drop or exclude it")).collect()

@@ -1,14 +1,14 @@
 //! The operator's actions. Each changes the stored state and returns; [`status`] shows the outcome.
 //! All can be repeated safely after an election.
 
-use crate::check::{Check, Validator};
+use crate::check::{SourceCheck, Validator};
 use crate::cutover;
 use crate::filter::NamespaceFilter;
 use crate::follower::HEARTBEAT_MILLIS;
-use crate::local::{Local, parse_namespace};
+use crate::local::{LocalPrimary, parse_namespace};
 
-use crate::remote::{Remote, Topology};
-use crate::state::{CutoverOptions, Phase, Progress, State, encode, records};
+use crate::remote::{DeploymentKind, Remote};
+use crate::state::{CutoverOptions, MigrationProgress, MigrationState, Phase, encode, records};
 use crate::verify::QuerySample;
 use quire_bson::{Bson, Document, ObjectId, doc};
 use quire_context::Server;
@@ -19,12 +19,12 @@ fn rejected(message: &str) -> CommandError {
     CommandError::illegal_operation(message)
 }
 
-fn current(server: &Arc<Server>) -> Result<(Local, State)> {
-    let local = Local::new(server);
-    Ok((local, State::read(server)?.ok_or_else(|| rejected("there is no migration"))?))
+fn current(server: &Arc<Server>) -> Result<(LocalPrimary, MigrationState)> {
+    let local = LocalPrimary::new(server);
+    Ok((local, MigrationState::read(server)?.ok_or_else(|| rejected("there is no migration"))?))
 }
 
-fn check_running(state: &State) -> Result<()> {
+fn check_running(state: &MigrationState) -> Result<()> {
     state
         .stopped
         .as_ref()
@@ -39,8 +39,8 @@ pub async fn check(
     validator: &dyn Validator,
     starts: bool,
 ) -> Result<Document> {
-    let local = Local::new(server);
-    if let Some(state) = State::read(server)? {
+    let local = LocalPrimary::new(server);
+    if let Some(state) = MigrationState::read(server)? {
         let is_same = state.source_uri == uri && encode(&state.filter)? == encode(&filter)?;
         return match starts && is_same && state.phase == Phase::Following {
             true => Ok(doc! { "passed": true }),
@@ -52,24 +52,25 @@ pub async fn check(
         |error: CommandError| rejected(&format!("cannot read the source: {}", error.message()));
     let source = Remote::connect(uri).await.map_err(of_source)?;
     let deployment = source.deployment().await.map_err(of_source)?;
-    let check = Check { local: &local, source: &source, deployment, filter: &filter, validator };
+    let check =
+        SourceCheck { local: &local, source: &source, deployment, filter: &filter, validator };
     let report = check.run().await.map_err(of_source)?;
     if starts && report.errors.is_empty() {
-        let state = State {
+        let state = MigrationState {
             id: ObjectId::new(),
             source_uri: uri.to_owned(),
             source_hosts: source.hosts,
-            is_one_time_copy: deployment.topology == Topology::Standalone,
+            is_one_time_copy: deployment.topology == DeploymentKind::Standalone,
             filter,
-            ..State::default()
+            ..MigrationState::default()
         };
 
         let now = server.now_millis();
-        let progress = Progress {
+        let progress = MigrationProgress {
             total_bytes: report.bytes,
             started_millis: now,
             updated_millis: now,
-            ..Progress::default()
+            ..MigrationProgress::default()
         };
         local.ensure(&records()?).await?;
         state.commit(&local, progress.writes(&local)?).await?;
@@ -97,7 +98,7 @@ pub async fn cut_over(server: &Arc<Server>, options: CutoverOptions) -> Result<(
         Phase::Following => check_running(&state)?,
         _ => return Err(rejected("Quire is not following MongoDB")),
     }
-    let progress = Progress::read(server)?;
+    let progress = MigrationProgress::read(server)?;
     // The cut-over itself completes the short copies that catalog changes cause.
     let is_ready =
         if state.is_one_time_copy { progress.is_copied() } else { progress.has_completed_copy };
@@ -132,7 +133,7 @@ pub async fn cut_back(server: &Arc<Server>) -> Result<()> {
     begin_cutover(&local, state).await
 }
 
-async fn begin_cutover(local: &Local, mut state: State) -> Result<()> {
+async fn begin_cutover(local: &LocalPrimary, mut state: MigrationState) -> Result<()> {
     state.cutover_deadline_millis =
         local.server.now_millis().saturating_add(cutover::TIMEOUT_MILLIS);
     (state.cutover_error, state.verifying) = (None, None);
@@ -172,13 +173,13 @@ pub async fn stop_after_restore(server: &Arc<Server>) -> Result<()> {
     let (local, state) = current(server)?;
     let stopped =
         Some("Quire was restored from a backup; resume only if the original is gone".to_owned());
-    State { stopped, ..state }.commit(&local, Vec::new()).await
+    MigrationState { stopped, ..state }.commit(&local, Vec::new()).await
 }
 
 /// Ends the migration, removes the source's credentials, and leaves Quire open for writes.
 pub async fn finish(server: &Arc<Server>, force: bool) -> Result<()> {
-    let local = Local::new(server);
-    let Some(state) = State::read(server)? else { return Ok(()) };
+    let local = LocalPrimary::new(server);
+    let Some(state) = MigrationState::read(server)? else { return Ok(()) };
     match state.phase {
         Phase::CuttingOver | Phase::Returning if state.stopped.is_none() => {
             Err(rejected("a cut-over is in progress"))
@@ -195,7 +196,7 @@ pub async fn finish(server: &Arc<Server>, force: bool) -> Result<()> {
             "there was no complete cut-over, so Quire may lack data; use --force to abandon the migration",
         )),
         _ => {
-            State { phase: Phase::Finishing, stopped: None, ..state }
+            MigrationState { phase: Phase::Finishing, stopped: None, ..state }
                 .commit(&local, Vec::new())
                 .await
         }
@@ -204,8 +205,8 @@ pub async fn finish(server: &Arc<Server>, force: bool) -> Result<()> {
 
 /// Reads the replicated records, so any member can report it.
 pub fn status(server: &Server) -> Result<Document> {
-    let Some(state) = State::read(server)? else { return Ok(doc! { "phase": "none" }) };
-    let (progress, now) = (Progress::read(server)?, server.now_millis());
+    let Some(state) = MigrationState::read(server)? else { return Ok(doc! { "phase": "none" }) };
+    let (progress, now) = (MigrationProgress::read(server)?, server.now_millis());
     let is_copied = progress.is_copied() && state.recopy.is_empty();
     let catalog = server.groups().replicated().documents.catalog();
     let selected =

@@ -3,10 +3,10 @@
 use crate::changes::{latest_entry, log_time};
 use crate::check::{allows, missing_for_cutover, missing_for_way_back};
 use crate::error::{except, fatal};
-use crate::follower::Follower;
-use crate::local::Local;
-use crate::remote::{APP_NAME, Remote, Topology, documents_in};
-use crate::state::{CutoverOptions, State};
+use crate::follower::SourceFollower;
+use crate::local::LocalPrimary;
+use crate::remote::{APP_NAME, DeploymentKind, Remote, documents_in};
+use crate::state::{CutoverOptions, MigrationState};
 use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_errors::{Code, Result};
 use std::time::{Duration, Instant};
@@ -20,14 +20,14 @@ pub(crate) const TIMEOUT_MILLIS: i64 = 30_000;
 
 /// Checks that the source can be blocked reliably, and returns the options to use for it.
 pub(crate) async fn prepare(
-    local: &Local,
-    state: &State,
+    local: &LocalPrimary,
+    state: &MigrationState,
     mut options: CutoverOptions,
 ) -> Result<CutoverOptions> {
     let source = Remote::connect(&state.source_uri).await?;
     let deployment = source.deployment().await?;
     options.lock |= deployment.version < (6, 0);
-    if options.lock && deployment.topology == Topology::Sharded {
+    if options.lock && deployment.topology == DeploymentKind::Sharded {
         return Err(fatal("--lock is not supported for a sharded cluster"));
     }
     if options.lock && is_locked(&source).await? {
@@ -88,7 +88,7 @@ async fn reject_exempt_clients(source: &Remote) -> Result<()> {
 }
 
 /// Returns once Quire has every write of the blocked source, with the time at which blocking began.
-pub(crate) async fn drain(follower: &mut Follower<'_>) -> Result<Instant> {
+pub(crate) async fn drain(follower: &mut SourceFollower<'_>) -> Result<Instant> {
     let source = follower.source;
 
     for _ in 0..CATCH_UP_ROUNDS {
@@ -137,7 +137,7 @@ async fn is_locked(source: &Remote) -> Result<bool> {
 }
 
 /// Lets the source's clients write again.
-pub(crate) async fn unblock(source: &Remote, state: &State) -> Result<()> {
+pub(crate) async fn unblock(source: &Remote, state: &MigrationState) -> Result<()> {
     // A request of the cancelled cut-over may still be waiting for a lock.
     let blocking = doc! { "currentOp": 1, "appName": APP_NAME, "$or": [{ "command.global": true }, { "command.lock": true }] };
     while documents_in(&source.run("admin", blocking.clone()).await?, "inprog").next().is_some()

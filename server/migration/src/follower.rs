@@ -1,6 +1,6 @@
 //! Applies the source's changes, and copies its data in between.
 //!
-//! Invariant: every copied document equals the source's at [`Progress::position`]. Changes to data
+//! Invariant: every copied document equals the source's at [`MigrationProgress::position`]. Changes to data
 //! that is not copied yet are discarded, since the copy will read a later state.
 
 mod batch;
@@ -12,11 +12,11 @@ pub(crate) use range::{RangeReader, SourceRange};
 
 use crate::changes::{ChangeReader, Commit, DocumentChange, check_size, id_of, latest_entry};
 use crate::error::transient;
-use crate::local::{Executor, Local};
+use crate::local::{Executor, LocalPrimary};
 use crate::principals;
-use crate::remote::{Deployment, Remote, Topology};
-use crate::state::{Progress, State};
-use batch::WriteBatch;
+use crate::remote::{Deployment, DeploymentKind, Remote};
+use crate::state::{MigrationProgress, MigrationState};
+use batch::NetChanges;
 use quire_bson::Timestamp;
 use quire_context::maintenance::BackgroundWork;
 use quire_documents::{Collection, Namespace};
@@ -39,44 +39,44 @@ const IN_FLIGHT_MAX: usize = 4;
 
 /// What changed in the source between the start of a read and the follower's position.
 #[derive(Default)]
-pub(crate) struct Window {
+pub(crate) struct ChangeWindow {
     pub(crate) written: HashSet<Namespace>,
     pub(crate) redefined: BTreeSet<String>,
     redefined_databases: HashSet<String>,
     range: Option<SourceRange>,
 }
 
-pub(crate) struct Follower<'a> {
-    pub(crate) local: &'a Local,
+pub(crate) struct SourceFollower<'a> {
+    pub(crate) local: &'a LocalPrimary,
     pub(crate) execute: Executor,
     pub(crate) source: &'a Remote,
     pub(crate) deployment: Deployment,
-    pub(crate) state: &'a State,
-    pub(crate) progress: Progress,
+    pub(crate) state: &'a MigrationState,
+    pub(crate) progress: MigrationProgress,
     /// `None` for a standalone.
     reader: Option<ChangeReader>,
-    batch: WriteBatch,
+    batch: NetChanges,
     in_flight: VecDeque<Sequenced>,
-    window: Option<Window>,
+    window: Option<ChangeWindow>,
     transaction_bytes_max: usize,
 }
 
-impl<'a> Follower<'a> {
+impl<'a> SourceFollower<'a> {
     pub(crate) async fn open(
-        local: &'a Local,
+        local: &'a LocalPrimary,
         execute: Executor,
         source: &'a Remote,
-        state: &'a State,
-    ) -> Result<Follower<'a>> {
+        state: &'a MigrationState,
+    ) -> Result<SourceFollower<'a>> {
         let (deployment, mut progress) =
-            (source.deployment().await?, Progress::read(&local.server)?);
+            (source.deployment().await?, MigrationProgress::read(&local.server)?);
         if !progress.is_listed {
             progress.position = match deployment.topology {
-                Topology::Standalone => None,
-                Topology::ReplicaSet => Some(latest_entry(source, "majority").await?),
-                Topology::Sharded => Some(source.write_note().await?),
+                DeploymentKind::Standalone => None,
+                DeploymentKind::ReplicaSet => Some(latest_entry(source, "majority").await?),
+                DeploymentKind::Sharded => Some(source.write_note().await?),
             };
-        } else if deployment.topology == Topology::Standalone && !state.is_one_time_copy {
+        } else if deployment.topology == DeploymentKind::Standalone && !state.is_one_time_copy {
             return Err(transient("the source is running as a standalone"));
         }
         // The limit of Quire's own transactions.
@@ -91,7 +91,7 @@ impl<'a> Follower<'a> {
         }
         progress.retrying = None;
         let (batch, in_flight, window) = Default::default();
-        Ok(Follower {
+        Ok(SourceFollower {
             local,
             execute,
             source,
@@ -137,8 +137,8 @@ impl<'a> Follower<'a> {
     }
 
     /// Catches up, and returns what changed meanwhile.
-    pub(crate) async fn observe(&mut self) -> Result<Window> {
-        self.window = Some(Window::default());
+    pub(crate) async fn observe(&mut self) -> Result<ChangeWindow> {
+        self.window = Some(ChangeWindow::default());
         self.catch_up().await?;
         Ok(self.window.take().unwrap_or_default())
     }

@@ -1,12 +1,12 @@
 //! Runs the job for the migration's current phase on the primary, and handles its failures.
 
 use crate::error::{fatal, is_transient};
-use crate::follower::Follower;
-use crate::local::{Executor, Local};
+use crate::follower::SourceFollower;
+use crate::local::{Executor, LocalPrimary};
 use crate::principals::Kind;
 use crate::remote::Remote;
 use crate::reverse::Reverse;
-use crate::state::{LogPosition, Phase, Progress, State, records};
+use crate::state::{LogPosition, MigrationProgress, MigrationState, Phase, records};
 use crate::{check, cutover, series, verify};
 use quire_bson::doc;
 use quire_context::{Server, write_block};
@@ -24,7 +24,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(300);
 pub async fn wait_until_needed(server: &Server) {
     loop {
         sleep(IDLE_INTERVAL).await;
-        if server.groups().accepts_writes() && matches!(State::stored_version(server), Ok(Some(_)))
+        if server.groups().accepts_writes()
+            && matches!(MigrationState::stored_version(server), Ok(Some(_)))
         {
             return;
         }
@@ -33,15 +34,15 @@ pub async fn wait_until_needed(server: &Server) {
 
 /// Runs until the migration ends or this member steps down. Needs a thread that may block.
 pub async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
-    let mut job = Job { local: Local::new(server), execute, connection: None };
+    let mut job = Job { local: LocalPrimary::new(server), execute, connection: None };
     while job.local.check_primary().is_ok() {
         // A cancelled job may have left proposals.
         job.local.sequencer().caught_up().await;
-        let Some(state) = State::read(server)? else { break };
+        let Some(state) = MigrationState::read(server)? else { break };
         let local = job.local.clone();
         let superseded = async {
             while local.check_primary().is_ok()
-                && State::stored_version(server).is_ok_and(|it| it == Some(state.version))
+                && MigrationState::stored_version(server).is_ok_and(|it| it == Some(state.version))
             {
                 sleep(WATCH_INTERVAL).await;
             }
@@ -62,14 +63,14 @@ pub async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
 }
 
 struct Job {
-    local: Local,
+    local: LocalPrimary,
     execute: Executor,
     /// Kept between jobs, so that a cut-over does not wait for a handshake.
     connection: Option<(String, Remote)>,
 }
 
 impl Job {
-    async fn connect(&mut self, state: &State) -> Result<Remote> {
+    async fn connect(&mut self, state: &MigrationState) -> Result<Remote> {
         if let Some((_, source)) =
             self.connection.as_ref().filter(|(uri, _)| *uri == state.source_uri)
         {
@@ -80,7 +81,7 @@ impl Job {
         Ok(source)
     }
 
-    async fn run(&mut self, state: &State) -> Result<()> {
+    async fn run(&mut self, state: &MigrationState) -> Result<()> {
         let mut next = state.clone();
         match state.phase {
             Phase::Finishing => {
@@ -110,7 +111,7 @@ impl Job {
             Phase::Following => {
                 let source = self.connect(state).await?;
                 let mut follower =
-                    Follower::open(&self.local, self.execute, &source, state).await?;
+                    SourceFollower::open(&self.local, self.execute, &source, state).await?;
                 let Some(queries) = next.verifying.take() else {
                     follower.follow().await?;
                     return pending().await;
@@ -121,7 +122,8 @@ impl Job {
                 let source = self.connect(state).await?;
                 let blocked = self.before_deadline(state, async {
                     cutover::drain(
-                        &mut Follower::open(&self.local, self.execute, &source, state).await?,
+                        &mut SourceFollower::open(&self.local, self.execute, &source, state)
+                            .await?,
                     )
                     .await
                 });
@@ -179,7 +181,7 @@ impl Job {
 
     async fn before_deadline<T>(
         &self,
-        state: &State,
+        state: &MigrationState,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let left = state.cutover_deadline_millis.saturating_sub(self.local.server.now_millis());
@@ -188,22 +190,26 @@ impl Job {
         tokio::time::timeout(left, work).await.map_err(|_| timed_out())?
     }
 
-    async fn schedule_recopy(&self, mut state: State) -> Result<()> {
-        let mut progress = Progress::read(&self.local.server)?;
+    async fn schedule_recopy(&self, mut state: MigrationState) -> Result<()> {
+        let mut progress = MigrationProgress::read(&self.local.server)?;
         progress.stale.extend(state.recopy.drain(..));
         if progress.stale.contains("*") {
             let (total_bytes, now) = (progress.total_bytes, self.local.server.now_millis());
-            progress = Progress {
+            progress = MigrationProgress {
                 total_bytes,
                 started_millis: now,
                 updated_millis: now,
-                ..Progress::default()
+                ..MigrationProgress::default()
             };
         }
         state.commit(&self.local, progress.writes(&self.local)?).await
     }
 
-    async fn record_failure(&mut self, mut state: State, error: &CommandError) -> Result<()> {
+    async fn record_failure(
+        &mut self,
+        mut state: MigrationState,
+        error: &CommandError,
+    ) -> Result<()> {
         let message = Some(format!("{:.2000}", error.message()));
         self.local.sequencer().caught_up().await;
         let has_deadline =
@@ -213,11 +219,13 @@ impl Job {
         if is_transient(error) && !is_overdue {
             // The driver permanently forgets a member that it has seen outside its replica set.
             self.connection = None;
-            let progress = Progress::read(&self.local.server)?;
+            let progress = MigrationProgress::read(&self.local.server)?;
             if progress.retrying != message {
                 tracing::info!(target: "REPL", id = 7_400_001, error = message, "Migration interrupted; retrying");
                 self.local
-                    .commit(Progress { retrying: message, ..progress }.writes(&self.local)?)
+                    .commit(
+                        MigrationProgress { retrying: message, ..progress }.writes(&self.local)?,
+                    )
                     .await?;
             }
             sleep(RETRY_DELAY).await;

@@ -19,7 +19,7 @@ pub(crate) type Writes = Vec<(Arc<Collection>, Vec<RowChange>)>;
 
 /// All writes fail after an election, even if this member wins it.
 #[derive(Clone)]
-pub(crate) struct Local {
+pub(crate) struct LocalPrimary {
     pub(crate) server: Arc<Server>,
     epoch: u64,
 }
@@ -33,9 +33,12 @@ pub(crate) fn parse_namespace(name: &str) -> Result<Namespace> {
     Namespace::parse(name).map_err(|it| CommandError::invalid_namespace(it.to_string()))
 }
 
-impl Local {
-    pub(crate) fn new(server: &Arc<Server>) -> Local {
-        Local { server: server.clone(), epoch: server.groups().replicated().replica().epoch() }
+impl LocalPrimary {
+    pub(crate) fn new(server: &Arc<Server>) -> LocalPrimary {
+        LocalPrimary {
+            server: server.clone(),
+            epoch: server.groups().replicated().replica().epoch(),
+        }
     }
 
     pub(crate) fn sequencer(&self) -> &Sequencer {

@@ -3,9 +3,9 @@
 //! They are polled, because the change streams of a sharded cluster do not report them.
 
 use crate::error::malformed;
-use crate::local::{Local, namespace, row_change};
+use crate::local::{LocalPrimary, namespace, row_change};
 use crate::remote::Remote;
-use crate::state::State;
+use crate::state::MigrationState;
 use quire_bson::{DocBuf, RawDoc, RawValue, doc};
 use quire_documents::{Namespace, Range};
 use quire_errors::Result;
@@ -39,7 +39,7 @@ impl Kind {
         format!("{} {id}", if self == Kind::Role { "role" } else { "user" })
     }
 
-    pub(crate) fn read_local(self, local: &Local) -> Result<Principals> {
+    pub(crate) fn read_local(self, local: &LocalPrimary) -> Result<Principals> {
         let (view, mut found) = (local.sequencer().documents().view(), Principals::new());
         if let Some(collection) = view.catalog().find(&self.namespace()?) {
             view.scan_by_id(collection, &Range::ALL, &mut |_, row| {
@@ -59,9 +59,9 @@ impl Kind {
     /// Returns the source's document, if any, for each principal that differs.
     pub(crate) async fn differences(
         self,
-        local: &Local,
+        local: &LocalPrimary,
         source: &Remote,
-        state: &State,
+        state: &MigrationState,
     ) -> Result<Vec<(String, Option<DocBuf>)>> {
         if state.filter.excludes(&self.namespace()?) {
             return Ok(Vec::new());
@@ -79,7 +79,11 @@ fn entry(doc: RawDoc<'_>) -> Option<(String, DocBuf)> {
     Some((doc.get("_id")?.as_str()?.to_owned(), doc.into()))
 }
 
-pub(crate) async fn synchronise(local: &Local, source: &Remote, state: &State) -> Result<()> {
+pub(crate) async fn synchronise(
+    local: &LocalPrimary,
+    source: &Remote,
+    state: &MigrationState,
+) -> Result<()> {
     let mut writes = Vec::new();
     for kind in Kind::ALL {
         for (id, doc) in kind.differences(local, source, state).await? {

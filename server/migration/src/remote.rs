@@ -27,7 +27,7 @@ pub struct Remote {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Topology {
+pub(crate) enum DeploymentKind {
     Standalone,
     ReplicaSet,
     Sharded,
@@ -35,7 +35,7 @@ pub(crate) enum Topology {
 
 #[derive(Clone, Copy)]
 pub(crate) struct Deployment {
-    pub(crate) topology: Topology,
+    pub(crate) topology: DeploymentKind,
     /// The feature compatibility version or, if that is unavailable, the binary's version.
     pub(crate) version: (u32, u32),
 }
@@ -67,24 +67,24 @@ impl Remote {
         &self,
         database: &str,
         command: DocBuf,
-        transaction: Option<&mut Transaction>,
+        transaction: Option<&mut RemoteTransaction>,
     ) -> Result<Document> {
         let database = self.client.database(database);
         let mut action = database.run_raw_command(raw(command)?);
-        if let Some(Transaction(session)) = transaction {
+        if let Some(RemoteTransaction(session)) = transaction {
             action = action.session(session);
         }
         checked(action.await.map_err(convert)?)
     }
 
-    pub(crate) async fn begin(&self) -> Result<Transaction> {
+    pub(crate) async fn begin(&self) -> Result<RemoteTransaction> {
         let mut session = self.client.start_session().await.map_err(convert)?;
         session.start_transaction().await.map_err(convert)?;
-        Ok(Transaction(session))
+        Ok(RemoteTransaction(session))
     }
 
     /// Runs a command that returns a cursor. Its `batchSize` also applies to later batches.
-    pub(crate) async fn open(&self, database: &str, command: DocBuf) -> Result<Cursor> {
+    pub(crate) async fn open(&self, database: &str, command: DocBuf) -> Result<RemoteCursor> {
         let body = command.as_raw();
         let size = body.get("batchSize").and_then(quire_bson::as_exact_i64);
         let is_stream = body.get("aggregate").is_some_and(|it| it.is_number())
@@ -101,7 +101,7 @@ impl Remote {
         if awaits {
             action = action.max_time(AWAIT_TIME);
         }
-        Ok(Cursor(Box::pin(action.batch()).await.map_err(convert)?))
+        Ok(RemoteCursor(Box::pin(action.batch()).await.map_err(convert)?))
     }
 
     /// Returns all results of a command, which must be few.
@@ -121,16 +121,18 @@ impl Remote {
     pub(crate) async fn deployment(&self) -> Result<Deployment> {
         let hello = self.hello().await?;
         let topology = match hello.get_str("msg") {
-            Ok("isdbgrid") => Topology::Sharded,
-            _ if hello.contains_key("setName") => Topology::ReplicaSet,
-            _ => Topology::Standalone,
+            Ok("isdbgrid") => DeploymentKind::Sharded,
+            _ if hello.contains_key("setName") => DeploymentKind::ReplicaSet,
+            _ => DeploymentKind::Standalone,
         };
         let parameter = doc! { "getParameter": 1, "featureCompatibilityVersion": 1 };
         let reported = match self.run("admin", parameter).await {
             Ok(reply) => {
                 reply.get_document("featureCompatibilityVersion").cloned().unwrap_or(reply)
             }
-            Err(error) if crate::error::is_transient(&error) && topology != Topology::Sharded => {
+            Err(error)
+                if crate::error::is_transient(&error) && topology != DeploymentKind::Sharded =>
+            {
                 return Err(error);
             }
             Err(_) => self.run("admin", doc! { "buildInfo": 1 }).await?,
@@ -175,25 +177,25 @@ pub(crate) fn documents_in<'a>(
 }
 
 /// Aborts when dropped.
-pub(crate) struct Transaction(ClientSession);
+pub(crate) struct RemoteTransaction(ClientSession);
 
-impl Transaction {
+impl RemoteTransaction {
     pub(crate) async fn commit(mut self) -> Result<()> {
         self.0.commit_transaction().await.map_err(convert)
     }
 }
 
-pub(crate) struct Cursor(RawBatchCursor);
+pub(crate) struct RemoteCursor(RawBatchCursor);
 
-impl Cursor {
-    pub(crate) async fn next(&mut self) -> Result<Option<Batch>> {
-        Ok(self.0.next().await.transpose().map_err(convert)?.map(Batch))
+impl RemoteCursor {
+    pub(crate) async fn next(&mut self) -> Result<Option<CursorBatch>> {
+        Ok(self.0.next().await.transpose().map_err(convert)?.map(CursorBatch))
     }
 }
 
-pub(crate) struct Batch(RawBatch);
+pub(crate) struct CursorBatch(RawBatch);
 
-impl Batch {
+impl CursorBatch {
     pub(crate) fn documents(&self) -> Result<Vec<RawDoc<'_>>> {
         let mut documents = Vec::new();
         for value in self.0.doc_slices().map_err(convert)? {

@@ -12,10 +12,10 @@ mod principals;
 use crate::error::{fatal, transient};
 use crate::filter::POSITION_DATABASE;
 use crate::follower::HEARTBEAT_MILLIS;
-use crate::local::Local;
+use crate::local::LocalPrimary;
 use crate::principals::Kind;
-use crate::remote::{Remote, Transaction};
-use crate::state::{LogPosition, Progress, State, decode, encode};
+use crate::remote::{Remote, RemoteTransaction};
+use crate::state::{LogPosition, MigrationProgress, MigrationState, decode, encode};
 use documents::DocumentWrites;
 use measurements::MeasurementWrites;
 use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, doc};
@@ -31,10 +31,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(crate) struct Reverse<'a> {
-    local: &'a Local,
+    local: &'a LocalPrimary,
     target: &'a Remote,
-    state: &'a State,
-    progress: Progress,
+    state: &'a MigrationState,
+    progress: MigrationProgress,
     /// Without authentication, bypassing the write block must be requested in each command.
     requests_bypass: bool,
     /// The position in MongoDB, and that of the end of `batch`.
@@ -57,15 +57,18 @@ struct Batch {
 
 impl<'a> Reverse<'a> {
     pub(crate) async fn open(
-        local: &'a Local,
+        local: &'a LocalPrimary,
         target: &'a Remote,
-        state: &'a State,
+        state: &'a MigrationState,
     ) -> Result<Reverse<'a>> {
         let mut reverse = Reverse {
             local,
             target,
             state,
-            progress: Progress { retrying: None, ..Progress::read(&local.server)? },
+            progress: MigrationProgress {
+                retrying: None,
+                ..MigrationProgress::read(&local.server)?
+            },
             requests_bypass: target.login().await?.is_none()
                 && target.deployment().await?.version >= (6, 0),
             stored: state.switched_at,
@@ -287,7 +290,7 @@ impl<'a> Reverse<'a> {
         &self,
         database: &str,
         command: RawDoc<'_>,
-        transaction: Option<&mut Transaction>,
+        transaction: Option<&mut RemoteTransaction>,
     ) -> Result<Document> {
         self.local.check_primary()?;
         let mut b = DocBuilder::new();
@@ -307,7 +310,7 @@ impl<'a> Reverse<'a> {
         (database, collection): (&str, &str),
         name: &str,
         mut statements: &[DocBuf],
-        mut transaction: Option<&mut Transaction>,
+        mut transaction: Option<&mut RemoteTransaction>,
     ) -> Result<()> {
         while !statements.is_empty() {
             let mut command = DocBuilder::new();

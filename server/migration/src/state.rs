@@ -2,7 +2,7 @@
 
 use crate::error::transient;
 use crate::filter::NamespaceFilter;
-use crate::local::{Local, Writes, namespace, row_change};
+use crate::local::{LocalPrimary, Writes, namespace, row_change};
 use quire_bson::{Binary, DocBuilder, Document, ObjectId, RawDoc, RawValue, Timestamp};
 use quire_context::Server;
 use quire_context::write_block::MIGRATION_BLOCK;
@@ -50,7 +50,7 @@ pub struct CutoverOptions {
 
 /// Changes rarely. Every change restarts the job.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct State {
+pub(crate) struct MigrationState {
     pub(crate) id: ObjectId,
     pub(crate) version: i64,
     pub(crate) source_uri: String,
@@ -90,7 +90,7 @@ pub(crate) struct LogPosition {
 
 /// Written only by the job, in the same log entry as the data that it describes.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Progress {
+pub(crate) struct MigrationProgress {
     /// The copied data equals the source's at this time.
     pub(crate) position: Option<Timestamp>,
     /// Whether the source's catalog has been read.
@@ -104,7 +104,7 @@ pub(crate) struct Progress {
     pub(crate) copied_through: Option<Binary>,
     /// Whether the way back has stored its position in MongoDB.
     pub(crate) has_remote_position: bool,
-    /// The last [`State::version`] whose job caught up.
+    /// The last [`MigrationState::version`] whose job caught up.
     pub(crate) caught_up_version: i64,
     pub(crate) copied_bytes: i64,
     pub(crate) total_bytes: i64,
@@ -116,38 +116,38 @@ pub(crate) struct Progress {
     pub(crate) retrying: Option<String>,
 }
 
-impl State {
+impl MigrationState {
     const ID: &str = "state";
 
-    pub(crate) fn read(server: &Server) -> Result<Option<State>> {
-        read(server, State::ID)
+    pub(crate) fn read(server: &Server) -> Result<Option<MigrationState>> {
+        read(server, MigrationState::ID)
     }
 
     pub(crate) fn stored_version(server: &Server) -> Result<Option<i64>> {
-        let setting = SharedSetting { collection: MIGRATION, id: State::ID };
+        let setting = SharedSetting { collection: MIGRATION, id: MigrationState::ID };
         Ok(setting.read_with(server.groups(), version_of)?.flatten())
     }
 
     /// Compare-and-swap: commits this state and `more`, unless the state changed since it was read.
-    pub(crate) async fn commit(mut self, local: &Local, mut more: Writes) -> Result<()> {
+    pub(crate) async fn commit(mut self, local: &LocalPrimary, mut more: Writes) -> Result<()> {
         let expected = self.version;
         self.version += 1;
-        more.extend(write(local, State::ID, Some(&self), Some(expected))?);
+        more.extend(write(local, MigrationState::ID, Some(&self), Some(expected))?);
         let blocks = !matches!(self.phase, Phase::Switched | Phase::CatchingUp | Phase::Finishing);
         more.extend(write(local, MIGRATION_BLOCK.id, blocks.then_some(&Document::new()), None)?);
         local.commit(more).await
     }
 }
 
-impl Progress {
+impl MigrationProgress {
     const ID: &str = "progress";
 
-    pub(crate) fn read(server: &Server) -> Result<Progress> {
-        read(server, Progress::ID)?.ok_or_else(removed)
+    pub(crate) fn read(server: &Server) -> Result<MigrationProgress> {
+        read(server, MigrationProgress::ID)?.ok_or_else(removed)
     }
 
-    pub(crate) fn writes(&self, local: &Local) -> Result<Writes> {
-        write(local, Progress::ID, Some(self), None)
+    pub(crate) fn writes(&self, local: &LocalPrimary) -> Result<Writes> {
+        write(local, MigrationProgress::ID, Some(self), None)
     }
 
     pub(crate) fn is_copied(&self) -> bool {
@@ -213,7 +213,7 @@ fn read<T: DeserializeOwned>(server: &Server, id: &str) -> Result<Option<T>> {
 }
 
 fn write(
-    local: &Local,
+    local: &LocalPrimary,
     id: &str,
     value: Option<&impl Serialize>,
     version: Option<i64>,

@@ -9,7 +9,7 @@ pub use queries::QuerySample;
 use crate::changes::id_of;
 use crate::definition::Definition;
 use crate::error::excerpt;
-use crate::follower::{Follower, RangeReader};
+use crate::follower::{RangeReader, SourceFollower};
 use crate::principals::Kind;
 use crate::series;
 use quire_bson::{Bson, DateTime, DocBuf, Document, RawDoc, compare_bson, doc};
@@ -51,7 +51,10 @@ impl Report {
     }
 }
 
-pub(crate) async fn run(follower: &mut Follower<'_>, queries: &[Document]) -> Result<Document> {
+pub(crate) async fn run(
+    follower: &mut SourceFollower<'_>,
+    queries: &[Document],
+) -> Result<Document> {
     let mut report = Report::default();
     compare_definitions(follower, &mut report).await?;
     let (local, source, state) = (follower.local, follower.source, follower.state);
@@ -85,7 +88,7 @@ pub(crate) async fn run(follower: &mut Follower<'_>, queries: &[Document]) -> Re
     })
 }
 
-fn remaining(follower: &Follower<'_>, report: &Report) -> Vec<Arc<Collection>> {
+fn remaining(follower: &SourceFollower<'_>, report: &Report) -> Vec<Arc<Collection>> {
     let is_due = |it: &&Arc<Collection>| {
         !it.is_view()
             && follower.state.filter.selects(&it.namespace)
@@ -94,7 +97,7 @@ fn remaining(follower: &Follower<'_>, report: &Report) -> Vec<Arc<Collection>> {
     follower.local.catalog().collections().filter(is_due).cloned().collect()
 }
 
-async fn compare_definitions(follower: &mut Follower<'_>, report: &mut Report) -> Result<()> {
+async fn compare_definitions(follower: &mut SourceFollower<'_>, report: &mut Report) -> Result<()> {
     let mut only: Option<BTreeSet<String>> = None;
     while only.as_ref().is_none_or(|names| !names.is_empty()) {
         follower.complete_copy().await?;
@@ -189,7 +192,7 @@ fn canonical(options: &Document) -> Document {
 }
 
 async fn compare_documents(
-    follower: &mut Follower<'_>,
+    follower: &mut SourceFollower<'_>,
     collection: &Arc<Collection>,
     report: &mut Report,
 ) -> Result<()> {
@@ -224,7 +227,7 @@ async fn compare_documents(
 
 /// Checks that a time series consists of exactly the measurements in its buckets.
 async fn compare_measurements(
-    follower: &mut Follower<'_>,
+    follower: &mut SourceFollower<'_>,
     view: &ReadView,
     collection: &Collection,
     buckets: &Collection,

@@ -33,6 +33,7 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Administration", administration::COMMANDS),
     ("Administration", &[&crate::apply_ops::COMMAND]),
     ("Backup", crate::backup::COMMANDS),
+    ("Migration", crate::migration::COMMANDS),
     ("Diagnostics and monitoring", diagnostics::COMMANDS),
     ("Diagnostics and monitoring", crate::advisor::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),

@@ -3,7 +3,7 @@
 use super::{CatalogChange, Changes, Commit, Parser, Write, timestamp};
 use crate::definition::{Definition, index_spec, logical_name};
 use crate::error::{fatal, malformed};
-use crate::remote::{Cursor, Remote, documents_in};
+use crate::remote::{Remote, RemoteCursor, documents_in};
 use quire_bson::{DocBuf, RawDoc, RawValue, Timestamp, doc};
 use quire_documents::{Namespace, id_document};
 use quire_errors::{CommandError, Result};
@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// `commitIndexBuild`.
 const WITHOUT_EFFECT: &[&str] = &["startIndexBuild", "abortIndexBuild", "dbCheck"];
 
-pub(super) async fn open(source: &Remote, after: Timestamp) -> Result<Cursor> {
+pub(super) async fn open(source: &Remote, after: Timestamp) -> Result<RemoteCursor> {
     let find = doc! {
         "find": "oplog.rs", "filter": { "ts": { "$gte": after } },
         "tailable": true, "awaitData": true, "readConcern": { "level": "majority" },

@@ -7,7 +7,7 @@
 use super::{CatalogChange, Commit, DocumentChange, Parser, Write, log_time, timestamp};
 use crate::definition::{Definition, index_spec, logical_name};
 use crate::error::{fatal, malformed};
-use crate::remote::{Cursor, Remote, documents_in};
+use crate::remote::{Remote, RemoteCursor, documents_in};
 use quire_bson::{DocBuf, RawDoc, RawValue, Timestamp, doc};
 use quire_documents::{Namespace, id_row_key};
 use quire_errors::Result;
@@ -30,7 +30,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "endOfTransaction",
 ];
 
-pub(super) async fn open(source: &Remote, after: Timestamp) -> Result<Cursor> {
+pub(super) async fn open(source: &Remote, after: Timestamp) -> Result<RemoteCursor> {
     let options = doc! {
         "allChangesForCluster": true, "startAtOperationTime": from_bits(log_time(after).next().0),
         "showExpandedEvents": true, "showSystemEvents": true, "showRawUpdateDescription": true,

@@ -1,7 +1,7 @@
 //! Collects the net changes of several source transactions for one log entry.
 
 use crate::changes::{DocumentChange, Write, patch};
-use crate::local::{Local, StoredRow, Writes, row_change};
+use crate::local::{LocalPrimary, StoredRow, Writes, row_change};
 use crate::series::{self, Multiset, diverged};
 use quire_bson::{DocBuf, RawValue, shell_value};
 use quire_documents::{Collection, CollectionId};
@@ -19,7 +19,7 @@ const ROW_BYTES: usize = 128;
 const BUCKET_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
-pub(super) struct WriteBatch {
+pub(super) struct NetChanges {
     collections: BTreeMap<CollectionId, CollectionBatch>,
     pub(super) bytes: usize,
 }
@@ -35,7 +35,7 @@ struct CollectionBatch {
     positions: HashMap<Vec<u8>, usize>,
 }
 
-impl WriteBatch {
+impl NetChanges {
     pub(super) fn is_empty(&self) -> bool {
         self.collections.is_empty()
     }
@@ -49,7 +49,11 @@ impl WriteBatch {
         self.collections.values().any(|it| it.collection.capped().is_some())
     }
 
-    fn of(&mut self, local: &Local, collection: &Arc<Collection>) -> Result<&mut CollectionBatch> {
+    fn of(
+        &mut self,
+        local: &LocalPrimary,
+        collection: &Arc<Collection>,
+    ) -> Result<&mut CollectionBatch> {
         use std::collections::btree_map::Entry;
         Ok(match self.collections.entry(collection.id) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -64,7 +68,7 @@ impl WriteBatch {
 
     pub(super) fn contains(
         &self,
-        local: &Local,
+        local: &LocalPrimary,
         collection: &Collection,
         id: RawValue<'_>,
     ) -> Result<bool> {
@@ -78,7 +82,7 @@ impl WriteBatch {
     /// Adds a document that the batch does not otherwise change.
     pub(super) fn insert(
         &mut self,
-        local: &Local,
+        local: &LocalPrimary,
         collection: &Arc<Collection>,
         doc: Arc<DocBuf>,
     ) -> Result<()> {
@@ -89,7 +93,7 @@ impl WriteBatch {
 
     pub(super) fn apply(
         &mut self,
-        local: &Local,
+        local: &LocalPrimary,
         collection: &Arc<Collection>,
         change: &DocumentChange,
     ) -> Result<()> {
@@ -130,7 +134,7 @@ impl WriteBatch {
         Ok(())
     }
 
-    pub(super) fn into_writes(self, local: &Local) -> Result<Writes> {
+    pub(super) fn into_writes(self, local: &LocalPrimary) -> Result<Writes> {
         let mut writes = Writes::new();
         for batch in self.collections.into_values() {
             if batch.mirror.id != batch.collection.id {
@@ -148,7 +152,7 @@ impl WriteBatch {
 
 impl CollectionBatch {
     /// Measurements that are removed must have been applied, not only proposed.
-    fn measurement_changes(&self, local: &Local) -> Result<Vec<RowChange>> {
+    fn measurement_changes(&self, local: &LocalPrimary) -> Result<Vec<RowChange>> {
         let (series, view) = (&self.collection, local.sequencer().documents().view());
         let (mut changes, mut claimed) = (Vec::new(), HashSet::new());
         for (before, after) in &self.rows {

@@ -1,6 +1,6 @@
 //! Mirrors the source's catalog. Repeating a change on its own result has no effect.
 
-use super::Follower;
+use super::SourceFollower;
 use crate::changes::CatalogChange;
 use crate::definition::{self, Definition, physical_name};
 use crate::error::{except, transient};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 const BUCKET_FLAGS: &[&str] =
     &["timeseriesBucketsMayHaveMixedSchemaData", "timeseriesBucketingParametersHaveChanged"];
 
-impl Follower<'_> {
+impl SourceFollower<'_> {
     /// Returns the source's definitions as of the follower's position, and the names that had to be
     /// left out because they changed while they were read.
     pub(crate) async fn read_definitions(

@@ -2,14 +2,14 @@
 //!
 //! The copied ranges are a subset of one state of the source, so indexes exist from the start.
 
-use super::{Follower, RangeReader};
+use super::{RangeReader, SourceFollower};
 use crate::changes::{id_of, key_of};
 use quire_bson::{Binary, BinarySubtype, DocBuf};
 use quire_documents::Collection;
 use quire_errors::Result;
 use std::sync::Arc;
 
-impl Follower<'_> {
+impl SourceFollower<'_> {
     pub(crate) async fn complete_copy(&mut self) -> Result<()> {
         if !self.progress.is_listed {
             self.synchronise_principals().await?;

@@ -5,11 +5,11 @@
 //! entries are idempotent, so the result is exact. This is a variant of DBLog's watermarks
 //! (<https://arxiv.org/abs/2010.12597>).
 
-use super::{Follower, Window};
+use super::{ChangeWindow, SourceFollower};
 use crate::changes::{DocumentChange, Write, id_of, key_of, patch};
 use crate::definition::physical_name;
 use crate::error::{excerpt, fatal, is_transient, transient};
-use crate::remote::{Background, Batch, Cursor};
+use crate::remote::{Background, CursorBatch, RemoteCursor};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, doc};
 use quire_documents::{Collection, Range};
 use quire_errors::Result;
@@ -104,7 +104,7 @@ pub(crate) struct RangeReader {
     is_natural: bool,
     after: Option<DocBuf>,
     limit: usize,
-    next: Option<Background<Result<(Cursor, Vec<Batch>)>>>,
+    next: Option<Background<Result<(RemoteCursor, Vec<CursorBatch>)>>>,
     /// The keys of which the open cursor may hold an outdated document.
     outdated: HashSet<Vec<u8>>,
 }
@@ -128,7 +128,7 @@ impl RangeReader {
     /// Returns the next range, or `None` if the collection was dropped or must be copied again.
     pub(crate) async fn next(
         &mut self,
-        follower: &mut Follower<'_>,
+        follower: &mut SourceFollower<'_>,
     ) -> Result<Option<SourceRange>> {
         for _ in 0..ATTEMPTS_MAX {
             if !self.refresh(follower) {
@@ -151,14 +151,14 @@ impl RangeReader {
                     false => return Err(error),
                 },
             };
-            let end = batches.last().and_then(Batch::operation_time);
+            let end = batches.last().and_then(CursorBatch::operation_time);
             if end < follower.progress.position {
                 return Err(transient("a member of the source returned outdated documents"));
             }
             let range = self.parse(&batches)?;
             drop(batches);
             let is_cut_short = range.next_position < self.limit;
-            follower.window = Some(Window { range: Some(range), ..Window::default() });
+            follower.window = Some(ChangeWindow { range: Some(range), ..ChangeWindow::default() });
             follower.advance_to(end).await?;
             let range = follower.window.take().and_then(|window| window.range);
             let Some(mut range) = range.filter(|it| !it.is_unusable && self.refresh(follower))
@@ -196,7 +196,7 @@ impl RangeReader {
     }
 
     /// Follows renames and index changes. Returns whether the collection is still tracked.
-    fn refresh(&mut self, follower: &Follower<'_>) -> bool {
+    fn refresh(&mut self, follower: &SourceFollower<'_>) -> bool {
         let catalog = follower.local.catalog();
         let current =
             catalog.collection(self.collection.id).and_then(|it| follower.tracked(&it.namespace));
@@ -205,9 +205,9 @@ impl RangeReader {
 
     fn request(
         &self,
-        follower: &Follower<'_>,
-        open: Option<Cursor>,
-    ) -> Result<Background<Result<(Cursor, Vec<Batch>)>>> {
+        follower: &SourceFollower<'_>,
+        open: Option<RemoteCursor>,
+    ) -> Result<Background<Result<(RemoteCursor, Vec<CursorBatch>)>>> {
         let (source, namespace) = (follower.source.clone(), self.collection.namespace.clone());
         let find = self.find_command(follower)?;
         Ok(Background::start(async move {
@@ -226,7 +226,7 @@ impl RangeReader {
         }))
     }
 
-    fn find_command(&self, follower: &Follower<'_>) -> Result<DocBuf> {
+    fn find_command(&self, follower: &SourceFollower<'_>) -> Result<DocBuf> {
         let mut find = DocBuilder::new();
         find.append_str("find", &physical_name(&self.collection))
             .append_i64("batchSize", self.limit as i64);
@@ -253,7 +253,7 @@ impl RangeReader {
         Ok(find.finish())
     }
 
-    fn parse(&mut self, batches: &[Batch]) -> Result<SourceRange> {
+    fn parse(&mut self, batches: &[CursorBatch]) -> Result<SourceRange> {
         let key = |doc: RawDoc<'_>| id_of(doc).map(|id| self.collection.id_key(id));
         let lower = self.after.as_ref().map(|it| key(it.as_raw())).transpose()?;
         let (mut documents, mut duplicates) = (Vec::<(Vec<u8>, _)>::new(), HashMap::new());
@@ -273,8 +273,11 @@ impl RangeReader {
                 documents.push((key, (documents.len(), Some(Arc::new(doc.into())))));
             }
         }
-        let through =
-            if batches.last().is_some_and(Batch::is_last) { None } else { Some(key_of(last)?) };
+        let through = if batches.last().is_some_and(CursorBatch::is_last) {
+            None
+        } else {
+            Some(key_of(last)?)
+        };
         let upper = if through.is_some() { Bound::Included(key(last)?) } else { Bound::Unbounded };
         let outdated = std::mem::take(&mut self.outdated);
         Ok(SourceRange {

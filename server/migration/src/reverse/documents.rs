@@ -6,7 +6,7 @@
 use super::{LoggedWrite, Reverse, apply_diff, take_chunk};
 use crate::changes::{id_of, key_of};
 use crate::error::except;
-use crate::remote::Transaction;
+use crate::remote::RemoteTransaction;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{Namespace, id_row_key};
 use quire_errors::{Code, Result};
@@ -98,7 +98,7 @@ impl Reverse<'_> {
         &self,
         namespace: &Namespace,
         writes: DocumentWrites,
-        transaction: &mut Transaction,
+        transaction: &mut RemoteTransaction,
     ) -> Result<()> {
         let name = (namespace.database(), namespace.collection());
         let is_capped = self

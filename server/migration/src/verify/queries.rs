@@ -1,7 +1,7 @@
 //! Replays a sample of the source's queries on both sides, and compares results and latencies.
 
 use crate::error::{except, excerpt, is_transient};
-use crate::follower::Follower;
+use crate::follower::SourceFollower;
 use crate::local::namespace;
 use crate::remote::APP_NAME;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, RawValue, doc};
@@ -200,7 +200,7 @@ fn hash_of(value: RawValue<'_>) -> u64 {
 
 /// Returns a report for each query shape.
 pub(super) async fn replay(
-    follower: &mut Follower<'_>,
+    follower: &mut SourceFollower<'_>,
     supplied: &[Document],
 ) -> Result<Vec<Document>> {
     let mut reports = Vec::new();
@@ -228,7 +228,7 @@ pub(super) async fn replay(
     Ok(reports)
 }
 
-async fn collect(follower: &Follower<'_>, supplied: &[Document]) -> Result<QuerySample> {
+async fn collect(follower: &SourceFollower<'_>, supplied: &[Document]) -> Result<QuerySample> {
     // Hosted services restrict the profiler and the log, with error 8000.
     let unavailable = [Code::Unauthorized, Code::from_number(8000)];
     let mut sample = QuerySample::default();
@@ -254,7 +254,7 @@ async fn collect(follower: &Follower<'_>, supplied: &[Document]) -> Result<Query
 }
 
 async fn compare(
-    follower: &mut Follower<'_>,
+    follower: &mut SourceFollower<'_>,
     ns: &str,
     mut command: Document,
 ) -> Result<(Verdict, Option<String>, [Duration; 2])> {
@@ -315,7 +315,11 @@ async fn compare(
     Ok((Verdict::Inconclusive, None, elapsed))
 }
 
-async fn run_remote(follower: &Follower<'_>, database: &str, command: &Document) -> Result<Digest> {
+async fn run_remote(
+    follower: &SourceFollower<'_>,
+    database: &str,
+    command: &Document,
+) -> Result<Digest> {
     let (mut digest, started) = (Digest::default(), Instant::now());
     if command.contains_key("count") || command.contains_key("distinct") {
         digest.add_reply(
@@ -331,7 +335,7 @@ async fn run_remote(follower: &Follower<'_>, database: &str, command: &Document)
 }
 
 async fn run_local(
-    follower: &Follower<'_>,
+    follower: &SourceFollower<'_>,
     database: &str,
     mut command: Document,
 ) -> Result<Digest> {
