@@ -28,6 +28,8 @@ const BYTES_MAX: usize = 96 << 20;
 
 const ATTEMPTS_MAX: usize = 200;
 
+type RangeRequest = Background<Result<(RemoteCursor, Vec<CursorBatch>)>>;
+
 pub(crate) struct SourceRange {
     pub(super) collection: Arc<Collection>,
     /// The `_id` keys that the range covers. Unused in natural order.
@@ -104,7 +106,7 @@ pub(crate) struct RangeReader {
     is_natural: bool,
     after: Option<DocBuf>,
     limit: usize,
-    next: Option<Background<Result<(RemoteCursor, Vec<CursorBatch>)>>>,
+    next: Option<RangeRequest>,
     /// The keys of which the open cursor may hold an outdated document.
     outdated: HashSet<Vec<u8>>,
 }
@@ -207,7 +209,7 @@ impl RangeReader {
         &self,
         follower: &SourceFollower<'_>,
         open: Option<RemoteCursor>,
-    ) -> Result<Background<Result<(RemoteCursor, Vec<CursorBatch>)>>> {
+    ) -> Result<RangeRequest> {
         let (source, namespace) = (follower.source.clone(), self.collection.namespace.clone());
         let find = self.find_command(follower)?;
         Ok(Background::start(async move {
@@ -239,7 +241,8 @@ impl RangeReader {
         let (after, is_series) =
             (self.after.as_ref().map(DocBuf::as_raw), self.collection.time_series().is_some());
         // MongoDB 5.0 stores buckets in `_id` order, but its planner does not know that.
-        if !self.is_natural && !(is_series && follower.deployment.version < (6, 0)) {
+        let is_presorted = is_series && follower.deployment.version < (6, 0);
+        if !self.is_natural && !is_presorted {
             let by_id = doc! { "_id": 1 }.into();
             find.append_bson("sort", &by_id).append_bson("hint", &by_id);
         }
