@@ -62,7 +62,7 @@ def test_failed_check_lists_everything_and_writes_nothing(migration: Migration, 
         assert finding in report
     assert migration.status()["phase"] == "none"
     assert new.shop.list_collection_names() == ["orders"]
-    for uri in (source.uri_of("nobody", MONGODB_PASSWORD), f"mongodb://root:{MONGODB_PASSWORD}/x@host"):
+    for uri in (source.uri_of("unknown", MONGODB_PASSWORD), f"mongodb://root:{MONGODB_PASSWORD}/x@host"):
         migration.run("--from", uri, code=1)
     assert "the source is Quire" in migration.run("--from", migration.target.uri, code=1)
 
