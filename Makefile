@@ -27,7 +27,7 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # The suites of tests/drivers/run in the merge gate.
 SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
-	anywhere harnesses projects readme security scaling recovery migration differential
+	anywhere harnesses projects readme search security scaling recovery migration differential
 # An optional directory of recorded MongoDB replies; see tests/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)
 LONG_SECONDS ?= 600
@@ -170,7 +170,7 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 MONGOD ?= $(addsuffix /mongod,$(shell tests/mongodb 7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
-ifneq ($(filter migration,$(WORKLOAD)),)
+ifneq ($(filter migration search,$(WORKLOAD)),)
 	tests/drivers/run $(WORKLOAD) benchmark.py -s
 else
 	PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \

@@ -9,7 +9,6 @@ mod log_rotate;
 mod no_ops;
 mod profile;
 mod rotate_certificates;
-mod search_commands;
 mod set_parameter;
 mod shutdown;
 #[cfg(test)]
@@ -18,7 +17,6 @@ mod user_write_block;
 
 pub use cluster_parameters::{default_read_limit, image_lifetime};
 pub(crate) use fsync::FsyncLockGuard;
-pub use search_commands::COMMANDS as SEARCH_COMMANDS;
 
 use quire_context::Command;
 

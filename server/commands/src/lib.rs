@@ -18,6 +18,7 @@ pub mod handshake;
 pub mod legacy;
 mod migration;
 pub mod replica_set;
+mod search_indexes;
 pub mod session_commands;
 pub mod test_commands;
 #[cfg(test)]
@@ -29,7 +30,6 @@ use quire_context::Command;
 pub const FAMILIES: &[&[&Command]] = &[
     access_control::COMMANDS,
     administration::COMMANDS,
-    administration::SEARCH_COMMANDS,
     advisor::COMMANDS,
     &[&apply_ops::COMMAND],
     backup::COMMANDS,
@@ -40,6 +40,7 @@ pub const FAMILIES: &[&[&Command]] = &[
     legacy::COMMANDS,
     migration::COMMANDS,
     replica_set::COMMANDS,
+    search_indexes::COMMANDS,
     session_commands::COMMANDS,
     test_commands::COMMANDS,
 ];

@@ -150,6 +150,10 @@ impl Validator for DryRun<'_, '_> {
         crate::catalog::rejections(&self.0.for_nested(&request), &definition.indexes)
     }
 
+    fn search_index(&self, index: &Document) -> Result<()> {
+        crate::search_indexes::validate(self.0, DocBuf::from(index).as_raw()).map(drop)
+    }
+
     fn principal(&self, document: RawDoc<'_>) -> Result<()> {
         match document.get("role") {
             Some(_) => RoleRecord::read(document).map(drop),

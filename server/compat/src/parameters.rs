@@ -286,6 +286,10 @@ impl Parameters {
         Duration::from_secs(self.count(&table::TTL_MONITOR_SLEEP))
     }
 
+    pub fn search_enabled(&self) -> bool {
+        self.flag(&table::SEARCH_ENABLED)
+    }
+
     pub fn ttl_monitor_enabled(&self) -> bool {
         self.flag(&table::TTL_MONITOR_ENABLED)
     }

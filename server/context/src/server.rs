@@ -23,6 +23,7 @@ use quire_request::host::Host;
 use quire_request::ingress::{ConnectionVerdict, Ingress};
 use quire_request::operations::{Operation, Operations};
 use quire_request::query_randomness::QueryRandomness;
+use quire_search::SearchService;
 use quire_security::SecurityState;
 use quire_security::access::AccessControl;
 use quire_security::audit::AuditLog;
@@ -57,6 +58,8 @@ pub struct ServerParts {
     pub audit_log: Option<AuditLog>,
     pub profiling: Profiling,
     pub backup: Option<Arc<BackupService>>,
+    /// `None` keeps search indexes in memory.
+    pub search_directory: Option<std::path::PathBuf>,
 }
 
 impl ServerParts {
@@ -84,6 +87,7 @@ impl ServerParts {
             audit_log: None,
             profiling: Profiling::new(SLOW_MILLIS),
             backup: None,
+            search_directory: None,
         }
     }
 }
@@ -113,6 +117,7 @@ pub struct Server {
     commit_quorums: CommitQuorums,
     temporaries: TemporaryCollections,
     backup: Option<Arc<BackupService>>,
+    search: Arc<SearchService>,
 }
 
 impl Server {
@@ -143,7 +148,11 @@ impl Server {
             counters.clone(),
             workspace.memory.clone(),
         );
+        let documents = groups.replicated().documents.clone();
+        let search =
+            SearchService::new(documents, parts.search_directory, workspace.memory.bytes_max());
         Server {
+            search: Arc::new(search),
             commands: parts.commands,
             changes: Arc::new(ChangeFeed::new(groups.replicated().replica().log().clone())),
             groups,
@@ -260,6 +269,10 @@ impl Server {
     /// Returns the registry of temporary collections that running operations are still writing to.
     pub fn temporaries(&self) -> &TemporaryCollections {
         &self.temporaries
+    }
+
+    pub fn search(&self) -> &Arc<SearchService> {
+        &self.search
     }
 
     /// The continuous backup; `None` without `--backupUrl`.

@@ -45,6 +45,16 @@ pub trait DocumentGenerator: Send {
         true
     }
 
+    /// Returns the function that turns a generated document into a pipeline row.
+    fn as_row(&self) -> fn(RawDoc<'_>) -> PipelineRow<'_> {
+        plain_row
+    }
+
+    /// Returns the memory that the source holds between batches.
+    fn bytes(&self) -> usize {
+        0
+    }
+
     /// Frees memory that can be rebuilt, while the cursor is idle.
     fn release_memory(&mut self) {}
 }
@@ -77,7 +87,7 @@ impl GeneratedDocuments {
     /// Returns the function that wraps a document as a pipeline row. A change event's resume token
     /// is copied to the metadata, so that later stages cannot alter it.
     pub(crate) fn as_row(&self) -> fn(RawDoc<'_>) -> PipelineRow<'_> {
-        if self.is_change_stream() { event_row } else { plain_row }
+        if self.is_change_stream() { event_row } else { self.generator.as_row() }
     }
 
     pub(crate) fn is_change_stream(&self) -> bool {
@@ -111,7 +121,10 @@ impl GeneratedDocuments {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.buffered.iter().map(|doc| doc.as_bytes().len()).fold(0, usize::saturating_add)
+        self.buffered
+            .iter()
+            .map(|doc| doc.as_bytes().len())
+            .fold(self.generator.bytes(), usize::saturating_add)
     }
 
     pub(crate) fn release_memory(&mut self) {

@@ -203,7 +203,7 @@ impl Input for SourceStep<'_> {
             }
             DocumentSource::Generated(generated) => {
                 let as_row = generated.as_row();
-                let next = || generated.next(view);
+                let next = || Ok(generated.next(view)?.inspect(|_| *self.found += 1));
                 let stopped = emit_owned(next, as_row, watch, self.slice, output)?;
                 let has_backlog = stopped == Stopped::End && generated.has_backlog();
                 Ok(if has_backlog { Stopped::Yield } else { stopped })

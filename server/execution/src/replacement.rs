@@ -91,18 +91,25 @@ pub struct CollectionShape {
     pub layout: Layout,
     /// The specifications of the secondary indexes.
     pub indexes: Vec<DocBuf>,
+    pub search_indexes: DocBuf,
 }
 
 impl CollectionShape {
     pub fn like(existing: Option<&Collection>) -> CollectionShape {
         let Some(existing) = existing else {
             let (options, indexes) = (DocBuf::new(), Vec::new());
-            return CollectionShape { options, layout: Layout::ByRevision, indexes };
+            return CollectionShape {
+                options,
+                layout: Layout::ByRevision,
+                indexes,
+                search_indexes: DocBuf::new(),
+            };
         };
         let indexes = existing.secondary_indexes().iter();
         CollectionShape {
             options: existing.options.clone(),
             layout: existing.layout,
+            search_indexes: existing.search_indexes.clone(),
             indexes: indexes.map(|index| index.spec.document.clone()).collect(),
         }
     }
@@ -282,6 +289,12 @@ fn creation(
         let (collection, id) = (ids.collection, IndexId(ids.index.0.saturating_add(n)));
         effects.push(Effect::CreateIndex { collection, id, spec: spec.clone() });
         effects.push(Effect::IndexReady { collection, index: id });
+    }
+    if !shape.search_indexes.as_raw().is_empty() {
+        effects.push(Effect::SetSearchIndexes {
+            id: ids.collection,
+            indexes: shape.search_indexes.clone(),
+        });
     }
     effects
 }

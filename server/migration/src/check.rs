@@ -6,6 +6,7 @@ use crate::filter::{NamespaceFilter, POSITION_DATABASE};
 use crate::local::LocalPrimary;
 use crate::principals::Kind;
 use crate::remote::{Deployment, DeploymentKind, Remote, documents_in};
+use crate::search_indexes;
 use quire_bson::{Bson, Document, doc};
 use quire_errors::{Code, Result};
 use quire_execution::BUCKETS;
@@ -18,6 +19,9 @@ const FINDINGS_MAX: usize = 2000;
 pub trait Validator: Sync {
     /// Returns the reasons for which Quire would reject the collection or its indexes.
     fn definition(&self, definition: &Definition) -> Vec<String>;
+
+    /// Validates an element of `createSearchIndexes.indexes`.
+    fn search_index(&self, index: &Document) -> Result<()>;
 
     /// Validates a document of `admin.system.users` or `admin.system.roles`.
     fn principal(&self, document: quire_bson::RawDoc<'_>) -> Result<()>;
@@ -186,11 +190,19 @@ impl SourceCheck<'_> {
                 .and_then(quire_bson::as_exact_i64);
             report.bytes = report.bytes.saturating_add(size.unwrap_or(0));
         }
-        // This fails on a deployment without search.
-        let search =
-            doc! { "aggregate": &name, "pipeline": [{ "$listSearchIndexes": {} }], "cursor": {} };
-        if self.source.all(database, search).await.is_ok_and(|found| !found.is_empty()) {
-            report.warnings.push(about("search indexes are not copied"));
+        let listed = match prefix.is_empty() && !namespace.is_system() {
+            true => search_indexes::of_source(self.source, namespace).await,
+            false => Ok(None),
+        };
+        for index in report
+            .attempt(&format!("listSearchIndexes on {namespace}"), listed)?
+            .flatten()
+            .unwrap_or_default()
+        {
+            if let Err(error) = self.validator.search_index(&index) {
+                let name = index.get_str("name").unwrap_or_default();
+                report.errors.push(about(&format!("search index {name}: {}", error.message())));
+            }
         }
         if self.deployment.topology != DeploymentKind::Sharded {
             return Ok(());

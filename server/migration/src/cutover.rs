@@ -90,7 +90,11 @@ async fn reject_exempt_clients(source: &Remote) -> Result<()> {
 /// Returns once Quire has every write of the blocked source, with the time at which blocking began.
 pub(crate) async fn drain(follower: &mut SourceFollower<'_>) -> Result<Instant> {
     let source = follower.source;
-
+    for collection in follower.local.catalog().collections() {
+        if !follower.copy_search_indexes(&collection.namespace).await? {
+            break;
+        }
+    }
     for _ in 0..CATCH_UP_ROUNDS {
         let started = Instant::now();
         follower.complete_copy().await?;

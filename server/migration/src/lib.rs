@@ -17,6 +17,7 @@ mod local;
 mod principals;
 mod remote;
 mod reverse;
+mod search_indexes;
 mod series;
 mod state;
 mod verify;

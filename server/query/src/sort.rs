@@ -235,6 +235,11 @@ fn resolve_metadata(spec: RawDoc<'_>, details: &RequestedMetadata) -> Option<&'s
         details.add(MetadataKind::RandomValue);
         return Some(RANDOM_VALUE);
     }
+    let of_search =
+        ["score", "searchScore", "vectorSearchScore"].into_iter().find(|it| *it == name);
+    if of_search.is_some() && details.search().is_some() {
+        return of_search;
+    }
     let known = [(TEXT_SCORE, MetadataKind::TextScore), (DISTANCE, MetadataKind::Distance)];
     let (known, source) = known.into_iter().find(|(known, _)| *known == name)?;
     details.has(source).then(|| {

@@ -186,6 +186,11 @@ pub enum Effect {
         id: CollectionId,
         options: DocBuf,
     },
+    /// Replaces [`crate::Collection::search_indexes`].
+    SetSearchIndexes {
+        id: CollectionId,
+        indexes: DocBuf,
+    },
     /// Starts an index build: writes maintain the index, but queries do not use it yet.
     CreateIndex {
         collection: CollectionId,
@@ -272,6 +277,7 @@ impl Effect {
             | Effect::DropCollection { id }
             | Effect::RenameCollection { id, .. }
             | Effect::ModifyCollection { id, .. }
+            | Effect::SetSearchIndexes { id, .. }
             | Effect::ForkCollection(ForkedCollection { id, .. }) => Some(*id),
             Effect::DropDatabase { .. }
             | Effect::RecordStatements { .. }
@@ -353,6 +359,7 @@ impl Effect {
             | Effect::DropCollection { .. }
             | Effect::RenameCollection { .. }
             | Effect::ModifyCollection { .. }
+            | Effect::SetSearchIndexes { .. }
             | Effect::CreateIndex { .. }
             | Effect::IndexReady { .. }
             | Effect::DropIndex { .. }

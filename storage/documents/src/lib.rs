@@ -41,7 +41,7 @@ pub use effect::{
 };
 pub use ids::{CollectionId, IndexId};
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
-pub use machine::{Documents, StoredBytes, UncommittedState};
+pub use machine::{Documents, JournalContent, RowJournal, StoredBytes, UncommittedState};
 pub use namespace::{
     DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
 };

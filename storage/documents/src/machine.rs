@@ -11,6 +11,7 @@
 //! a second per few hundred megabytes. Reads and heartbeats continue during that time, up to a time
 //! limit derived from [`StateMachine::weight`].
 
+mod journal;
 mod prefetch;
 mod proposed;
 mod sizes;
@@ -19,6 +20,7 @@ mod step;
 pub(crate) mod tests;
 mod uncommitted;
 
+pub use journal::{JournalContent, RowJournal};
 pub use sizes::StoredBytes;
 pub use uncommitted::UncommittedState;
 
@@ -32,6 +34,7 @@ use crate::open::{OpenError, StoreMetadata, StoreState, check_format, decode_app
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use crate::snapshot::SnapshotInstallState;
 use crate::{CollectionId, EngineStats, ReadView, SessionHeader, SessionKey};
+use journal::{ChangedKeys, RowJournals};
 use parking_lot::{Mutex, RwLock};
 use proposed::ProposedEffects;
 use quire_engine::{Batch, Durability, Engine, EngineError, Read};
@@ -73,6 +76,7 @@ pub struct Documents {
     proposed: ProposedEffects,
     recent_blocks: Arc<DecodedBlockCache>,
     recent_sessions: SessionHeaderCache,
+    journals: RowJournals,
 }
 
 /// The state that readers see.
@@ -119,6 +123,7 @@ impl Documents {
             proposed: ProposedEffects::default(),
             recent_blocks: Arc::default(),
             recent_sessions: SessionHeaderCache::default(),
+            journals: RowJournals::default(),
         }
     }
 
@@ -295,17 +300,27 @@ impl Documents {
         self.recent_sessions.clear();
         *counts = stored.counts;
         *visible = VisibleState::of(Arc::new(stored.catalog));
+        self.journals.invalidate();
         *self.store_state.write() = stored.store_state;
         self.bump_server_data_version();
     }
 
     /// Writes the batch produced by applying log entries to the storage engine, and makes it
     /// visible to readers.
-    fn publish(&self, outcome: StepOutcome, after: StoreState) -> Result<(), Fatal> {
+    fn publish(
+        &self,
+        outcome: StepOutcome,
+        after: StoreState,
+        rows: ChangedKeys,
+    ) -> Result<(), Fatal> {
+        let advance = || {
+            self.journals.append(rows);
+            *self.store_state.write() = after;
+        };
         match outcome.catalog {
             None => {
                 self.write(&outcome.batch, outcome.sessions)?;
-                *self.store_state.write() = after;
+                advance();
             }
             Some(changed) if outcome.batch.bytes() > BATCH_BYTES_MAX => {
                 let before = self.engine.snapshot();
@@ -313,13 +328,13 @@ impl Documents {
                 self.write(&outcome.batch, outcome.sessions)?;
                 let mut visible = self.visible.write();
                 *visible = VisibleState::of(changed);
-                *self.store_state.write() = after;
+                advance();
             }
             Some(changed) => {
                 let mut visible = self.visible.write();
                 self.write(&outcome.batch, outcome.sessions)?;
                 visible.catalog = changed;
-                *self.store_state.write() = after;
+                advance();
             }
         }
         Ok(())
@@ -450,6 +465,7 @@ impl Documents {
             is_isolated.then(|| step.merge_layers(&*self.block_reader(self.live_keys(), &catalog)));
         let merged = merged.transpose().map_err(fatal)?;
         let mut outcome = step.finish(after.applied);
+        let rows = self.journals.changed_by(&outcome.batch);
         let layers_before = catalog.layers();
         let layers_after = outcome.catalog.as_ref().unwrap_or(&catalog).layers();
         if layers_before.is_some() || layers_after.is_some() {
@@ -468,7 +484,7 @@ impl Documents {
         }
         let changed_counts = std::mem::take(&mut outcome.counts);
         let changes_server_data = outcome.changes_server_data;
-        self.publish(outcome, after)?;
+        self.publish(outcome, after, rows)?;
         if changes_server_data {
             self.bump_server_data_version();
         }

@@ -171,11 +171,14 @@ def test_stored_markup_stays_text(console: Console, server: Quired) -> None:
     collection = server.client().db[markup]
     collection.insert_one({markup: markup})
     collection.create_index("a", name=markup)
+    collection.create_search_index({"name": markup, "definition": {"mappings": {"dynamic": True}}})
     collection.find_one({markup: markup})
     console.open(server, "data/db")
     console.follow(markup)
     for tab, card in [("Documents", "Results"), ("Indexes", "Indexes"), ("Changes", "Changes")]:
         console.click(tab)
+        if tab == "Indexes":
+            expect(console.card("Search indexes").get_by_role("cell")).to_contain_text([markup, "search", "READY", "1", "B"])
         if tab == "Changes":
             expect(console.card(card)).to_contain_text("Live")
             collection.insert_one({"type": "img", "props": {"src": markup}})

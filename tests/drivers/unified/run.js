@@ -67,7 +67,7 @@ async function main() {
     return options.help ? 0 : 2;
   }
   const members =
-    options.uri === undefined && new ReplicaSet({ parameters: ['enableTestCommands=1'] });
+    options.uri === undefined && new ReplicaSet({ parameters: ['enableTestCommands=1', 'quireSearchEnabled=false'] });
   try {
     if (members) await members.start();
     const report = await test(options, options.uri ?? members.uri);

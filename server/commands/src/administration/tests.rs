@@ -205,8 +205,9 @@ fn standalone_rejects_replica_set_commands() {
 }
 
 #[test]
-fn search_commands_fail_with_atlas_error() {
+fn disabled_search_fails_with_atlas_error() {
     let rig = Rig::new();
+    rig.ok("admin", doc! {"setParameter": 1, "quireSearchEnabled": false});
     for command in [
         doc! {"createSearchIndexes": "c", "indexes": []},
         doc! {"aggregate": "c", "pipeline": [{"$listSearchIndexes": {}}], "cursor": {}},

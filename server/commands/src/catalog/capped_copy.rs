@@ -8,7 +8,7 @@ use crate::crud::PipelineDocuments;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_context::Context;
 use quire_context::views::{self, ResolvedNamespace};
-use quire_documents::{Collection, Layout, Namespace};
+use quire_documents::{Collection, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
@@ -33,7 +33,7 @@ pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
     for option in from.options.as_raw().iter().filter(|option| !DROPPED.contains(&option.key())) {
         options.append_element(option);
     }
-    CollectionShape { options: options.finish(), layout: Layout::ByRevision, indexes: Vec::new() }
+    CollectionShape { options: options.finish(), ..CollectionShape::like(None) }
 }
 
 /// Replaces the collection `to` with a copy of the newest documents that fit in `size` bytes.

@@ -4,6 +4,7 @@ mod change_stream;
 mod forwarding;
 mod list_sessions;
 mod query_stats;
+pub(super) mod search;
 mod sinks;
 mod sources;
 mod stage_privileges;

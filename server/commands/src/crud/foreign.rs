@@ -82,12 +82,15 @@ fn prepare_named(
     pipeline: Pipeline,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
-    if pipeline.source().is_some() {
+    if pipeline.source().is_some_and(|it| !it.is_search()) {
         return prepare_source_on(context, catalog, name, pipeline, constants);
     }
     let resolved = views::resolve_foreign(context, catalog, name, constants)?;
     if !resolved.is_view {
         return prepare_resolved(context, &resolved, pipeline, None, constants);
+    }
+    if let Some(source) = pipeline.search_source() {
+        return Err(super::aggregate::search::not_first(source.name()));
     }
     // A query on a view must use the view's collation.
     resolved.order(Some(constants.order.clone()))?;

@@ -9,9 +9,9 @@ use quire_context::virtual_collections::{VirtualCollection, VirtualScan};
 use quire_documents::{Collection, FieldOrder, IndexKind};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
-    COLLECTION_SCAN, ChosenPlan, DocumentSource, EmptyResultReason, ExplainablePlan,
-    GeneratedDocuments, Hint, HitMetadata, IndexKeyOutputField, NOTHING, PlanNode, PlanRequest,
-    PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for, local_failure,
+    COLLECTION_SCAN, ChosenPlan, DocumentGenerator, DocumentSource, EmptyResultReason,
+    ExplainablePlan, GeneratedDocuments, Hint, HitMetadata, IndexKeyOutputField, NOTHING, PlanNode,
+    PlanRequest, PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for, local_failure,
     series_fields,
 };
 use quire_oplog::change_streams::{ChangeStream, LargeEvents};
@@ -117,6 +117,19 @@ impl PreparedQuery {
                 uses_filter_metadata: false,
             },
         }
+    }
+
+    pub fn of_search(
+        hits: Option<Box<dyn DocumentGenerator>>,
+        pipeline: Pipeline,
+    ) -> PreparedQuery {
+        let mut prepared = PreparedQuery::of(Vec::new(), pipeline);
+        if let Some(hits) = hits {
+            let source = DocumentSource::Generated(GeneratedDocuments::by(hits));
+            prepared.query = Query::new(source, prepared.plan.pipeline.start(), None);
+        }
+        (prepared.summary, prepared.plan.built) = ("SEARCH".to_owned(), None);
+        prepared
     }
 
     pub fn of_changes(
@@ -300,6 +313,9 @@ pub fn prepare_resolved(
     hint: Option<&Hint>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
+    if let Some(source) = pipeline.search_source().cloned() {
+        return super::aggregate::search::prepare(context, resolved, &source, pipeline, constants);
+    }
     if pipeline.source().is_some() {
         // The view's definition starts with a source such as `$collStats`, so it does not read the
         // collection's documents.

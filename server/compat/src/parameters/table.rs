@@ -371,6 +371,10 @@ pub(super) static RETAINED_ENTRIES: Parameter = Parameter::new(
     ParameterKind::Long { default: 0, min: 0, max: i64::MAX },
 );
 
+/// If false, search commands and stages fail as on a MongoDB without a search process.
+pub(super) static SEARCH_ENABLED: Parameter =
+    Parameter::new("quireSearchEnabled", Settable::Anytime, ParameterKind::Bool(true));
+
 /// Whether clients must declare a Stable API version.
 pub(super) static REQUIRE_API_VERSION: Parameter =
     Parameter::new("requireApiVersion", Settable::Anytime, ParameterKind::Bool(false))
@@ -459,6 +463,7 @@ static ALL: &[&Parameter] = &[
     &PROCESS_UMASK,
     &QUIET,
     &RETAINED_ENTRIES,
+    &SEARCH_ENABLED,
     &ingress::PRE_AUTH_IDLE_TIMEOUT,
     &ingress::IN_FLIGHT_MAX,
     &REDACT_CLIENT_DATA,

@@ -2,7 +2,7 @@
 import { html, useEffect, useMemo, useRef, useState } from "/libraries.mjs";
 import { Editor } from "../components/editor.js";
 import { Badge, Card, Code, Dialog, Empty, Failure, Loaded, Table, Tabs } from "../components/elements.js";
-import { onFields, useAction, useRequest } from "../components/hooks.js";
+import { POLL_MILLIS, onFields, useAction, useRequest } from "../components/hooks.js";
 import { Plan } from "../components/plan.js";
 import { bytes, count, utc } from "../components/units.js";
 import { batches, readAll, run } from "../driver/client.js";
@@ -106,6 +106,25 @@ function Pipeline({ namespace, texts }) {
   return html`<${Query} namespace=${namespace} build=${build}><${Editor} label="Stages" text=${texts.pipeline} /><//>`;
 }
 
+const STATUS_TONES = { READY: "good", FAILED: "bad" };
+
+/** Shows nothing on an error, because search may be disabled or the user may lack the privilege. */
+function SearchIndexes({ database, collection }) {
+  const command = { aggregate: collection, pipeline: [{ $listSearchIndexes: {} }], cursor: {} };
+  // Polling follows the progress of builds, so an empty list is not requested again.
+  const load = (previous) => (previous?.length === 0 ? previous : readAll(database, command).then(plain, () => []));
+  const { data } = useRequest(load, [], POLL_MILLIS);
+  const detail = (it) => it.statusDetail?.[0] ?? {};
+  const columns = [
+    ["Name", (it) => it.name],
+    ["Type", (it) => it.type],
+    ["Status", (it) => html`<${Badge} tone=${STATUS_TONES[it.status]}>${it.status}<//> ${it.message ?? detail(it).message}`],
+    ["Documents", (it) => count(detail(it).documents), "number"],
+    ["Size", (it) => bytes(detail(it).indexBytes), "number"],
+  ];
+  return data?.length > 0 && html`<${Card} title="Search indexes"><${Table} rows=${data} columns=${columns} /><//>`;
+}
+
 function Indexes({ namespace: { database, collection } }) {
   const request = useRequest(() => readAll(database, { listIndexes: collection }), []);
   const stats = useRequest(() => run(database, { collStats: collection }, { exact: ["indexSizes"] }), []);
@@ -117,7 +136,9 @@ function Indexes({ namespace: { database, collection } }) {
     ["Size", (it) => bytes(plain(stats.data?.indexSizes?.get(it.get("name")))), "number"],
   ];
   const table = (rows) => html`<${Table} rows=${rows} columns=${columns} empty="No indexes." />`;
-  return html`<${Card} title="Indexes"><${Loaded} request=${request}>${table}<//><//>`;
+  return html`
+    <${Card} title="Indexes"><${Loaded} request=${request}>${table}<//><//>
+    <${SearchIndexes} database=${database} collection=${collection} />`;
 }
 
 /** Keeps only text, so that large events do not stay in memory. */

@@ -75,6 +75,7 @@ pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     spawn(shutdown, drop_orphans(server.clone()));
     spawn(shutdown, write_noops(server.clone()));
     spawn(shutdown, follow_changes(server.clone()));
+    spawn(shutdown, start_search(server.clone()));
     for keeping in key_refresh_tasks(server.security()) {
         spawn(shutdown, keeping);
     }
@@ -104,6 +105,13 @@ async fn sleep_for(parameters: &Parameters, interval: fn(&Parameters) -> Duratio
 
 async fn follow_changes(server: Arc<Server>) {
     server.changes().follow(server.groups().replicated(), server.host().as_ref()).await;
+}
+
+/// Starts indexing when the first search index appears, also on a member that receives no queries.
+async fn start_search(server: Arc<Server>) {
+    while !server.search().start_if_needed() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 async fn watch_disk(server: Arc<Server>) {

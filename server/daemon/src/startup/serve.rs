@@ -144,8 +144,14 @@ async fn run(
     let own_group = local_group::of_member(&settings.storage, replication.is_some())?;
     let backup_tasks = backup.map(|(settings, target)| BackupTasks::new(settings, target, &stores));
     let backup = backup_tasks.as_ref().map(|tasks| tasks.service.clone());
-    let server =
-        Arc::new(Server::new(ServerParts { access, audit_log, own_group, backup, ..parts }));
+    let server = Arc::new(Server::new(ServerParts {
+        access,
+        audit_log,
+        own_group,
+        backup,
+        search_directory: stores.directory.as_ref().map(|it| it.path().join("search")),
+        ..parts
+    }));
     let _ = serving.set(server.clone());
     single_node::initialise_cluster_time(&server).await;
     background::start(&server, &shutdown);
@@ -203,6 +209,7 @@ async fn run(
     if let Some(tasks) = backup_tasks {
         tasks.finish().await;
     }
+    server.search().stop();
     drop(stores);
     Ok(())
 }

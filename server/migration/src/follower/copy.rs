@@ -21,12 +21,27 @@ impl SourceFollower<'_> {
             };
             if let Some(collection) = self.local.catalog().collection(id) {
                 let context = format!("cannot copy {}", collection.namespace);
+                self.copy_search_indexes(&collection.namespace).await?;
                 self.copy(collection).await.map_err(|error| error.context(&context))?;
             }
             self.progress.pop_pending();
             self.commit().await?;
         }
         Ok(())
+    }
+
+    /// Returns false if the source has no search service.
+    pub(crate) async fn copy_search_indexes(
+        &self,
+        namespace: &quire_documents::Namespace,
+    ) -> Result<bool> {
+        let is_searchable = !namespace.is_system()
+            && self
+                .tracked(namespace)
+                .is_some_and(|it| !it.is_view() && it.time_series().is_none());
+        Ok(!is_searchable
+            || crate::search_indexes::synchronise(self.local, self.execute, self.source, namespace)
+                .await?)
     }
 
     /// Leaves the last documents in the batch.

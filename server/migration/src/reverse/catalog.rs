@@ -15,7 +15,9 @@ impl Reverse<'_> {
     pub(super) async fn change_catalog(&self, content: &Effects, position: usize) -> Result<()> {
         let effect = &content.effects[position];
         let namespace = match effect {
-            Effect::CreateSnapshot { .. } | Effect::DropSnapshot { .. } => return Ok(()),
+            Effect::SetSearchIndexes { .. }
+            | Effect::CreateSnapshot { .. }
+            | Effect::DropSnapshot { .. } => return Ok(()),
             Effect::ForkCollection(fork) => &fork.namespace,
             _ => &name_of(content, effect)?.namespace,
         };

@@ -2,7 +2,8 @@
 //!
 //! Scans and stages produce metadata only on request, because it adds work for every document.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The `$meta` names of the metadata that `$text` and `$near` filters compute.
 pub(crate) const TEXT_SCORE: &str = "textScore";
@@ -30,17 +31,49 @@ pub enum MetadataKind {
     FilterMetadata = 1 << 7,
 }
 
+/// Connects a pipeline's search stage with the stages that follow it.
+#[derive(Debug, Default)]
+pub struct SearchState {
+    /// The value of `$$SEARCH_META`, once the search has run.
+    pub metadata: OnceLock<quire_bson::Bson>,
+    /// The collection that the inputs of a hybrid search read.
+    pub collection: OnceLock<String>,
+    pub(crate) has_metadata: AtomicBool,
+    pub(crate) follows_sub_pipeline: AtomicBool,
+    pub(crate) is_metadata_used: AtomicBool,
+    pub(crate) are_tokens_used: AtomicBool,
+}
+
+impl SearchState {
+    pub fn is_metadata_used(&self) -> bool {
+        self.is_metadata_used.load(Ordering::Relaxed)
+    }
+
+    pub fn are_tokens_used(&self) -> bool {
+        self.are_tokens_used.load(Ordering::Relaxed)
+    }
+}
+
 /// The set of metadata that a command requests.
 #[derive(Debug, Default)]
-pub struct RequestedMetadata(AtomicU8);
+pub struct RequestedMetadata(AtomicU8, OnceLock<Arc<SearchState>>);
 
 impl Clone for RequestedMetadata {
     fn clone(&self) -> RequestedMetadata {
-        RequestedMetadata(AtomicU8::new(self.0.load(Ordering::Relaxed)))
+        RequestedMetadata(AtomicU8::new(self.0.load(Ordering::Relaxed)), self.1.clone())
     }
 }
 
 impl RequestedMetadata {
+    /// Returns `None` unless the pipeline starts with a search.
+    pub(crate) fn search(&self) -> Option<&Arc<SearchState>> {
+        self.1.get()
+    }
+
+    pub fn search_state(&self) -> &Arc<SearchState> {
+        self.1.get_or_init(Arc::default)
+    }
+
     pub fn has(&self, kind: MetadataKind) -> bool {
         self.0.load(Ordering::Relaxed) & kind as u8 != 0
     }
@@ -63,11 +96,15 @@ impl RequestedMetadata {
         let of_filter =
             [MetadataKind::TextScore, MetadataKind::Distance, MetadataKind::FilterMetadata];
         let of_filter = of_filter.into_iter().fold(0, |all, kind| all | kind as u8);
-        RequestedMetadata(AtomicU8::new(self.0.load(Ordering::Relaxed) & !of_filter))
+        RequestedMetadata(
+            AtomicU8::new(self.0.load(Ordering::Relaxed) & !of_filter),
+            OnceLock::new(),
+        )
     }
 
     /// Adds the metadata requested by another pipeline over the same documents.
     pub(crate) fn add_all(&self, others: &RequestedMetadata) {
+        let _ = others.search().map(|state| self.1.set(state.clone()));
         self.0.fetch_or(others.0.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 }

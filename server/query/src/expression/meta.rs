@@ -1,14 +1,17 @@
 //! `$meta`: access to document metadata such as the text score or record id.
 
+use super::field_path::ExpressionPath;
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::parser::Parser;
 use super::syntax::{Family, Syntax};
 use super::value::Value;
 use crate::Constants;
-use crate::context::metadata::{DISTANCE, MetadataKind, NEAREST_POINT, TEXT_SCORE};
+use crate::context::metadata::{DISTANCE, MetadataKind, NEAREST_POINT, SearchState, TEXT_SCORE};
 use crate::context::vocabulary::Vocabulary;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const TABLE: Family = &[(
     "$meta",
@@ -55,6 +58,9 @@ fn parse(constants: &Constants, operand: RawValue<'_>) -> Result<ExpressionNode>
     let Some(name) = operand.as_str() else {
         return Err(CommandError::location(17307, "$meta only supports string arguments"));
     };
+    if let Some(search) = constants.metadata.search().filter(|_| name == "searchSequenceToken") {
+        search.are_tokens_used.store(true, Relaxed);
+    }
     if let Some((known, detail)) = OPTIONAL_METADATA.iter().find(|(known, _)| *known == name) {
         detail.iter().for_each(|detail| constants.metadata.add(*detail));
         return Ok(ExpressionNode::operator(Meta(known)));
@@ -75,4 +81,32 @@ fn parse(constants: &Constants, operand: RawValue<'_>) -> Result<ExpressionNode>
         }
         _ => Err(CommandError::location(17308, format!("Unsupported argument to $meta: {name}"))),
     }
+}
+
+#[derive(Debug)]
+struct SearchMeta(Arc<SearchState>, ExpressionPath);
+
+impl LazyOperator for SearchMeta {
+    fn evaluate<'a>(&'a self, _: &mut EvaluationScope<'a>) -> Result<Value> {
+        self.1.in_value(&self.0.metadata.get().cloned())
+    }
+}
+
+/// Parses a path in `$$SEARCH_META`.
+pub(super) fn search_metadata(
+    constants: &Constants,
+    path: ExpressionPath,
+) -> Result<ExpressionNode> {
+    let Some(state) = constants.metadata.search().filter(|it| it.has_metadata.load(Relaxed)) else {
+        let message = "Can't access $$SEARCH_META without a $search stage earlier in the pipeline";
+        return Err(CommandError::location(6_347_902, message));
+    };
+    if state.follows_sub_pipeline.load(Relaxed) {
+        return Err(CommandError::location(
+            6_347_901,
+            "Can't access $$SEARCH_META after a stage with a sub-pipeline",
+        ));
+    }
+    state.is_metadata_used.store(true, Relaxed);
+    Ok(ExpressionNode::operator(SearchMeta(state.clone(), path)))
 }

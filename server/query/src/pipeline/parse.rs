@@ -102,6 +102,11 @@ pub(super) fn pipeline_on_view(
                 pipeline.splits_events = true;
             }
         }
+        let own = view.filter(|_| at < view_count).map_or(constants, |view| view.constants);
+        super::search::note_stage(&mut pipeline, entry.name, spec, own);
+        if super::search::is_search(name, spec) {
+            constants.metadata.add_all(&own.metadata);
+        }
     }
     if let Some(error) = misplaced {
         return Err(error);

@@ -64,7 +64,9 @@ pub(super) fn parse(
     constants.unbound = constants.unbound.with_slots(variables);
     let constants = Arc::new(constants);
     let Pipeline { source, stages, sink: written, .. } = Pipeline::parse(stages, &constants)?;
-    let rejected = written.as_ref().or(source.as_ref().filter(|it| it.name() == "$changeStream"));
+    let rejected = written.as_ref().or(source.as_ref().filter(|it| {
+        it.name() == "$changeStream" || (name, it.name()) == ("$lookup", "$vectorSearch")
+    }));
     if let Some(rejected) = rejected {
         let message = format!("{} is not allowed within a {name}'s sub-pipeline", rejected.name());
         return Err(CommandError::location(sink, message));

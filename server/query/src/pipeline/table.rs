@@ -74,11 +74,6 @@ const fn absent(name: &'static str, position: StagePosition) -> StageEntry {
     StageEntry { position, ..stage(name, unavailable::parse) }
 }
 
-/// Declares an Atlas Search stage. There is no search service, so it is rejected in any position.
-const fn search_stage(name: &'static str) -> StageEntry {
-    unstable(stage(name, unavailable::parse_search))
-}
-
 const fn unstable(entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, ..entry }
 }
@@ -120,9 +115,9 @@ const STAGES: &[StageEntry] = &[
     stage("$unset", project::parse_unset),
     stage("$unwind", unwind::parse),
     ranking("$geoNear", geo_near::parse),
-    added_in(Vocabulary::V8_1, ranking("$rankFusion", fusion::parse_rank_fusion)),
-    added_in(Vocabulary::V8_2, stage("$score", fusion::parse_score)),
-    added_in(Vocabulary::V8_2, ranking("$scoreFusion", fusion::parse_score_fusion)),
+    unstable(ranking("$rankFusion", fusion::parse_rank_fusion)),
+    unstable(stage("$score", fusion::parse_score)),
+    unstable(ranking("$scoreFusion", fusion::parse_score_fusion)),
     source("$changeStream"),
     source("$collStats"),
     unstable(source("$currentOp")),
@@ -141,11 +136,11 @@ const STAGES: &[StageEntry] = &[
     sink("$out"),
     unstable(source("$listClusterCatalog")),
     unstable(absent("$listSampledQueries", StagePosition::First)),
-    search_stage("$listSearchIndexes"),
-    search_stage("$search"),
-    search_stage("$searchMeta"),
+    unstable(source("$listSearchIndexes")),
+    unstable(source("$search")),
+    unstable(source("$searchMeta")),
     ranking("$shardedDataDistribution", unavailable::parse_distribution),
-    search_stage("$vectorSearch"),
+    unstable(source("$vectorSearch")),
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static StageEntry> {

@@ -31,21 +31,3 @@ pub(super) fn parse_distribution(
     };
     Err(CommandError::location(code, format!("The {name} stage {why}")))
 }
-
-pub(super) fn parse_search(
-    _: &'static str,
-    _: RawValue<'_>,
-    _: &Arc<Constants>,
-) -> Result<Vec<StageSpec>> {
-    Err(no_search_service())
-}
-
-/// Returns the error for stages and commands that need a search service. The message must contain
-/// "Atlas", which driver tests look for.
-pub fn no_search_service() -> CommandError {
-    CommandError::new(
-        Code::from_number(31082),
-        "Search indexes require a search service such as Atlas Search, which this server does not \
-         provide",
-    )
-}

@@ -49,6 +49,7 @@ impl Catalog {
             Effect::DropSnapshot { name } => copy.drop_snapshot(name),
             Effect::CreateIndex { collection: id, .. }
             | Effect::ModifyIndex { collection: id, .. }
+            | Effect::SetSearchIndexes { id, .. }
             | Effect::ModifyCollection { id, .. } => {
                 copy.change(effect)?;
                 copy.check_record_size(*id)
@@ -62,7 +63,9 @@ impl Catalog {
     fn check_record_size(&self, id: CollectionId) -> Result<(), CatalogError> {
         let collection = self.collection(id).ok_or(CatalogError::NoCollection)?;
         let specs = collection.indexes.iter().map(|index| index.spec.document.as_bytes().len());
-        let bytes = specs.sum::<usize>() + collection.options.as_bytes().len();
+        let bytes = specs.sum::<usize>()
+            + collection.options.as_bytes().len()
+            + collection.search_indexes.as_bytes().len();
         if bytes <= BYTES_MAX { Ok(()) } else { Err(CatalogError::TooLarge) }
     }
 
@@ -99,6 +102,7 @@ impl Catalog {
                 collection.options = options.clone();
                 Ok(())
             }),
+Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collection.search_indexes = indexes.clone(); Ok(()) }),
             Effect::CreateIndex { collection, id, spec } => {
                 let spec = IndexSpec::parse(spec.clone()).map_err(|_| CatalogError::Spec)?;
                 self.edit(*collection, |collection| add_index(collection, *id, spec))?;
@@ -197,6 +201,7 @@ impl Catalog {
             version: 1,
             layers: Layers::new(),
             indexes: first.into_iter().map(Arc::new).collect(),
+            search_indexes: Default::default(),
             derived: DerivedCache::default(),
             local_state: DerivedCache::default(),
         }));

@@ -59,6 +59,8 @@ pub struct Collection {
     /// The built-in index (on `_id`, or on the time field of a time series), then the others in
     /// creation order.
     pub indexes: Vec<Arc<Index>>,
+    /// The definitions of the search indexes, as an array that this crate does not interpret.
+    pub search_indexes: DocBuf,
     /// The copy-on-write layers that hold the rows and each index, newest first. Empty unless the
     /// collection shares data with a named snapshot.
     pub(crate) layers: Layers,

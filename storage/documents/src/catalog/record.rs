@@ -5,13 +5,14 @@
 //!
 //! | field | encoding |
 //! |---|---|
-//! | format | u8: 1 or 2 |
+//! | format | u8: 1, 2 or 3 |
 //! | id, database, name, uuid | u32, `text`, `text`, 16 bytes |
 //! | layout, version | u8, u64 |
 //! | options | `doc` |
 //! | number of indexes | `len` |
 //! | each index: id, state, storage, multikey, specification | u32, u8, u8, u32, `doc` |
 //! | format 2: number of stacks; each: is an index, id, layer ids | `len`; flag, u32, `len` and u32s |
+//! | format 3: as format 2, then the search indexes | `doc` |
 //!
 //! A separate record holds the next free collection and index ids: a format byte and two u32.
 
@@ -27,11 +28,17 @@ use std::sync::Arc;
 
 const FORMAT: u8 = 1;
 const FORMAT_WITH_LAYERS: u8 = 2;
+const FORMAT_WITH_SEARCH: u8 = 3;
 
 impl Collection {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = BinaryWriter::with_capacity(256);
-        out.u8(if self.layers.is_empty() { FORMAT } else { FORMAT_WITH_LAYERS });
+        let format = match (self.search_indexes.as_raw().is_empty(), self.layers.is_empty()) {
+            (true, true) => FORMAT,
+            (true, false) => FORMAT_WITH_LAYERS,
+            (false, _) => FORMAT_WITH_SEARCH,
+        };
+        out.u8(format);
         out.collection(self.id);
         out.namespace(&self.namespace);
         out.raw(&self.uuid);
@@ -46,8 +53,11 @@ impl Collection {
             out.u32(index.multikey);
             out.doc(&index.spec.document);
         }
-        if !self.layers.is_empty() {
+        if format >= FORMAT_WITH_LAYERS {
             write_layers(&mut out, &self.layers);
+        }
+        if format >= FORMAT_WITH_SEARCH {
+            out.doc(&self.search_indexes);
         }
         out.finish()
     }
@@ -55,7 +65,7 @@ impl Collection {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Collection, MalformedRecord> {
         let mut input = BinaryReader::new(bytes);
         let format = input.u8()?;
-        if ![FORMAT, FORMAT_WITH_LAYERS].contains(&format) {
+        if !(FORMAT..=FORMAT_WITH_SEARCH).contains(&format) {
             return Err(MalformedRecord::Format(format));
         }
         let id = input.collection()?;
@@ -68,6 +78,7 @@ impl Collection {
             layers: Layers::new(),
             options: input.doc()?,
             indexes: Vec::new(),
+            search_indexes: Default::default(),
             derived: DerivedCache::default(),
             local_state: DerivedCache::default(),
         };
@@ -83,8 +94,11 @@ impl Collection {
             };
             collection.indexes.push(Arc::new(index));
         }
-        if format == FORMAT_WITH_LAYERS {
+        if format >= FORMAT_WITH_LAYERS {
             collection.layers = read_layers(&mut input)?;
+        }
+        if format >= FORMAT_WITH_SEARCH {
+            collection.search_indexes = input.doc()?;
         }
         input.end()?;
         Ok(collection)

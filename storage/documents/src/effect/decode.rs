@@ -59,6 +59,7 @@ fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, Malform
         tag::CREATE_COLLECTION
         | tag::DROP_COLLECTION
         | tag::RENAME_COLLECTION
+        | tag::SET_SEARCH_INDEXES
         | tag::MODIFY_COLLECTION => read_collection_effect(tag, input),
         tag::CREATE_INDEX
         | tag::INDEX_ENTRIES
@@ -222,6 +223,7 @@ fn read_collection_effect(
                 false => None,
             },
         },
+        tag::SET_SEARCH_INDEXES => Effect::SetSearchIndexes { id, indexes: input.doc()? },
         tag::MODIFY_COLLECTION => Effect::ModifyCollection { id, options: input.doc()? },
         unknown => return Err(MalformedRecord::Tag(unknown)),
     })

@@ -56,6 +56,7 @@ pub(super) mod tag {
     pub(in crate::effect) const FORK_COLLECTION: u8 = 24;
     pub(in crate::effect) const DROP_SNAPSHOT: u8 = 25;
     pub(in crate::effect) const INDEX_ENTRIES: u8 = 26;
+    pub(in crate::effect) const SET_SEARCH_INDEXES: u8 = 27;
 }
 
 impl Effects {
@@ -115,6 +116,7 @@ impl Effect {
             Effect::ForkCollection(forked) => 256 + forked.snapshot.len(),
             Effect::DropSnapshot { name } => name.len(),
             Effect::ModifyCollection { options: doc, .. }
+            | Effect::SetSearchIndexes { indexes: doc, .. }
             | Effect::CreateIndex { spec: doc, .. }
             | Effect::ModifyIndex { spec: doc, .. }
             | Effect::Noop { note: doc } => doc.as_bytes().len(),
@@ -179,6 +181,10 @@ fn write(out: &mut BinaryWriter, effect: &Effect) {
             head(out, tag::RENAME_COLLECTION, *id);
             out.namespace(to);
             write_optional(out, *drop_target, BinaryWriter::collection);
+        }
+        Effect::SetSearchIndexes { id, indexes } => {
+            head(out, tag::SET_SEARCH_INDEXES, *id);
+            out.doc(indexes);
         }
         Effect::ModifyCollection { id, options } => {
             head(out, tag::MODIFY_COLLECTION, *id);

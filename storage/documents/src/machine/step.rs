@@ -161,6 +161,7 @@ impl<'a> Step<'a> {
             | Effect::DropCollection { .. }
             | Effect::RenameCollection { .. }
             | Effect::ModifyCollection { .. }
+            | Effect::SetSearchIndexes { .. }
             | Effect::CreateIndex { .. }
             | Effect::IndexReady { .. }
             | Effect::DropIndex { .. }

@@ -52,6 +52,11 @@ const SOURCES: &[(&str, SourceScope, Documents)] = &[
     ("$indexStats", SourceScope::Collection(PrivilegeAction::IndexStats), index_stats),
     ("$listClusterCatalog", SourceScope::Database, cluster_catalog),
     ("$listLocalSessions", SourceScope::Database, sessions),
+    (
+        "$listSearchIndexes",
+        SourceScope::Collection(PrivilegeAction::ListSearchIndexes),
+        search_indexes,
+    ),
     ("$planCacheStats", SourceScope::Collection(PrivilegeAction::PlanCacheRead), plan_cache_stats),
     ("$querySettings", SourceScope::Database, query_settings),
     ("$queryStats", SourceScope::Database, query_statistics),
@@ -97,6 +102,9 @@ pub fn prepare(
 ) -> Result<PreparedQuery> {
     let Some(source) = pipeline.source() else { return Err(needs_collection(&pipeline)) };
     let name = source.name();
+    if pipeline.search_source().is_some() {
+        check_target(name, SourceScope::Collection(PrivilegeAction::Find), false)?;
+    }
     let Some((_, scope, read)) = SOURCES.iter().find(|(known, ..)| *known == name) else {
         return Err(CommandError::new(
             Code::CommandNotSupported,
@@ -131,6 +139,9 @@ fn needs_collection(pipeline: &Pipeline) -> CommandError {
 pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
     if source.name() == STAGE {
         return Err(change_stream_in_view_error(server));
+    }
+    if source.is_search() {
+        return Ok(());
     }
     let known = SOURCES.iter().find(|(name, ..)| *name == source.name());
     // The default scope rejects `$listSessions`, which cannot run on a view.
@@ -255,6 +266,18 @@ fn current_operations(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>>
 
 fn cluster_catalog(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
     crate::catalog::cluster_catalog_stage(source_context.context, source_context.source.options())
+}
+
+fn search_indexes(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    let options = source_context.source.options().as_document().ok_or_else(|| {
+        CommandError::failed_to_parse(
+            "the $listSearchIndexes stage specification must be an object",
+        )
+    })?;
+    let (context, arguments) =
+        (source_context.context, FieldReader::arguments("$listSearchIndexes", options)?);
+    let selector = crate::search_indexes::Selector::read(context, arguments)?;
+    source_context.collection().map_or(Ok(Vec::new()), |it| selector.describe(context, it))
 }
 
 fn sessions(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {

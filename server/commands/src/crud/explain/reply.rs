@@ -51,15 +51,20 @@ pub fn append(
     if query.is_pipeline && (is_given || !stages.is_empty()) {
         reply.append_array("stages", |list| {
             list.push_with(|first| {
-                first.append_with("$cursor", |cursor| {
-                    append_plans(
-                        cursor,
-                        context,
-                        query,
-                        run_stats.map(|run_stats| (run_stats, run_stats.found)),
-                        others,
-                    );
-                });
+                match query.prepared.plan.pipeline.search_source() {
+                    Some(search) => copy(first, search.to_bson()),
+                    None => {
+                        _ = first.append_with("$cursor", |cursor| {
+                            append_plans(
+                                cursor,
+                                context,
+                                query,
+                                run_stats.map(|it| (it, it.found)),
+                                others,
+                            );
+                        })
+                    }
+                }
                 append_stage_stats(
                     first,
                     run_stats.map(|run_stats| (run_stats.found, run_stats.millis)),

@@ -49,6 +49,11 @@ impl Parser<'_> {
         match name {
             "ROOT" => return Ok(self.field(path)),
             "CURRENT" => return self.current(path),
+            "SEARCH_META" => {
+                // The value is not known yet, so the expression must not be folded.
+                self.reads_all();
+                return crate::expression::meta::search_metadata(self.constants, path);
+            }
             _ => {}
         }
         if let Some(slot) = self.constants.slot(name) {

@@ -4,6 +4,8 @@
 //! As in `$facet`, each input document is pushed through every sub-pipeline. Each sub-pipeline
 //! gives its output documents a rank or a raw score. These are collected by `_id` and combined into
 //! a final score, by which the output is sorted in descending order.
+//!
+//! If an input starts with a search, the stage has no input, and runs each sub-pipeline as a query.
 
 mod parse;
 mod score;
@@ -13,7 +15,7 @@ pub(super) use parse::{parse_rank_fusion, parse_score_fusion};
 pub(super) use score::parse as parse_score;
 
 use super::flow::{ALL_ROWS, NoMoreRows, Output, Stage, StageStep, Stopped};
-use super::foreign::ForeignCollections;
+use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
 use super::memory::StageMemory;
 use super::parsed::Pipeline;
 use super::run::StageChain;
@@ -47,6 +49,7 @@ struct RankedPipeline {
     name: String,
     weight: f64,
     stages: Pipeline,
+    constants: Arc<Constants>,
 }
 
 #[derive(Debug)]
@@ -59,6 +62,7 @@ impl StageDefinition for Fusion {
         Box::new(Running {
             chains: chains.collect(),
             finished: 0,
+            cursor: None,
             candidates: FusionCandidates::new(&spec),
             variables: variables.clone(),
             spec,
@@ -82,6 +86,8 @@ struct Running {
     chains: Vec<StageChain>,
     /// The number of leading input pipelines that have finished.
     finished: usize,
+    /// In a hybrid search, the open sub-query of the next input pipeline.
+    cursor: Option<ForeignCursor>,
     candidates: FusionCandidates,
     /// The scored documents still to be emitted. Set once all input pipelines have finished.
     best: Option<std::vec::IntoIter<Scored>>,
@@ -133,9 +139,23 @@ impl Stage for Running {
     ) -> Result<Flow> {
         while let Some(chain) = self.chains.get_mut(self.finished) {
             let mut keep = |row: PipelineRow<'_>| self.candidates.add(self.finished, row);
-            if chain.run(&mut NoMoreRows, &mut keep, foreign)? != Stopped::End {
+            let searched = self.spec.constants.metadata.search().and_then(|it| it.collection.get());
+            if let Some(name) = searched.filter(|_| self.cursor.is_none()) {
+                let RankedPipeline { stages, constants, .. } = &self.spec.pipelines[self.finished];
+                let (source, pipeline) = (
+                    ForeignSource::Collection(name),
+                    stages.clone().with_variables(self.variables.clone()),
+                );
+                self.cursor = Some(foreign.open(ForeignQuery { source, pipeline, constants })?);
+            }
+            let stopped = match &self.cursor {
+                Some(cursor) => foreign.read(cursor, &mut keep)?,
+                None => chain.run(&mut NoMoreRows, &mut keep, foreign)?,
+            };
+            if stopped != Stopped::End {
                 return Ok(Flow::Pause);
             }
+            self.cursor = None;
             self.finished += 1;
         }
         let best = match &mut self.best {
@@ -197,8 +217,11 @@ impl FusionCandidates {
         let order = &self.spec.constants.order;
         let mark = match (self.spec.scoring.is_rank_based(), self.rank_counters.get_mut(at)) {
             (true, Some(counter)) => {
-                let mut key = Vec::new();
-                append_key(&mut key, row.meta.get("sortKey").unwrap_or(RawValue::Null), order);
+                // Without a sort key, as after a search, every document has its own rank.
+                let (mut key, position) =
+                    (Vec::new(), RawValue::Int64(counter.documents.cast_signed()));
+                let ranked_by = row.meta.get("sortKey").unwrap_or(position);
+                append_key(&mut key, ranked_by, order);
                 counter.next(key) as f64
             }
             _ => row.meta.get("score").and_then(Number::from_raw).map_or(0.0, Number::to_f64),
@@ -209,7 +232,12 @@ impl FusionCandidates {
         let document = match self.documents.entry(id) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                let row = OwnedPipelineRow::from(PipelineRow::from(row.doc));
+                let row =
+                    OwnedPipelineRow::from(if self.spec.constants.metadata.search().is_some() {
+                        row
+                    } else {
+                        row.doc.into()
+                    });
                 let marks = vec![None; self.rank_counters.len()];
                 bytes = new.key().len()
                     + row.len()

@@ -233,16 +233,16 @@ fn read_pipelines(
         checkpoint()?;
         field_path::check_name(name)?;
         check_stages(fusion, stages, codes)?;
-        let stages = Pipeline::parse(stages, &inner)?.optimised()?;
-        Ok(RankedPipeline { name: name.to_owned(), weight: 1.0, stages })
-    });
-    let parsed = parsed.collect::<Result<_>>()?;
-    for detail in [MetadataKind::RecordId, MetadataKind::IndexKey] {
-        if inner.metadata.has(detail) {
-            constants.metadata.add(detail);
+        let own = Arc::new(Constants::clone(&inner));
+        let stages = Pipeline::parse(stages, &own)?.optimised()?;
+        for detail in [MetadataKind::RecordId, MetadataKind::IndexKey] {
+            if own.metadata.has(detail) {
+                constants.metadata.add(detail);
+            }
         }
-    }
-    Ok(parsed)
+        Ok(RankedPipeline { name: name.to_owned(), weight: 1.0, stages, constants: own })
+    });
+    parsed.collect()
 }
 
 fn wrong_type(pipeline: &str, found: RawValue<'_>, expected: &str) -> CommandError {

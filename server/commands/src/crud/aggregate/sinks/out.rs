@@ -3,7 +3,7 @@
 use super::{PipelineDocuments, Sink, SinkContext, reject_special_namespace, target};
 use crate::catalog::describe_series;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
-use quire_documents::{Collection, Layout, Namespace, TimeSeries};
+use quire_documents::{Collection, Namespace, TimeSeries};
 use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::writes::reject_view;
@@ -122,7 +122,7 @@ impl Out {
         let options = options.finish();
         let index = TimeSeries::of(options.as_raw()).and_then(TimeSeries::meta_index);
         let indexes = index.into_iter().collect();
-        Ok(CollectionShape { options, layout: Layout::ByRevision, indexes })
+        Ok(CollectionShape { options, indexes, ..CollectionShape::like(None) })
     }
 }
 

@@ -1,0 +1,110 @@
+//! Plans a pipeline that starts with `$search`, `$searchMeta`, `$vectorSearch` or a hybrid search.
+
+use crate::crud::preparation::PreparedQuery;
+use crate::search_indexes::check_enabled;
+use quire_bson::{DocBuf, DocBuilder, RawDoc};
+use quire_context::Context;
+use quire_context::views::ResolvedNamespace;
+use quire_documents::{CollectionId, ReadView};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::DocumentGenerator;
+use quire_query::Constants;
+use quire_query::pipeline::{Endpoint, Pipeline, SEARCH_STAGES};
+use quire_search::{Demand, Results, SearchQuery, SearchService};
+use std::sync::Arc;
+
+pub fn prepare(
+    context: &Context<'_>,
+    resolved: &ResolvedNamespace,
+    source: &Endpoint,
+    pipeline: Pipeline,
+    constants: &Constants,
+) -> Result<PreparedQuery> {
+    check_enabled(context)?;
+    let name = source.name();
+    // An index has only its latest state.
+    if context.transaction.is_some() {
+        let message =
+            format!("Aggregation stage {name} cannot run within a multi-document transaction");
+        return Err(CommandError::new(Code::OperationNotSupportedInTransaction, message));
+    }
+    if context.concerns.snapshot().is_some() {
+        return Err(CommandError::invalid_options(format!(
+            "Aggregation stage {name} cannot run with readConcern 'snapshot'"
+        )));
+    }
+    let (pipeline, state) = (pipeline.optimised()?, constants.metadata.search_state());
+    if !SEARCH_STAGES.contains(&name) {
+        // A hybrid search opens each of its inputs as a sub-query.
+        let _ = state.collection.set(resolved.namespace.collection().to_owned());
+        return Ok(PreparedQuery::of_search(None, pipeline));
+    }
+    let Some(collection) =
+        resolved.collection.as_ref().filter(|_| resolved.namespace.database() != "local")
+    else {
+        SearchQuery::check_without_collection(name, source.options())?;
+        return Ok(PreparedQuery::of_search(None, pipeline));
+    };
+    if collection.time_series().is_some() {
+        return Err(not_first(name));
+    }
+    let demand = Demand {
+        limit: pipeline.input_limit(),
+        metadata: state.is_metadata_used(),
+        tokens: state.are_tokens_used(),
+    };
+    let service = context.server.search().clone();
+    let results =
+        service.search(collection.id, SearchQuery::parse(name, source.options())?, demand)?;
+    if demand.metadata {
+        let _ = state.metadata.set(results.metadata().as_raw().to_document().into());
+    }
+    Ok(PreparedQuery::of_search(
+        Some(Box::new(Hits { service, collection: collection.id, results })),
+        pipeline,
+    ))
+}
+
+pub fn not_first(stage: &str) -> CommandError {
+    CommandError::location(
+        40602,
+        format!(
+            "{stage} is only valid as the first stage in a pipeline, so it cannot run on a view or time series"
+        ),
+    )
+}
+
+struct Hits {
+    service: Arc<SearchService>,
+    collection: CollectionId,
+    results: Results,
+}
+
+impl DocumentGenerator for Hits {
+    /// Yields each hit as the pair of its document and its metadata.
+    fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        let pair = |(doc, meta): (DocBuf, DocBuf)| {
+            let mut pair = DocBuilder::new();
+            pair.append_doc("doc", doc.as_raw()).append_doc("meta", meta.as_raw());
+            pair.finish()
+        };
+        Ok(self
+            .results
+            .next(&self.service.rows(view, self.collection))?
+            .map(pair)
+            .into_iter()
+            .collect())
+    }
+
+    fn as_row(&self) -> fn(RawDoc<'_>) -> quire_query::PipelineRow<'_> {
+        |pair| {
+            let part =
+                |n| pair.nth(n).and_then(|it| it.value().as_document()).unwrap_or(RawDoc::EMPTY);
+            quire_query::PipelineRow { doc: part(0), meta: part(1) }
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.results.bytes()
+    }
+}

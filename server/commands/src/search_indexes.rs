@@ -1,0 +1,346 @@
+//! `createSearchIndexes`, `updateSearchIndex`, `dropSearchIndex` and `listSearchIndexes`.
+
+use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue};
+use quire_context::{Command, Context, Handler};
+use quire_documents::{Collection, Effect};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::IdentitySource;
+use quire_request::command::PrivilegeAction::{
+    self, CreateSearchIndexes, DropSearchIndex, Find, ListSearchIndexes, UpdateSearchIndex,
+};
+use quire_request::command::{Authorization, DataUse, Resource};
+use quire_request::namespaces::namespace;
+use quire_request::reply::Reply;
+use quire_search::{Definition, IndexType, StoredIndex};
+use std::time::{Duration, Instant};
+
+const fn command(
+    name: &'static str,
+    help: &'static str,
+    actions: &'static [PrivilegeAction],
+    run: Handler,
+) -> Command {
+    let data_use = if matches!(actions, [ListSearchIndexes]) {
+        DataUse::Lists
+    } else {
+        DataUse::AltersWithoutConcern
+    };
+    Command::new(name, help, Authorization::On(Resource::Collection, actions), data_use, run)
+        .on_collection()
+}
+
+pub const COMMANDS: &[&Command] = &[
+    &command(
+        "createSearchIndexes",
+        "Creates search indexes",
+        &[CreateSearchIndexes],
+        Handler::Async(|context| Box::pin(create(context))),
+    ),
+    &command(
+        "dropSearchIndex",
+        "Drops a search index",
+        &[DropSearchIndex],
+        Handler::Async(|context| Box::pin(drop_index(context))),
+    ),
+    &command(
+        "listSearchIndexes",
+        "Lists search indexes",
+        &[ListSearchIndexes],
+        Handler::Sync(list),
+    ),
+    &command(
+        "updateSearchIndex",
+        "Changes the definition of a search index",
+        &[UpdateSearchIndex],
+        Handler::Async(|context| Box::pin(update(context))),
+    ),
+];
+
+const INDEXES_MAX: usize = 64;
+const NAME_BYTES_MAX: usize = 255;
+
+/// The limit for all definitions of a collection, which must fit into a listing several times.
+const DEFINITIONS_BYTES_MAX: usize = 2 << 20;
+
+/// A command waits for the build on a collection up to this size, and otherwise for `BUILD_WAIT`.
+const SMALL_COLLECTION_BYTES: u64 = 4 << 20;
+const BUILD_WAIT: Duration = Duration::from_secs(1);
+const SMALL_BUILD_WAIT: Duration = Duration::from_secs(30);
+
+fn rejected(message: impl Into<String>) -> CommandError {
+    CommandError::new(Code::UnknownError, message)
+}
+
+/// The message must contain "Atlas", which driver tests look for.
+pub(crate) fn check_enabled(context: &Context<'_>) -> Result<()> {
+    match context.server.parameters().search_enabled() {
+        true => Ok(()),
+        false => Err(CommandError::new(
+            Code::from_number(31082),
+            "Atlas Search is not enabled: the parameter quireSearchEnabled is false",
+        )),
+    }
+}
+
+/// Selects indexes by name or id; without either, all of them.
+pub(crate) struct Selector<'a> {
+    name: Option<&'a str>,
+    id: Option<&'a str>,
+}
+
+impl<'a> Selector<'a> {
+    pub(crate) fn read(
+        context: &Context<'_>,
+        mut arguments: FieldReader<'a>,
+    ) -> Result<Selector<'a>> {
+        let (name, id) = (arguments.optional_str("name")?, arguments.optional_str("id")?);
+        arguments.finish()?;
+        check_enabled(context)?;
+        if name.is_some() && id.is_some() {
+            return Err(CommandError::invalid_options("Cannot set both 'name' and 'id'."));
+        }
+        Ok(Selector { name, id })
+    }
+
+    fn matches(&self, index: &StoredIndex<'_>) -> bool {
+        self.name.is_none_or(|it| it == index.name)
+            && self.id.is_none_or(|it| it == index.id.to_hex())
+    }
+
+    fn position(&self, indexes: &[StoredIndex<'_>]) -> Result<usize> {
+        let wanted = self
+            .name
+            .or(self.id)
+            .ok_or_else(|| CommandError::invalid_options("Must set either 'name' or 'id'."))?;
+        let missing = || {
+            CommandError::new(
+                Code::IndexNotFound,
+                format!("Search index {wanted:.300} cannot be found"),
+            )
+        };
+        indexes.iter().position(|it| self.matches(it)).ok_or_else(missing)
+    }
+
+    pub(crate) fn describe(
+        &self,
+        context: &Context<'_>,
+        collection: &Collection,
+    ) -> Result<Vec<DocBuf>> {
+        let (indexes, host) = (StoredIndex::all(collection)?, context.server.info().address());
+        indexes
+            .iter()
+            .filter(|it| self.matches(it))
+            .map(|it| context.server.search().describe(collection, it, &host))
+            .collect()
+    }
+}
+
+/// Validates a definition and returns its stored form. Search results reveal its synonyms.
+fn normalize(context: &Context<'_>, kind: IndexType, definition: RawDoc<'_>) -> Result<DocBuf> {
+    check_size(definition.as_bytes().len())?;
+    let definition = Definition::parse(kind, definition)?;
+    for source in definition.synonym_collections() {
+        context.require_on(&namespace(context.database(), source)?, &[Find])?;
+    }
+    Ok(definition.normalized())
+}
+
+fn check_size(bytes: usize) -> Result<()> {
+    let too_large = || {
+        rejected(format!(
+            "a collection's search index definitions must not exceed {DEFINITIONS_BYTES_MAX} bytes"
+        ))
+    };
+    (bytes <= DEFINITIONS_BYTES_MAX).then_some(()).ok_or_else(too_large)
+}
+
+/// Reads one element of `indexes`: its name, type and definition.
+fn read_index(index: RawDoc<'_>) -> Result<(&str, &str, RawDoc<'_>)> {
+    let mut fields = FieldReader::arguments("createSearchIndexes.indexes", index)?;
+    let definition = fields.doc("definition")?;
+    let (name, kind) = (fields.optional_str("name")?, fields.optional_str("type")?);
+    fields.finish().map(|()| (name.unwrap_or("default"), kind.unwrap_or("search"), definition))
+}
+
+/// Validates one element of `indexes`, and returns its name, type and stored definition.
+pub(crate) fn validate<'a>(
+    context: &Context<'_>,
+    index: RawDoc<'a>,
+) -> Result<(&'a str, IndexType, DocBuf)> {
+    let (name, kind, definition) = read_index(index)?;
+    check_enabled(context)?;
+    if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+        return Err(rejected(format!(
+            "the name of a search index must have 1 to {NAME_BYTES_MAX} bytes"
+        )));
+    }
+    let kind = IndexType::named(kind)
+        .ok_or_else(|| rejected("\"type\" must be one of [search, vectorSearch]"))?;
+    Ok((name, kind, normalize(context, kind, definition)?))
+}
+
+async fn create(context: &Context<'_>) -> Result<Reply> {
+    let too_many =
+        || rejected(format!("a collection can have at most {INDEXES_MAX} search indexes"));
+    let (mut arguments, mut wanted) = (context.arguments()?, Vec::new());
+    for (n, index) in arguments.array("indexes")?.iter().map(|it| it.value()).enumerate() {
+        if n == INDEXES_MAX {
+            return Err(too_many());
+        }
+        let index = index
+            .as_document()
+            .ok_or_else(|| arguments.wrong_type(&format!("indexes.{n}"), index, "object"))?;
+        wanted.push(validate(context, index)?);
+    }
+    arguments.finish()?;
+    check_enabled(context)?;
+    let mut ids = Vec::new();
+    edit(context, CreateSearchIndexes, |collection| {
+        let mut indexes = StoredIndex::all(collection)?;
+        ids.clear();
+        for (name, kind, definition) in &wanted {
+            let (id, created_millis) = (context.server.object_id(), context.server.now_millis());
+            match indexes.iter().find(|it| it.name == *name) {
+                Some(it)
+                    if it.kind == *kind && it.definition.as_bytes() == definition.as_bytes() =>
+                {
+                    ids.push(it.id)
+                }
+                Some(_) => {
+                    return Err(CommandError::new(
+                        Code::IndexAlreadyExists,
+                        format!(
+                            "An index named \"{name}\" is already defined for collection {}",
+                            collection.namespace
+                        ),
+                    ));
+                }
+                None if indexes.len() == INDEXES_MAX => return Err(too_many()),
+                None => {
+                    ids.push(id);
+                    indexes.push(StoredIndex {
+                        id,
+                        name,
+                        kind: *kind,
+                        definition: definition.as_raw(),
+                        version: 0,
+                        created_millis,
+                    });
+                }
+            }
+        }
+        Ok(StoredIndex::encode_all(&indexes))
+    })
+    .await?;
+    wait_for_build(context).await?;
+    Ok(Reply::with(|b| {
+        b.append_array("indexesCreated", |list| {
+            for (id, (name, ..)) in ids.iter().zip(&wanted) {
+                list.push_with(|b| _ = b.append_str("id", &id.to_hex()).append_str("name", name));
+            }
+        });
+    }))
+}
+
+async fn update(context: &Context<'_>) -> Result<Reply> {
+    let mut arguments = context.arguments()?;
+    let definition = arguments.doc("definition")?;
+    let selector = Selector::read(context, arguments)?;
+    let kind = match definition.get("fields") {
+        Some(RawValue::Array(_)) => IndexType::VectorSearch,
+        _ => IndexType::Search,
+    };
+    let definition = normalize(context, kind, definition);
+    edit(context, UpdateSearchIndex, |collection| {
+        let mut indexes = StoredIndex::all(collection)?;
+        let position = selector.position(&indexes)?;
+        let (index, definition) =
+            (&mut indexes[position], definition.as_ref().map_err(Clone::clone)?.as_raw());
+        if index.kind != kind {
+            return Err(CommandError::new(
+                Code::from_number(197),
+                "the type of a search index cannot be changed",
+            ));
+        }
+        if index.definition.as_bytes() != definition.as_bytes() {
+            *index = StoredIndex {
+                definition,
+                version: index.version + 1,
+                created_millis: context.server.now_millis(),
+                ..*index
+            };
+        }
+        Ok(StoredIndex::encode_all(&indexes))
+    })
+    .await?;
+    wait_for_build(context).await.map(|()| Reply::ok())
+}
+
+async fn drop_index(context: &Context<'_>) -> Result<Reply> {
+    let selector = Selector::read(context, context.arguments()?)?;
+    edit(context, DropSearchIndex, |collection| {
+        let mut indexes = StoredIndex::all(collection)?;
+        indexes.remove(selector.position(&indexes)?);
+        Ok(StoredIndex::encode_all(&indexes))
+    })
+    .await?;
+    Ok(Reply::ok())
+}
+
+fn list(context: &Context<'_>) -> Result<Reply> {
+    let (selector, namespace) =
+        (Selector::read(context, context.arguments()?)?, context.namespace()?);
+    context.require_on(&namespace, &[ListSearchIndexes])?;
+    let catalog = context.catalog()?;
+    let indexes = selector
+        .describe(context, catalog.find(&namespace).ok_or_else(|| not_found(&namespace))?)?;
+    Ok(Reply::with(|b| {
+        b.append_with("cursor", |cursor| {
+            cursor.append_i64("id", 0).append_str("ns", &namespace.to_string());
+            cursor.append_array("firstBatch", |list| {
+                indexes.iter().for_each(|it| _ = list.push_doc(it.as_raw()))
+            });
+        });
+    }))
+}
+
+fn not_found(namespace: &quire_documents::Namespace) -> CommandError {
+    CommandError::new(Code::NamespaceNotFound, format!("Collection '{namespace}' does not exist."))
+}
+
+/// Replaces the collection's definitions with those that `plan` returns.
+async fn edit(
+    context: &Context<'_>,
+    action: PrivilegeAction,
+    mut plan: impl FnMut(&Collection) -> Result<DocBuf>,
+) -> Result<()> {
+    let namespace = context.namespace()?;
+    let sequencer = context.catalog_writer(&namespace, &[action])?;
+    let changing = sequencer.change_catalog(|catalog| {
+        let collection = catalog.find(&namespace).filter(|it| !it.is_view()).ok_or_else(|| not_found(&namespace))?;
+        if collection.time_series().is_some() || namespace.is_system() || namespace.database() == "local" {
+            let message = "search indexes are not supported on time series, system collections or the local database";
+            return Err(CommandError::new(Code::CommandNotSupported, message));
+        }
+        let indexes = plan(collection)?;
+        check_size(indexes.as_bytes().len())?;
+        let is_changed = indexes != collection.search_indexes;
+        Ok((is_changed.then_some(Effect::SetSearchIndexes { id: collection.id, indexes }).into_iter().collect(), ()))
+    });
+    changing.await
+}
+
+async fn wait_for_build(context: &Context<'_>) -> Result<()> {
+    let (namespace, started) = (context.namespace()?, Instant::now());
+    while let Some(collection) = context.newest_catalog().find(&namespace) {
+        let counts = context.group().documents.live().counts(collection.id);
+        let is_small = counts.is_ok_and(|it| it.bytes <= SMALL_COLLECTION_BYTES);
+        if context.server.search().is_built(collection)?
+            || started.elapsed() > if is_small { SMALL_BUILD_WAIT } else { BUILD_WAIT }
+        {
+            break;
+        }
+        context.server.host().sleep(Duration::from_millis(1)).await;
+    }
+    Ok(())
+}

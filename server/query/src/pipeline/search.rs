@@ -1,0 +1,74 @@
+//! The pipeline-level rules of the search stages, which the command layer executes.
+
+use super::endpoint::Endpoint;
+use super::parsed::Pipeline;
+use super::stage::{RowMapping, StageKind};
+use crate::{Constants, MetadataKind};
+use quire_bson::RawValue;
+use std::sync::atomic::Ordering;
+
+pub const SEARCH_STAGES: [&str; 3] = ["$search", "$searchMeta", "$vectorSearch"];
+
+/// Returns whether a stage is a search, or a fusion with a search among its inputs.
+pub(super) fn is_search(name: &str, spec: RawValue<'_>) -> bool {
+    let inputs =
+        || spec.as_document()?.get("input")?.as_document()?.get("pipelines")?.as_document();
+    let searches = |stages: RawValue<'_>| {
+        let first = stages.as_array().and_then(|it| it.nth(0)?.value().as_document()?.nth(0));
+        first.is_some_and(|it| SEARCH_STAGES.contains(&it.key()))
+    };
+    match name {
+        "$rankFusion" | "$scoreFusion" => {
+            inputs().into_iter().flatten().any(|it| searches(it.value()))
+        }
+        _ => SEARCH_STAGES.contains(&name),
+    }
+}
+
+/// Records what a parsed stage makes available to the following ones.
+pub(super) fn note_stage(
+    pipeline: &mut Pipeline,
+    name: &'static str,
+    spec: RawValue<'_>,
+    constants: &Constants,
+) {
+    if is_search(name, spec) {
+        pipeline.source = Some(Endpoint::new(name, spec));
+        constants.metadata.add(MetadataKind::Score);
+        constants
+            .metadata
+            .search_state()
+            .has_metadata
+            .store(matches!(name, "$search" | "$searchMeta"), Ordering::Relaxed);
+    } else if matches!(name, "$lookup" | "$unionWith")
+        && let Some(state) = constants.metadata.search()
+    {
+        state.follows_sub_pipeline.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Endpoint {
+    pub fn is_search(&self) -> bool {
+        is_search(self.name(), self.options())
+    }
+}
+
+impl Pipeline {
+    pub fn search_source(&self) -> Option<&Endpoint> {
+        self.source().filter(|it| it.is_search())
+    }
+
+    /// Returns the largest number of input documents that the stages can read, if it is bounded.
+    pub fn input_limit(&self) -> Option<u64> {
+        let mut skipped = 0_u64;
+        for stage in &self.stages {
+            match &stage.kind {
+                StageKind::Limit(count) => return Some(skipped.saturating_add(*count)),
+                StageKind::Skip(count) => skipped = skipped.saturating_add(*count),
+                StageKind::Other(other) if matches!(other.rows(), RowMapping::OneToOne) => {}
+                _ => break,
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,285 @@
+//! Parses the definition of a `search` index.
+
+use super::mapping::{Numbers, Representation};
+use super::{
+    Autocomplete, Definition, Field, Mapping, StoredSource, SynonymSource, TextField, conflict,
+    vector_index,
+};
+use crate::options::{INT_MAX, Options, Value, invalid};
+use crate::terms::Kind;
+use quire_analysis::Analyzer;
+use quire_errors::Result;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+const STANDARD_ANALYZER: &str = "lucene.standard";
+const EMBEDDING_MAX: usize = 5;
+/// Bounds the analysers, synonym mappings and type sets of an index, and the `multi` of a field.
+const NAMED_ITEMS_MAX: usize = 64;
+const TYPES: &[&str] = &[
+    "autocomplete",
+    "boolean",
+    "date",
+    "dateFacet",
+    "document",
+    "embeddedDocuments",
+    "geo",
+    "knnVector",
+    "number",
+    "numberFacet",
+    "objectId",
+    "string",
+    "stringFacet",
+    "token",
+    "uuid",
+    "vector",
+];
+
+struct Parser<'a> {
+    analyzers: HashMap<&'a str, Arc<Analyzer>>,
+    type_sets: HashMap<&'a str, Arc<Field>>,
+    /// The index's default analysers, for indexing and for queries.
+    defaults: (&'a str, &'a str),
+    embedding: usize,
+    has_scopes: bool,
+}
+
+pub(super) fn parse(options: &mut Options<'_>, definition: &mut Definition) -> Result<()> {
+    let mappings = options.get("mappings").ok_or_else(|| {
+        invalid("Attribute mappings missing. A vector index requires type \"vectorSearch\"")
+    })?;
+    let defaults = analyzer_names(options, (STANDARD_ANALYZER, STANDARD_ANALYZER))?;
+    let mut parser = Parser {
+        analyzers: HashMap::new(),
+        type_sets: HashMap::new(),
+        defaults,
+        embedding: 0,
+        has_scopes: false,
+    };
+    for (name, value) in named_items(options, "analyzers")? {
+        parser.analyzers.insert(name, Analyzer::custom(value.document()?)?.into());
+    }
+    parser.text_field(defaults)?;
+    for (name, value) in named_items(options, "typeSets")? {
+        let mut field = Field::default();
+        value.options(|it| {
+            parser.field(it.required("name").and(it.required("types"))?, &mut field, 0)
+        })?;
+        value.ensure(
+            field.document.is_none() && field.embedded.is_none() && field.vector.is_none(),
+            "cannot contain document or vector types",
+        )?;
+        parser.type_sets.insert(name, field.into());
+    }
+    for (_, value) in named_items(options, "synonyms")? {
+        definition.synonyms.push(value.options(|it| parser.synonym_source(it))?);
+    }
+    mappings.options(|it| parser.mapping(it, &mut definition.mapping, 0))?;
+    definition.has_scopes = parser.has_scopes;
+    Ok(())
+}
+
+fn named_items<'a>(
+    options: &mut Options<'a>,
+    list: &'static str,
+) -> Result<Vec<(&'a str, Value<'a>)>> {
+    let mut items = Vec::new();
+    for item in options.optional(list, Value::array)?.into_iter().flatten() {
+        item.ensure(
+            items.len() < NAMED_ITEMS_MAX,
+            format_args!("cannot have more than {NAMED_ITEMS_MAX} elements"),
+        )?;
+        let name = item.lenient()?.required("name")?.nonempty_string()?;
+        if items.iter().any(|(known, _)| *known == name) {
+            return Err(conflict(format!("\"{list}\" has two elements named \"{name}\"")));
+        }
+        items.push((name, item));
+    }
+    Ok(items)
+}
+
+fn analyzer_names<'a>(
+    options: &mut Options<'a>,
+    defaults: (&'a str, &'a str),
+) -> Result<(&'a str, &'a str)> {
+    let analyzer = options.optional("analyzer", Value::string)?;
+    Ok((
+        analyzer.unwrap_or(defaults.0),
+        options.optional("searchAnalyzer", Value::string)?.or(analyzer).unwrap_or(defaults.1),
+    ))
+}
+
+fn is_boolean(options: &mut Options<'_>) -> Result<bool> {
+    let similarity = options.optional("similarity", |it| {
+        it.options(|it| it.required("type")?.choice(&["bm25", "boolean"]))
+    })?;
+    Ok(similarity == Some("boolean"))
+}
+
+impl<'a> Parser<'a> {
+    fn analyzer(&mut self, name: &'a str) -> Result<Arc<Analyzer>> {
+        if let Some(known) = self.analyzers.get(name) {
+            return Ok(known.clone());
+        }
+        Ok(self.analyzers.entry(name).or_insert(Analyzer::builtin(name)?.into()).clone())
+    }
+
+    fn synonym_source(&mut self, options: &mut Options<'a>) -> Result<SynonymSource> {
+        Ok(SynonymSource {
+            name: options.required("name")?.string()?.to_owned(),
+            collection: options
+                .required("source")?
+                .options(|it| it.required("collection")?.nonempty_string())?
+                .to_owned(),
+            analyzer: self.analyzer(options.required("analyzer")?.string()?)?,
+            cache: Default::default(),
+        })
+    }
+
+    fn mapping(
+        &mut self,
+        options: &mut Options<'a>,
+        mapping: &mut Mapping,
+        depth: usize,
+    ) -> Result<()> {
+        mapping.dynamic = options.optional("dynamic", |it| self.dynamic(it))?.flatten();
+        for value in options.optional("fields", Value::fields)?.into_iter().flatten() {
+            self.field(
+                value,
+                mapping.declare(value.name, depth)?,
+                depth + value.name.split('.').count(),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn dynamic(&mut self, value: Value<'a>) -> Result<Option<Arc<Field>>> {
+        if value.raw.as_document().is_some() {
+            let name = value.options(|it| it.required("typeSet")?.string())?;
+            return self
+                .type_sets
+                .get(name)
+                .cloned()
+                .map(Some)
+                .ok_or_else(|| conflict(format!("type set \"{name}\" is not defined")));
+        }
+        let scalars = vec![Kind::Number, Kind::Uuid, Kind::ObjectId, Kind::Boolean, Kind::Date];
+        let field =
+            Field { scalars, text: Some(self.text_field(self.defaults)?), ..Field::default() };
+        Ok(value.boolean()?.then(|| field.into()))
+    }
+
+    fn field(&mut self, value: Value<'a>, field: &mut Field, depth: usize) -> Result<()> {
+        let types = value.list(|it| it.options(|it| self.field_type(it, field, depth)))?;
+        let duplicate = quire_bson::first_duplicate(types.iter().copied());
+        duplicate.map_or(Ok(()), |it| {
+            Err(value.error(format_args!("has two definitions of type \"{it}\"")))
+        })
+    }
+
+    fn field_type(
+        &mut self,
+        options: &mut Options<'a>,
+        field: &mut Field,
+        depth: usize,
+    ) -> Result<&'static str> {
+        let name = options.required("type")?.choice(TYPES)?;
+        match name {
+            "boolean" => field.scalars.push(Kind::Boolean),
+            "date" | "dateFacet" => field.scalars.push(Kind::Date),
+            "objectId" => field.scalars.push(Kind::ObjectId),
+            "uuid" => field.scalars.push(Kind::Uuid),
+            "stringFacet" => field.scalars.push(Kind::Token),
+            "token" => {
+                field.scalars.push(Kind::Token);
+                field.lowercases_tokens =
+                    options.choice("normalizer", &["none", "lowercase"])? == "lowercase";
+            }
+            "number" | "numberFacet" => {
+                let numbers = numbers(options)?;
+                if name == "number" || !field.has(Kind::Number) {
+                    field.numbers = numbers;
+                }
+                field.scalars.push(Kind::Number);
+            }
+            "string" => {
+                field.text = Some(self.string(options)?);
+                for value in options.optional("multi", Value::fields)?.into_iter().flatten() {
+                    value.ensure(
+                        field.multi.len() < NAMED_ITEMS_MAX,
+                        format_args!("exceeds the limit of {NAMED_ITEMS_MAX} analyzers"),
+                    )?;
+                    field.multi.insert(value.name.to_owned(), value.options(|it| self.string(it))?);
+                }
+            }
+            "autocomplete" => {
+                let analyzer =
+                    options.optional("analyzer", Value::string)?.unwrap_or(STANDARD_ANALYZER);
+                let text = TextField {
+                    is_boolean: is_boolean(options)?,
+                    ..self.text_field((analyzer, analyzer))?
+                };
+                field.autocomplete = Some(Autocomplete::parse(options, text)?);
+            }
+            "geo" => {
+                (field.has_points, field.has_shapes) = (true, options.flag("indexShapes", false)?)
+            }
+            "vector" => field.vector = Some(vector_index::column(options, "numDimensions")?),
+            "knnVector" => field.vector = Some(vector_index::column(options, "dimensions")?),
+            "document" => self.mapping(options, field.document.get_or_insert_default(), depth)?,
+            _ => {
+                options.value.ensure(
+                    self.embedding < EMBEDDING_MAX,
+                    format_args!("exceeds {EMBEDDING_MAX} levels of embeddedDocuments"),
+                )?;
+                let embedded = field.embedded.get_or_insert_default();
+                embedded.stored_source =
+                    options.optional("storedSource", StoredSource::parse)?.flatten();
+                self.has_scopes = true;
+                self.embedding += 1;
+                self.mapping(options, &mut embedded.mapping, depth)?;
+                self.embedding -= 1;
+            }
+        }
+        Ok(name)
+    }
+
+    fn text_field(&mut self, names: (&'a str, &'a str)) -> Result<TextField> {
+        Ok(TextField {
+            analyzer: self.analyzer(names.0)?,
+            search_analyzer: self.analyzer(names.1)?,
+            has_frequencies: true,
+            has_positions: true,
+            has_norms: true,
+            is_stored: true,
+            is_boolean: false,
+            ignore_above: None,
+        })
+    }
+
+    fn string(&mut self, options: &mut Options<'a>) -> Result<TextField> {
+        options.required("type")?.choice(&["string"])?;
+        let detail = options.choice("indexOptions", &["offsets", "positions", "freqs", "docs"])?;
+        Ok(TextField {
+            has_frequencies: detail != "docs",
+            has_positions: matches!(detail, "offsets" | "positions"),
+            has_norms: options.choice("norms", &["include", "omit"])? == "include",
+            is_stored: options.flag("store", true)?,
+            is_boolean: is_boolean(options)?,
+            ignore_above: options.optional("ignoreAbove", |it| it.integer(0..=INT_MAX))?,
+            ..self.text_field(analyzer_names(options, self.defaults)?)?
+        })
+    }
+}
+
+fn numbers(options: &mut Options<'_>) -> Result<Numbers> {
+    let is_double = options.choice("representation", &["double", "int64"])? == "double";
+    let (integers, doubles) =
+        (options.flag("indexIntegers", true)?, options.flag("indexDoubles", true)?);
+    options.value.ensure(integers || doubles, "requires indexIntegers or indexDoubles")?;
+    Ok(Numbers {
+        representation: if is_double { Representation::Double } else { Representation::Int64 },
+        skips_integers: !integers,
+        skips_doubles: !doubles,
+    })
+}

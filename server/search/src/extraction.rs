@@ -1,0 +1,208 @@
+//! Extracts a document's terms and vectors according to an index definition.
+
+mod values;
+
+pub(crate) use values::{
+    as_point, as_vector, column_name, flatten, is_geometry, vector_at, vector_mismatch,
+    visit_values,
+};
+
+use crate::definition::{Autocomplete, Definition, Field, Mapping, TextField};
+use crate::terms::{self, Kind, MULTI_SEPARATOR};
+use quire_bson::{RawDoc, RawValue};
+use quire_segments::{Entry, TERM_BYTES_MAX};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+/// Analysed text has its own budget, so that a huge text does not displace filter values.
+const TEXT_BYTES_MAX: usize = 48 << 20;
+const VALUE_BYTES_MAX: usize = 16 << 20;
+const TERM_OVERHEAD_BYTES: usize = 40;
+const PATH_BYTES_MAX: usize = 4096;
+/// Separates the elements of an array, so that phrases do not span them.
+const POSITION_GAP: u32 = 100;
+const POSITION_MAX: u32 = 1 << 30;
+
+/// Returns the embedded documents in post-order, and then the row.
+pub(crate) fn extract(definition: &Definition, doc: RawDoc<'_>) -> Vec<Entry> {
+    let mut extractor = Extractor {
+        entries: Vec::new(),
+        draft: Draft::default(),
+        text_budget: Budget(TEXT_BYTES_MAX),
+        value_budget: Budget(VALUE_BYTES_MAX),
+    };
+    extractor.entry(&definition.mapping, "", doc);
+    extractor.entries
+}
+
+pub(crate) fn child_path(parent: &str, name: &str) -> Option<String> {
+    (parent.len() + name.len() < PATH_BYTES_MAX)
+        .then(|| if parent.is_empty() { name.to_owned() } else { [parent, ".", name].concat() })
+}
+
+struct Budget(usize);
+
+impl Budget {
+    fn spend(&mut self, bytes: usize) -> bool {
+        self.0 = self.0.saturating_sub(bytes + TERM_OVERHEAD_BYTES);
+        self.0 > 0
+    }
+}
+
+#[derive(Default)]
+struct Draft {
+    scope: String,
+    entry: Entry,
+    /// By the prefix of the analysed field.
+    lengths: BTreeMap<String, Length>,
+    vector_paths: BTreeSet<String>,
+}
+
+#[derive(Default)]
+struct Length {
+    last_position: Option<u32>,
+    positions: u32,
+    tokens: u32,
+}
+
+struct Extractor {
+    entries: Vec<Entry>,
+    draft: Draft,
+    text_budget: Budget,
+    value_budget: Budget,
+}
+
+impl Extractor {
+    fn entry(&mut self, mapping: &Mapping, scope: &str, doc: RawDoc<'_>) {
+        if !self.value_budget.spend(scope.len() + size_of::<Entry>()) {
+            return;
+        }
+        let parent = std::mem::replace(
+            &mut self.draft,
+            Draft { scope: scope.to_owned(), ..Draft::default() },
+        );
+        self.document(&mapping.fields, mapping.dynamic.as_deref(), scope, doc);
+        let Draft { mut entry, lengths, .. } = std::mem::replace(&mut self.draft, parent);
+        for (prefix, length) in lengths.iter().filter(|it| it.1.tokens > 0) {
+            entry.terms.push((
+                Kind::Length.term(prefix, &terms::length(length.positions, length.tokens)),
+                0,
+            ));
+        }
+        if !scope.is_empty() {
+            entry.terms.push((Kind::Scope.prefix(scope), 0));
+        }
+        self.entries.push(entry);
+    }
+
+    fn document(
+        &mut self,
+        fields: &BTreeMap<String, Field>,
+        dynamic: Option<&Field>,
+        parent: &str,
+        doc: RawDoc<'_>,
+    ) {
+        for element in doc {
+            let listed = fields.get(element.key());
+            let Some(field) = listed.or(dynamic) else { continue };
+            let Some(path) = child_path(parent, element.key()) else { continue };
+            self.term(Kind::Exists, &path, "");
+            if self.vector(field, &path, element.value()).is_some() && !field.has(Kind::Number) {
+                continue;
+            }
+            flatten(element.value(), &mut |value| {
+                self.value(field, &path, value);
+                if let (None, RawValue::Document(inner)) = (listed, value) {
+                    self.document(&BTreeMap::new(), dynamic, &path, inner);
+                }
+            });
+        }
+    }
+
+    fn vector(&mut self, field: &Field, path: &str, value: RawValue<'_>) -> Option<()> {
+        let options = field.vector?;
+        let vector = values::indexable_vector(value, options)?;
+        if self.draft.vector_paths.insert(path.to_owned())
+            && (self.draft.scope.is_empty() || self.value_budget.spend(path.len()))
+        {
+            self.draft.entry.vectors.push((
+                column_name(&self.draft.scope, path, &vector),
+                options,
+                vector,
+            ));
+        }
+        Some(())
+    }
+
+    fn value(&mut self, field: &Field, path: &str, value: RawValue<'_>) {
+        if let Some((kind, text)) = field.encode_stored(value) {
+            self.term(kind, path, &text);
+        }
+        match value {
+            RawValue::String(text) => {
+                field.text.iter().for_each(|it| self.text(it, path, text));
+                field.multi.iter().for_each(|(name, it)| {
+                    self.text(it, &format!("{path}{MULTI_SEPARATOR}{name}"), text)
+                });
+                field.autocomplete.iter().for_each(|it| self.grams(it, path, text));
+            }
+            RawValue::Document(doc) => {
+                match field.has_points.then(|| as_point(doc)).flatten() {
+                    Some(point) => self.term(Kind::Point, path, &terms::point(point)),
+                    None if field.has_shapes => self.term(Kind::Shape, path, ""),
+                    None => {}
+                }
+                field
+                    .document
+                    .iter()
+                    .for_each(|it| self.document(&it.fields, it.dynamic.as_deref(), path, doc));
+                field.embedded.iter().for_each(|it| self.entry(&it.mapping, path, doc));
+            }
+            _ => {}
+        }
+    }
+
+    fn term(&mut self, kind: Kind, path: &str, value: &str) {
+        if self.value_budget.spend(path.len() + value.len()) {
+            self.draft.entry.terms.push((kind.term(path, value), 0));
+        }
+    }
+
+    fn text(&mut self, field: &TextField, path: &str, text: &str) {
+        if field.ignore_above.is_none_or(|limit| text.encode_utf16().nth(limit as usize).is_none())
+            && let Some(mut add) = self.token_writer(Kind::Text.prefix(path))
+        {
+            let _ =
+                field.analyzer.tokens(text).iter().try_for_each(|it| add(&it.text, it.position));
+        }
+    }
+
+    fn grams(&mut self, field: &Autocomplete, path: &str, text: &str) {
+        if let Some(mut add) = self.token_writer(Kind::Grams.prefix(path)) {
+            let _ = field.grams(text, |gram, position, _| add(gram, position));
+        }
+    }
+
+    /// Returns a function that adds the tokens of one value, until the budget is exhausted.
+    fn token_writer(&mut self, prefix: String) -> Option<impl FnMut(&str, u32) -> ControlFlow<()>> {
+        let (budget, terms) = (&mut self.text_budget, &mut self.draft.entry.terms);
+        if !budget.spend(prefix.len()) {
+            return None;
+        }
+        let length = self.draft.lengths.entry(prefix.clone()).or_default();
+        let base = length.last_position.map_or(0, |it| it + POSITION_GAP + 1);
+        Some(move |text: &str, position: u32| {
+            let (position, bytes) = (base.saturating_add(position), prefix.len() + text.len());
+            if position > POSITION_MAX || !budget.spend(bytes) {
+                return ControlFlow::Break(());
+            }
+            if bytes <= TERM_BYTES_MAX {
+                length.positions +=
+                    u32::from(length.last_position.replace(position) != Some(position));
+                length.tokens += 1;
+                terms.push(([&prefix, text].concat(), position));
+            }
+            ControlFlow::Continue(())
+        })
+    }
+}

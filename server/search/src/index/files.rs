@@ -1,0 +1,72 @@
+//! The segment files of an index. They are a cache: any of them may be missing, outdated or redundant.
+
+use super::storage_error;
+use quire_bson::ObjectId;
+use quire_errors::Result;
+use quire_segments::Segment;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Smaller segments stay in memory, and their rows are indexed again after a restart.
+pub(super) const SMALL_BYTES: usize = 256 << 10;
+
+const EXTENSION: &str = "segment";
+
+/// Without a directory, all segments stay in memory.
+pub(super) struct SegmentFiles(Option<PathBuf>);
+
+impl SegmentFiles {
+    pub(super) fn new(directory: Option<PathBuf>) -> SegmentFiles {
+        SegmentFiles(directory)
+    }
+
+    /// Returns the intact segments, largest first, and the number of damaged files that it removed.
+    pub(super) fn load(&self) -> Result<(Vec<Arc<Segment>>, usize)> {
+        let (mut segments, mut damaged) = (Vec::new(), 0);
+        let Some(directory) = self.0.as_ref().filter(|it| it.exists()) else {
+            return Ok((segments, 0));
+        };
+        for entry in fs::read_dir(directory).map_err(storage_error)? {
+            let path = entry.map_err(storage_error)?.path();
+            if path.extension().is_some_and(|it| it == EXTENSION) {
+                match Segment::open(&path) {
+                    Ok(segment) => {
+                        segments.push(Arc::new(segment));
+                        continue;
+                    }
+                    Err(error) => {
+                        tracing::warn!(target: "INDEX", id = 7_500_002, file = %path.display(), error = %error, "A search index file is damaged; rebuilding it")
+                    }
+                }
+                damaged += 1;
+            }
+            fs::remove_file(path).map_err(storage_error)?;
+        }
+        segments.sort_by_key(|it| std::cmp::Reverse(it.bytes()));
+        Ok((segments, damaged))
+    }
+
+    pub(super) fn store(&self, bytes: Vec<u8>) -> Result<Arc<Segment>> {
+        let Some(directory) = self.0.as_ref().filter(|_| bytes.len() >= SMALL_BYTES) else {
+            return Segment::in_memory(bytes).map(Arc::new);
+        };
+        let temporary = directory.join(ObjectId::new().to_hex());
+        let path = temporary.with_extension(EXTENSION);
+        let write = || {
+            fs::create_dir_all(directory)?;
+            let mut file = File::create(&temporary)?;
+            file.write_all(&bytes)?;
+            file.sync_data()?;
+            fs::rename(&temporary, &path)
+        };
+        write().inspect_err(|_| _ = fs::remove_file(&temporary)).map_err(storage_error)?;
+        Segment::open(&path).map(Arc::new)
+    }
+}
+
+/// Running queries keep their mapping. A file that stays behind is removed after the next restart.
+pub(super) fn remove(segment: &Segment) {
+    let _ = segment.path().map(fs::remove_file);
+}

@@ -1,0 +1,18 @@
+//! Full-text and vector search: `$search`, `$searchMeta` and `$vectorSearch`.
+//!
+//! Only definitions are replicated. Each member derives its indexes from its own rows, and a query
+//! first brings its index up to date. See `docs/src/design/0015-search.md`.
+
+mod catalog;
+mod definition;
+mod extraction;
+mod index;
+mod options;
+mod query;
+mod service;
+mod terms;
+
+pub use catalog::StoredIndex;
+pub use definition::{Definition, IndexType};
+pub use query::{Demand, Results, SearchQuery};
+pub use service::{CollectionRows, SearchService};

@@ -1,0 +1,121 @@
+//! The results of a stage: ranked hits whose rows are read on demand.
+
+use super::evaluator::Trace;
+use super::highlight::Highlighter;
+use super::hits::Hit;
+use super::order::Ranking;
+use super::{IndexSnapshot, Rows, scope};
+use crate::definition::StoredSource;
+use quire_bson::{DocBuf, DocBuilder, RawDoc, doc};
+use quire_errors::Result;
+use quire_query::interruption::checkpoint;
+
+pub struct Results {
+    pub(super) metadata: DocBuf,
+    pub(super) output: Output,
+    pub(super) bytes: usize,
+}
+
+pub(super) enum Output {
+    Nothing,
+    Metadata,
+    Matches(Box<Matches>),
+    Neighbors(IndexSnapshot, std::vec::IntoIter<Hit>),
+}
+
+pub(super) struct Matches {
+    pub index: IndexSnapshot,
+    pub ranking: Ranking,
+    pub scope: String,
+    pub projection: Option<StoredSource>,
+    pub highlighter: Option<Highlighter>,
+    /// By segment. Empty without `scoreDetails`.
+    pub traces: Vec<Vec<Trace>>,
+    pub has_tokens: bool,
+}
+
+impl Results {
+    pub(super) fn without_index(returns_metadata: bool) -> Results {
+        let output = if returns_metadata { Output::Metadata } else { Output::Nothing };
+        Results { metadata: DocBuf::from(&doc! {"count": {"total": 0_i64}}), output, bytes: 0 }
+    }
+
+    /// Returns `$$SEARCH_META`.
+    pub fn metadata(&self) -> DocBuf {
+        self.metadata.clone()
+    }
+
+    /// Returns the next document and its `$meta` fields.
+    pub fn next(&mut self, rows: &dyn Rows) -> Result<Option<(DocBuf, DocBuf)>> {
+        match &mut self.output {
+            Output::Nothing => Ok(None),
+            Output::Metadata => {
+                self.output = Output::Nothing;
+                Ok(Some((self.metadata(), DocBuf::new())))
+            }
+            Output::Matches(matches) => {
+                let hits = std::iter::from_fn(|| matches.ranking.pop());
+                let Some((hit, doc)) = next_row(hits, &matches.index, &matches.scope, rows)? else {
+                    return Ok(None);
+                };
+                let meta = matches.meta(hit, doc.as_raw())?;
+                Ok(Some((
+                    matches.projection.as_ref().map(|it| it.project(doc.as_raw())).unwrap_or(doc),
+                    meta,
+                )))
+            }
+            Output::Neighbors(index, hits) => Ok(next_row(hits, index, "", rows)?
+                .map(|(hit, doc)| (doc, scores(hit, "vectorSearchScore").finish()))),
+        }
+    }
+
+    /// Returns the memory held, apart from the segments.
+    pub fn bytes(&self) -> usize {
+        self.bytes + self.metadata.as_bytes().len()
+    }
+}
+
+fn next_row(
+    hits: impl Iterator<Item = Hit>,
+    index: &IndexSnapshot,
+    scope: &str,
+    rows: &dyn Rows,
+) -> Result<Option<(Hit, DocBuf)>> {
+    for hit in hits {
+        checkpoint()?;
+        if let Some(doc) =
+            scope::fetch(&index.segments[hit.segment as usize].segment, scope, hit.doc, rows)?
+        {
+            return Ok(Some((hit, doc)));
+        }
+    }
+    Ok(None)
+}
+
+fn scores(hit: Hit, name: &str) -> DocBuilder {
+    let mut meta = DocBuilder::new();
+    meta.append_f64("score", hit.score.into()).append_f64(name, hit.score.into());
+    meta
+}
+
+impl Matches {
+    fn meta(&self, hit: Hit, doc: RawDoc<'_>) -> Result<DocBuf> {
+        let mut meta = scores(hit, "searchScore");
+        if self.has_tokens {
+            meta.append_str("searchSequenceToken", &self.ranking.order.token(&hit));
+        }
+        if let Some(highlighter) = &self.highlighter {
+            highlighter.write(&self.index.definition, &self.scope, doc, &mut meta)?;
+        }
+        if let Some(traces) = self.traces.get(hit.segment as usize) {
+            for name in ["searchScoreDetails", "scoreDetails"] {
+                meta.append_with(name, |out| {
+                    out.append_f64("value", hit.score.into())
+                        .append_str("description", "result of:");
+                    Trace::write_details(traces, hit.doc, out);
+                });
+            }
+        }
+        Ok(meta.finish())
+    }
+}

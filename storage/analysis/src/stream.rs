@@ -1,0 +1,104 @@
+//! The tokens that pass between the stages of an analyser, and the limits on each stage's output.
+
+use std::ops::Range;
+
+/// Lucene's maximum term length. Longer tokens are dropped.
+pub(crate) const TERM_BYTES_MAX: usize = 32_766;
+const TOKENS_MAX: usize = 1_000_000;
+const BYTES_MAX: usize = 16 << 20;
+const TOKENS_PER_INPUT_BYTE: usize = 128;
+const BYTES_PER_INPUT_BYTE: usize = 2048;
+
+#[derive(Clone)]
+pub(crate) struct Term {
+    pub text: String,
+    pub position: u32,
+    /// Bytes of the tokenizer's input.
+    pub offsets: Range<usize>,
+    /// Exempts the term from stemming.
+    pub keyword: bool,
+}
+
+impl Term {
+    pub fn with_text(&self, text: impl Into<String>) -> Term {
+        Term { text: text.into(), offsets: self.offsets.clone(), ..*self }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    pub tokens: usize,
+    pub bytes: usize,
+}
+
+impl Limits {
+    /// The limits are proportional to a short text, because a document can hold many of them.
+    pub fn for_text(text: &str) -> Limits {
+        let length = text.len().max(1);
+        Limits {
+            tokens: length.saturating_mul(TOKENS_PER_INPUT_BYTE).min(TOKENS_MAX),
+            bytes: length.saturating_mul(BYTES_PER_INPUT_BYTE).min(BYTES_MAX),
+        }
+    }
+
+    pub fn charge(&mut self, tokens: usize, bytes: usize) -> Flow {
+        self.tokens = self.tokens.checked_sub(tokens).ok_or(LimitReached)?;
+        self.bytes = self.bytes.checked_sub(bytes).ok_or(LimitReached)?;
+        Ok(())
+    }
+}
+
+/// Ends a stage early. The output produced so far is kept.
+pub(crate) struct LimitReached;
+
+pub(crate) type Flow = Result<(), LimitReached>;
+
+/// Collects the output of one stage.
+pub(crate) struct Sink {
+    terms: Vec<Term>,
+    next_position: u32,
+    pub remaining: Limits,
+}
+
+impl Sink {
+    pub fn collect(limits: Limits, stage: impl FnOnce(&mut Sink) -> Flow) -> Vec<Term> {
+        let mut sink = Sink { terms: Vec::new(), next_position: 0, remaining: limits };
+        let (Ok(()) | Err(LimitReached)) = stage(&mut sink);
+        sink.terms
+    }
+
+    pub fn push(&mut self, term: Term) -> Flow {
+        self.remaining.charge(1, term.text.len())?;
+        if term.text.len() <= TERM_BYTES_MAX {
+            self.terms.push(term);
+        }
+        Ok(())
+    }
+
+    /// Appends a term at the next position.
+    pub fn append(&mut self, text: String, offsets: Range<usize>) -> Flow {
+        let position = self.next_position;
+        self.next_position += 1;
+        self.push(Term { text, position, offsets, keyword: false })
+    }
+
+    pub fn append_slice(&mut self, text: &str, range: Range<usize>) -> Flow {
+        self.append(text.get(range.clone()).unwrap_or_default().to_owned(), range)
+    }
+
+    /// Appends a non-empty slice in pieces of `max_length` UTF-16 code units.
+    pub fn append_word(&mut self, text: &str, range: Range<usize>, max_length: usize) -> Flow {
+        let mut start = range.start;
+        if range.len() > max_length {
+            let mut length = 0;
+            for (at, c) in text.get(range.clone()).unwrap_or_default().char_indices() {
+                if length >= max_length {
+                    self.append_slice(text, start..range.start + at)?;
+                    (start, length) = (range.start + at, 0);
+                }
+                length += c.len_utf16();
+            }
+        }
+        if range.is_empty() { Ok(()) } else { self.append_slice(text, start..range.end) }
+    }
+}

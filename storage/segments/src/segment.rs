@@ -1,0 +1,146 @@
+//! An open segment. Documents are numbered from zero.
+
+use crate::archive::{Archive, ROWS, VECTORS_PREFIX};
+use crate::builder::TERMS;
+use crate::damaged;
+use crate::rows::RowTable;
+use parking_lot::Mutex;
+use quire_errors::Result;
+use quire_vectors::Column;
+use std::any::Any;
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tantivy::directory::{MmapDirectory, OwnedBytes};
+use tantivy::{Directory, Index, InvertedIndexReader, SegmentReader};
+
+/// The cache of derived values is emptied when it exceeds this size for each document.
+const CACHE_BYTES_PER_DOCUMENT: usize = 64;
+const CACHE_ENTRY_BYTES: usize = 128;
+
+#[derive(Default)]
+struct Cache {
+    values: HashMap<String, Arc<dyn Any + Send + Sync>>,
+    bytes: usize,
+}
+
+pub struct Segment {
+    pub(crate) stored: tantivy::Segment,
+    pub(crate) inverted: Arc<InvertedIndexReader>,
+    pub(crate) rows: RowTable,
+    pub(crate) vectors: BTreeMap<String, Column>,
+    bytes: OwnedBytes,
+    path: Option<PathBuf>,
+    cache: Mutex<Cache>,
+}
+
+impl Segment {
+    pub fn in_memory(bytes: Vec<u8>) -> Result<Segment> {
+        Segment::new(&OwnedBytes::new(bytes), None)
+    }
+
+    /// Maps a file into memory, and verifies its checksum.
+    pub fn open(path: &Path) -> Result<Segment> {
+        let (directory, name) =
+            path.parent().zip(path.file_name()).ok_or_else(|| damaged("invalid path"))?;
+        let file = MmapDirectory::open(directory)
+            .map_err(damaged)?
+            .open_read(name.as_ref())
+            .map_err(damaged)?;
+        Segment::new(&file.read_bytes().map_err(damaged)?, Some(path.to_owned()))
+    }
+
+    fn new(bytes: &OwnedBytes, path: Option<PathBuf>) -> Result<Segment> {
+        let archive = Archive::open(bytes).ok_or_else(|| damaged("checksum mismatch"))?;
+        let stored = Index::open(archive.clone())
+            .and_then(|it| it.searchable_segments())
+            .map_err(damaged)?
+            .pop();
+        let stored = stored.ok_or_else(|| damaged("no inverted index"))?;
+        let inverted = SegmentReader::open(&stored)
+            .and_then(|it| it.inverted_index(TERMS))
+            .map_err(damaged)?;
+        let rows =
+            archive.0.get(ROWS).and_then(|it| RowTable::open(it.clone(), stored.meta().max_doc()));
+        let mut vectors = BTreeMap::new();
+        for (name, content) in archive.0.iter() {
+            if let Some(name) = name.strip_prefix(VECTORS_PREFIX) {
+                let column = Column::open(bytes::Bytes::from_owner(content.clone()));
+                vectors.insert(
+                    name.to_owned(),
+                    column.ok_or_else(|| damaged("invalid vector column"))?,
+                );
+            }
+        }
+        let rows = rows.ok_or_else(|| damaged("invalid row table"))?;
+        Ok(Segment {
+            stored,
+            inverted,
+            rows,
+            vectors,
+            bytes: bytes.clone(),
+            path,
+            cache: Mutex::default(),
+        })
+    }
+
+    /// Includes embedded and deleted documents.
+    pub fn documents(&self) -> u32 {
+        self.stored.meta().max_doc()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    pub fn verify(&self) -> Result<()> {
+        Archive::open(&self.bytes).map(drop).ok_or_else(|| damaged("checksum mismatch"))
+    }
+
+    pub fn path(&self) -> Option<&Path> {
+        self.path.as_deref()
+    }
+
+    /// Returns an empty key for an embedded document.
+    pub fn row_key(&self, doc: u32) -> &[u8] {
+        self.rows.key(doc)
+    }
+
+    /// Returns the document of a row, and the row's fingerprint when it was indexed.
+    pub fn find_row(&self, key: &[u8]) -> Option<(u32, u64)> {
+        self.rows.find(key).map(|doc| (doc, self.rows.fingerprint(doc)))
+    }
+
+    pub fn vectors(&self, name: &str) -> Option<&Column> {
+        self.vectors.get(name)
+    }
+
+    pub fn needs_graph(&self) -> bool {
+        self.vectors.values().any(Column::needs_graph)
+    }
+
+    /// Caches a value that is derived from the terms, such as the lengths of a field. `derive`
+    /// returns the value and its size in bytes.
+    pub fn cached<T: Any + Send + Sync>(
+        &self,
+        name: &str,
+        derive: impl FnOnce() -> Result<(T, usize)>,
+    ) -> Result<Arc<T>> {
+        let known = self.cache.lock().values.get(name).cloned();
+        if let Some(Ok(value)) = known.map(Arc::downcast) {
+            return Ok(value);
+        }
+        let (value, bytes) = derive()?;
+        let (value, bytes) = (Arc::new(value), bytes + name.len() + CACHE_ENTRY_BYTES);
+        let (mut cache, limit) =
+            (self.cache.lock(), (self.documents() as usize + 256) * CACHE_BYTES_PER_DOCUMENT);
+        if bytes <= limit {
+            if cache.bytes + bytes > limit {
+                *cache = Cache::default();
+            }
+            cache.bytes += bytes;
+            cache.values.insert(name.to_owned(), value.clone());
+        }
+        Ok(value)
+    }
+}

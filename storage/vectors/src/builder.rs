@@ -1,0 +1,68 @@
+//! Builds the column of a new segment.
+
+use crate::center;
+use crate::codec::{Codec, Point};
+use crate::column::header;
+use crate::options::ColumnOptions;
+use crate::progress::Progress;
+use crate::vector::{Kind, Vector};
+
+/// Buffers unquantised vectors, because their encoding depends on their distribution.
+pub struct ColumnBuilder {
+    options: ColumnOptions,
+    vectors: Vec<(u32, Vector)>,
+}
+
+impl ColumnBuilder {
+    pub fn new(options: ColumnOptions) -> Self {
+        Self { options, vectors: Vec::new() }
+    }
+
+    /// Documents must ascend, and values must be finite. A vector is ignored if its length is wrong
+    /// or its kind differs from that of the first.
+    pub fn push(&mut self, doc: u32, vector: &Vector) {
+        if vector.dimensions() == self.options.dimensions
+            && self.kind().is_none_or(|kind| kind == vector.kind())
+        {
+            self.vectors.push((doc, vector.clone()));
+        }
+    }
+
+    /// Returns the memory that the builder holds.
+    pub fn bytes(&self) -> usize {
+        let vector_size = match self.kind() {
+            Some(Kind::Float) => self.options.dimensions * 4,
+            Some(Kind::Int8) => self.options.dimensions,
+            Some(Kind::Bits) => self.options.dimensions / 8,
+            None => 0,
+        };
+        self.vectors.capacity() * size_of::<(u32, Vector)>() + self.vectors.len() * vector_size
+    }
+
+    /// Returns a column without a graph.
+    pub fn finish(self) -> Vec<u8> {
+        let count = self.vectors.len();
+        let mut codec = Codec::new(self.options, self.kind().unwrap_or(Kind::Float), count);
+        if count == 0 {
+            return header(self.options, &codec, 0);
+        }
+        let point = |index: usize| match self.vectors.get(index)? {
+            (_, Vector::Float(values)) => Some(Point::new(values, self.options.similarity)),
+            _ => None,
+        };
+        codec.center =
+            center::choose(&codec, &[], count, point, &mut Progress::new(0, &mut || true))
+                .unwrap_or_default();
+        let mut out = header(self.options, &codec, count);
+        out.reserve_exact(count * (4 + codec.record_size()));
+        out.extend(self.vectors.iter().flat_map(|(doc, _)| doc.to_le_bytes()));
+        for (_, vector) in self.vectors {
+            codec.encode(&vector, &mut out);
+        }
+        out
+    }
+
+    fn kind(&self) -> Option<Kind> {
+        self.vectors.first().map(|(_, vector)| vector.kind())
+    }
+}
