@@ -52,8 +52,9 @@ fn endless_scripts_yield_and_stop_on_disconnect() {
             connection
         })
         .collect();
-    eventually("all scripts to start", || finds(&mut other) == SPINNING);
-    assert_eq!(threads(&fresh.daemon), SPINNING);
+    // An operation is listed before its script thread has started.
+    eventually("all scripts to start", || threads(&fresh.daemon) == SPINNING);
+    assert_eq!(finds(&mut other), SPINNING);
     for n in 10..20 {
         other.ok("db", doc! {"insert": "c", "documents": [{"_id": n}]});
         let found = other.documents("db", doc! {"find": "c", "filter": {"_id": n}});

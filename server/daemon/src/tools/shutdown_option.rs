@@ -43,12 +43,11 @@ pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
     Ok(())
 }
 
-/// Returns whether the process is still running. A zombie counts as exited.
+/// Returns whether the process is still running. A zombie has exited, and released its files, only
+/// when its other threads are gone too.
 fn is_running(pid: Pid) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()));
-    // The command name in parentheses may contain any character; the state follows the last `)`.
-    let state = stat.ok().and_then(|stat| Some(stat.rsplit_once(") ")?.1.starts_with('Z')));
-    state == Some(false)
+    std::fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero()))
+        .is_ok_and(|status| !(status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")))
 }
 
 /// Returns whether a server holds the data directory's lock. Do not poll with this: if the lock is
