@@ -162,7 +162,7 @@ impl ChangeReader {
                 stream::open(source, after).await?,
                 Some(Background::start(stream::tick(source.clone()))),
             ),
-            _ => (oplog::open(source, after).await?, None),
+            _ => (oplog::open(source, after, "majority").await?, None),
         };
         let parser = Parser {
             filter,
@@ -173,6 +173,14 @@ impl ChangeReader {
             commits: Vec::new(),
         };
         Ok(ChangeReader { parser, next: fetch(cursor), transaction_bytes_max, ticker })
+    }
+
+    /// Continues with the entries that a majority has not confirmed. The fsync lock also stops
+    /// MongoDB's majority commit point, which can then stay behind the last write.
+    pub(crate) async fn include_unconfirmed(&mut self, source: &Remote) -> Result<()> {
+        self.next = fetch(oplog::open(source, self.parser.time, "local").await?);
+        self.parser.has_resumed = false;
+        Ok(())
     }
 
     /// Returns the next commits, or none after a short wait, and the source's wall clock time at the

@@ -111,6 +111,9 @@ pub(crate) async fn drain(follower: &mut SourceFollower<'_>) -> Result<Instant> 
     if locks && !is_locked(source).await? {
         source.run("admin", doc! { "fsync": 1, "lock": true }).await?;
     }
+    if locks && let Some(reader) = &mut follower.reader {
+        reader.include_unconfirmed(source).await?;
+    }
     let barrier = async || {
         if locks { latest_entry(source, "local").await } else { source.write_note().await }
     };

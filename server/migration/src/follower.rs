@@ -54,7 +54,7 @@ pub(crate) struct SourceFollower<'a> {
     pub(crate) state: &'a MigrationState,
     pub(crate) progress: MigrationProgress,
     /// `None` for a standalone.
-    reader: Option<ChangeReader>,
+    pub(crate) reader: Option<ChangeReader>,
     batch: NetChanges,
     in_flight: VecDeque<Sequenced>,
     window: Option<ChangeWindow>,

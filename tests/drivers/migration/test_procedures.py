@@ -12,7 +12,7 @@ import pytest
 from certificates import Certificates
 from deployments import MONGODB_PASSWORD, TESTS, Deployment, eventually, mongodb, quired
 from migration import Migration
-from pymongo import MongoClient
+from pymongo import MongoClient, WriteConcern
 from pymongo.errors import OperationFailure, PyMongoError
 from workloads import APP_ROLES, fill, populate, random_write, running
 
@@ -152,14 +152,16 @@ def test_failed_cutover_unblocks_the_source(migration: Migration, source: Deploy
     migration.assert_equal()
 
 
-def test_lock_stops_users_who_bypass_the_write_block(migration: Migration, source: Deployment) -> None:
+@pytest.mark.parametrize("w", [1, "majority"])
+def test_lock_stops_users_who_bypass_the_write_block(migration: Migration, source: Deployment, w: int | str) -> None:
+    orders = source.client.shop.get_collection("orders", write_concern=WriteConcern(w))
     migration.start()
     acknowledged = []
 
     def write() -> None:
         with pytest.raises(PyMongoError):
             while True:
-                acknowledged.append(source.client.shop.orders.insert_one({}).inserted_id)
+                acknowledged.append(orders.insert_one({}).inserted_id)
 
     writer = threading.Thread(target=write, daemon=True)
     writer.start()
