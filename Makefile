@@ -121,7 +121,7 @@ fmt: ## Format the code
 # ---- The long run
 
 test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
-	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration sim chaos fuzz \
+	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search sim chaos fuzz \
 		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -137,11 +137,8 @@ fresh-differential:
 fresh-security:
 	seed=$$RANDOM; echo "SECURITY_SEED=$$seed"; SECURITY_SEED=$$seed tests/drivers/run security
 
-long-scaling:
-	QUIRE_LONG=1 tests/drivers/run scaling
-
-long-migration:
-	QUIRE_LONG=1 tests/drivers/run migration
+long-%:
+	QUIRE_LONG=1 tests/drivers/run $*
 
 long-backup: build
 	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \

@@ -11,7 +11,7 @@ use quire_request::command::PrivilegeAction::{
 use quire_request::command::{Authorization, DataUse, Resource};
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
-use quire_search::{Definition, IndexType, StoredIndex};
+use quire_search::{IndexType, SearchDefinition, StoredIndex};
 use std::time::{Duration, Instant};
 
 const fn command(
@@ -62,7 +62,7 @@ const NAME_BYTES_MAX: usize = 255;
 /// The limit for all definitions of a collection, which must fit into a listing several times.
 const DEFINITIONS_BYTES_MAX: usize = 2 << 20;
 
-/// A command waits for the build on a collection up to this size, and otherwise for `BUILD_WAIT`.
+/// Up to this size a command waits `SMALL_BUILD_WAIT` for the build, otherwise `BUILD_WAIT`.
 const SMALL_COLLECTION_BYTES: u64 = 4 << 20;
 const BUILD_WAIT: Duration = Duration::from_secs(1);
 const SMALL_BUILD_WAIT: Duration = Duration::from_secs(30);
@@ -135,10 +135,11 @@ impl<'a> Selector<'a> {
     }
 }
 
-/// Validates a definition and returns its stored form. Search results reveal its synonyms.
+/// Validates a definition and returns its stored form. Requires `find` on its synonym collections,
+/// because results reveal their content.
 fn normalize(context: &Context<'_>, kind: IndexType, definition: RawDoc<'_>) -> Result<DocBuf> {
     check_size(definition.as_bytes().len())?;
-    let definition = Definition::parse(kind, definition)?;
+    let definition = SearchDefinition::parse(kind, definition)?;
     for source in definition.synonym_collections() {
         context.require_on(&namespace(context.database(), source)?, &[Find])?;
     }
@@ -317,15 +318,26 @@ async fn edit(
     let namespace = context.namespace()?;
     let sequencer = context.catalog_writer(&namespace, &[action])?;
     let changing = sequencer.change_catalog(|catalog| {
-        let collection = catalog.find(&namespace).filter(|it| !it.is_view()).ok_or_else(|| not_found(&namespace))?;
-        if collection.time_series().is_some() || namespace.is_system() || namespace.database() == "local" {
-            let message = "search indexes are not supported on time series, system collections or the local database";
+        let collection = catalog
+            .find(&namespace)
+            .filter(|it| !it.is_view())
+            .ok_or_else(|| not_found(&namespace))?;
+        let is_internal = namespace.is_system() || namespace.database() == "local";
+        if action == CreateSearchIndexes && (is_internal || collection.time_series().is_some()) {
+            let message = "search indexes are not supported on time series, system collections \
+                           or the local database";
             return Err(CommandError::new(Code::CommandNotSupported, message));
         }
         let indexes = plan(collection)?;
         check_size(indexes.as_bytes().len())?;
         let is_changed = indexes != collection.search_indexes;
-        Ok((is_changed.then_some(Effect::SetSearchIndexes { id: collection.id, indexes }).into_iter().collect(), ()))
+        Ok((
+            is_changed
+                .then_some(Effect::SetSearchIndexes { id: collection.id, indexes })
+                .into_iter()
+                .collect(),
+            (),
+        ))
     });
     changing.await
 }
@@ -335,7 +347,7 @@ async fn wait_for_build(context: &Context<'_>) -> Result<()> {
     while let Some(collection) = context.newest_catalog().find(&namespace) {
         let counts = context.group().documents.live().counts(collection.id);
         let is_small = counts.is_ok_and(|it| it.bytes <= SMALL_COLLECTION_BYTES);
-        if context.server.search().is_built(collection)?
+        if context.server.search().is_settled(collection)?
             || started.elapsed() > if is_small { SMALL_BUILD_WAIT } else { BUILD_WAIT }
         {
             break;

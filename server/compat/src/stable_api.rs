@@ -2,11 +2,10 @@
 //!
 //! Each command and each aggregation stage declares the API versions that include it.
 
-use crate::emulated_version::EmulatedVersion;
 use crate::parameters::Parameters;
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
-use quire_query::{Vocabulary, pipeline};
+use quire_query::pipeline;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +96,7 @@ impl fmt::Display for ApiParameters {
 }
 
 /// A check that rejects nested parts of a command that are not in the Stable API.
-type NestedApiCheck = fn(Vocabulary, RawDoc<'_>) -> Result<()>;
+type NestedApiCheck = fn(RawDoc<'_>) -> Result<()>;
 
 /// A command's membership in Stable API versions.
 #[derive(Clone, Copy)]
@@ -113,7 +112,7 @@ impl Api {
     /// Marks a command that is in no Stable API version, and so is allowed only without
     /// `apiStrict`.
     pub const NONE: Api =
-        Api { versions: &[], deprecated_in: &[], unstable: &[], nested_check: |_, _| Ok(()) };
+        Api { versions: &[], deprecated_in: &[], unstable: &[], nested_check: |_| Ok(()) };
 
     pub const V1: Api = Api { versions: &[ApiVersion::One], ..Api::NONE };
 
@@ -136,24 +135,18 @@ impl Api {
     }
 
     /// Rejects fields of a command that are not in the Stable API.
-    pub fn check_fields(
-        &self,
-        vocabulary: Vocabulary,
-        command: &str,
-        body: RawDoc<'_>,
-    ) -> Result<()> {
+    pub fn check_fields(&self, command: &str, body: RawDoc<'_>) -> Result<()> {
         for element in body.iter().skip(1) {
             if self.unstable.contains(&element.key()) {
                 return Err(not_stable(&format!("{command}.{}", element.key())));
             }
         }
-        (self.nested_check)(vocabulary, body)
+        (self.nested_check)(body)
     }
 }
 
 /// Checks a command against the request's Stable API parameters.
 pub fn check(
-    emulated_version: EmulatedVersion,
     parameters: &Parameters,
     name: &str,
     api: &Api,
@@ -174,7 +167,7 @@ pub fn check(
                 ),
             ));
         }
-        api.check_fields(emulated_version.vocabulary(), name, body)?;
+        api.check_fields(name, body)?;
     }
     let deprecated = api.deprecated_in.contains(&version);
     if deprecated && declared.deprecation_errors == Some(true) {
@@ -216,20 +209,20 @@ fn check_version(parameters: &Parameters, version: ApiVersion) -> Result<()> {
 }
 
 /// Rejects pipeline stages that are not in the Stable API, including those in sub-pipelines.
-pub fn check_pipeline(vocabulary: Vocabulary, stages: RawDoc<'_>) -> Result<()> {
+pub fn check_pipeline(stages: RawDoc<'_>) -> Result<()> {
     let stages = stages.iter().filter_map(|stage| stage.value().as_document());
     for stage in stages.filter_map(|stage| stage.nth(0)) {
         let name = stage.key();
         if name == "$collStats" {
             check_collection_statistics(stage.value())?;
-        } else if !pipeline::is_in_stable_api(vocabulary, name) {
+        } else if !pipeline::is_in_stable_api(name) {
             return Err(CommandError::new(
                 Code::APIStrictError,
                 format!("{name} is not allowed with 'apiStrict: true' in API Version 1"),
             ));
         }
         let mut inner = pipeline::sub_pipelines(stage);
-        inner.try_for_each(|stages| check_pipeline(vocabulary, stages))?;
+        inner.try_for_each(check_pipeline)?;
     }
     Ok(())
 }
@@ -248,7 +241,7 @@ fn check_collection_statistics(options: RawValue<'_>) -> Result<()> {
 
 /// Rejects writes to `system.js` under `apiStrict`, since stored JavaScript is not in the Stable
 /// API.
-pub fn check_written(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
+pub fn check_written(body: RawDoc<'_>) -> Result<()> {
     let target = body.nth(0).filter(|target| target.value().as_str() == Some("system.js"));
     let Some(target) = target else { return Ok(()) };
     let message = format!(
@@ -269,13 +262,12 @@ pub fn not_stable(path: &str) -> CommandError {
 mod tests {
     use super::check_pipeline;
     use quire_bson::{DocBuf, doc};
-    use quire_query::Vocabulary;
 
     #[test]
     fn only_coll_stats_count_is_stable() {
         for (options, stable) in [(doc! {"count": {}}, true), (doc! {"storageStats": {}}, false)] {
             let stages = DocBuf::from(&doc! {"0": {"$collStats": options}});
-            let checked = check_pipeline(Vocabulary::default(), stages.as_raw());
+            let checked = check_pipeline(stages.as_raw());
             assert_eq!(checked.is_ok(), stable);
         }
     }

@@ -212,14 +212,7 @@ fn admit(
     authorize(server.security(), operation, request)?;
     let (database, body) = (request.database(), request.body());
     emulated_version::arguments::check(server.info().emulated_version, command.name, request)?;
-    stable_api::check(
-        server.info().emulated_version,
-        server.parameters(),
-        command.name,
-        &command.api,
-        &generic.api,
-        body,
-    )?;
+    stable_api::check(server.parameters(), command.name, &command.api, &generic.api, body)?;
     let now = operation.started_millis;
     server.counters().api_usage.note(&operation.client, &generic.api, now);
     member_state::check((server, &operation.client), command, generic, database, body)?;

@@ -66,6 +66,7 @@ pub use replacement::{
 pub use rules::DocumentRules;
 pub use scan::{
     EntryUse, Hit, OwnedHit, Scan, ScanAccess, SeriesScan, SkippedPrefix, SortedPart, VisitHit,
+    find_again,
 };
 pub use sequencer::{
     BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, RetryableWriteRecord,

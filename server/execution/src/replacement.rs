@@ -70,7 +70,7 @@ impl Drop for TemporaryCollection<'_> {
 #[derive(Debug, PartialEq, Eq)]
 struct TargetDefinition {
     options: DocBuf,
-    /// Index specifications, starting with the `_id` index.
+    /// Index specifications, starting with the `_id` index, and then the search indexes.
     indexes: Vec<DocBuf>,
 }
 
@@ -79,7 +79,8 @@ impl TargetDefinition {
         let Some(collection) = collection else {
             return TargetDefinition { options: DocBuf::new(), indexes: Vec::new() };
         };
-        let indexes = collection.indexes.iter().map(|index| index.spec.document.clone()).collect();
+        let specs = collection.indexes.iter().map(|index| index.spec.document.clone());
+        let indexes = specs.chain([collection.search_indexes.clone()]).collect();
         TargetDefinition { options: collection.options.clone(), indexes }
     }
 }

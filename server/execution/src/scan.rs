@@ -29,7 +29,7 @@ pub(crate) use parallel::{ParallelScan, ScanStep};
 pub use series::SeriesScan;
 pub use skip::SkippedPrefix;
 pub use sort_merge::SortedPart;
-pub(crate) use target::find_again;
+pub use target::find_again;
 
 use crate::work_stats::{QueryWorkStats, StatsWatch};
 use crate::{TimeSlice, Watch, local_failure};

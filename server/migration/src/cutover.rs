@@ -90,6 +90,7 @@ async fn reject_exempt_clients(source: &Remote) -> Result<()> {
 /// Returns once Quire has every write of the blocked source, with the time at which blocking began.
 pub(crate) async fn drain(follower: &mut SourceFollower<'_>) -> Result<Instant> {
     let source = follower.source;
+    follower.catch_up().await?;
     for collection in follower.local.catalog().collections() {
         if !follower.copy_search_indexes(&collection.namespace).await? {
             break;

@@ -9,11 +9,11 @@ mod synonyms;
 mod vector_index;
 
 pub(crate) use autocomplete::Autocomplete;
-pub(crate) use mapping::{Embedded, Field, Mapping, TextField};
+pub(crate) use mapping::{Embedded, FieldMapping, Mapping, TextField};
 pub(crate) use stored_source::StoredSource;
 pub(crate) use synonyms::{SynonymSource, Synonyms};
 
-use crate::options::Value;
+use crate::options::OptionValue;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::{Code, CommandError, Result};
 
@@ -25,7 +25,7 @@ pub enum IndexType {
     VectorSearch,
 }
 
-pub struct Definition {
+pub struct SearchDefinition {
     pub(crate) kind: IndexType,
     pub(crate) mapping: Mapping,
     pub(crate) stored_source: Option<StoredSource>,
@@ -37,9 +37,9 @@ pub struct Definition {
     normalized: DocBuf,
 }
 
-impl Definition {
-    pub fn parse(kind: IndexType, definition: RawDoc<'_>) -> Result<Definition> {
-        let value = Value::root("definition", definition);
+impl SearchDefinition {
+    pub fn parse(kind: IndexType, definition: RawDoc<'_>) -> Result<SearchDefinition> {
+        let value = OptionValue::root("definition", definition);
         let check_size = |doc: RawDoc<'_>| {
             value.ensure(
                 doc.as_bytes().len() <= DEFINITION_BYTES_MAX,
@@ -49,7 +49,7 @@ impl Definition {
         check_size(definition)?;
         let normalized = defaults::fill(definition);
         check_size(normalized.as_raw())?;
-        let mut parsed = Definition {
+        let mut parsed = SearchDefinition {
             kind,
             mapping: Mapping::default(),
             stored_source: None,
@@ -83,7 +83,7 @@ impl Definition {
     }
 
     /// Returns how the documents of `scope` index an absolute path.
-    pub(crate) fn field(&self, scope: &str, path: &str) -> Option<&Field> {
+    pub(crate) fn field(&self, scope: &str, path: &str) -> Option<&FieldMapping> {
         if scope.is_empty() {
             return self.mapping.field(path);
         }

@@ -7,10 +7,11 @@ pub(crate) use values::{
     visit_values,
 };
 
-use crate::definition::{Autocomplete, Definition, Field, Mapping, TextField};
-use crate::terms::{self, Kind, MULTI_SEPARATOR};
+use crate::definition::{Autocomplete, FieldMapping, Mapping, SearchDefinition, TextField};
+use crate::terms::{self, MULTI_SEPARATOR, TermKind};
+use quire_analysis::AnalysisBudget;
 use quire_bson::{RawDoc, RawValue};
-use quire_segments::{Entry, TERM_BYTES_MAX};
+use quire_segments::{IndexedDocument, TERM_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -24,10 +25,11 @@ const POSITION_GAP: u32 = 100;
 const POSITION_MAX: u32 = 1 << 30;
 
 /// Returns the embedded documents in post-order, and then the row.
-pub(crate) fn extract(definition: &Definition, doc: RawDoc<'_>) -> Vec<Entry> {
+pub(crate) fn extract(definition: &SearchDefinition, doc: RawDoc<'_>) -> Vec<IndexedDocument> {
     let mut extractor = Extractor {
         entries: Vec::new(),
         draft: Draft::default(),
+        analysis_budget: AnalysisBudget::new(|| true),
         text_budget: Budget(TEXT_BYTES_MAX),
         value_budget: Budget(VALUE_BYTES_MAX),
     };
@@ -52,7 +54,7 @@ impl Budget {
 #[derive(Default)]
 struct Draft {
     scope: String,
-    entry: Entry,
+    entry: IndexedDocument,
     /// By the prefix of the analysed field.
     lengths: BTreeMap<String, Length>,
     vector_paths: BTreeSet<String>,
@@ -66,15 +68,16 @@ struct Length {
 }
 
 struct Extractor {
-    entries: Vec<Entry>,
+    entries: Vec<IndexedDocument>,
     draft: Draft,
+    analysis_budget: AnalysisBudget,
     text_budget: Budget,
     value_budget: Budget,
 }
 
 impl Extractor {
     fn entry(&mut self, mapping: &Mapping, scope: &str, doc: RawDoc<'_>) {
-        if !self.value_budget.spend(scope.len() + size_of::<Entry>()) {
+        if !self.value_budget.spend(scope.len() + size_of::<IndexedDocument>()) {
             return;
         }
         let parent = std::mem::replace(
@@ -85,20 +88,20 @@ impl Extractor {
         let Draft { mut entry, lengths, .. } = std::mem::replace(&mut self.draft, parent);
         for (prefix, length) in lengths.iter().filter(|it| it.1.tokens > 0) {
             entry.terms.push((
-                Kind::Length.term(prefix, &terms::length(length.positions, length.tokens)),
+                TermKind::Length.term(prefix, &terms::length(length.positions, length.tokens)),
                 0,
             ));
         }
         if !scope.is_empty() {
-            entry.terms.push((Kind::Scope.prefix(scope), 0));
+            entry.terms.push((TermKind::Scope.prefix(scope), 0));
         }
         self.entries.push(entry);
     }
 
     fn document(
         &mut self,
-        fields: &BTreeMap<String, Field>,
-        dynamic: Option<&Field>,
+        fields: &BTreeMap<String, FieldMapping>,
+        dynamic: Option<&FieldMapping>,
         parent: &str,
         doc: RawDoc<'_>,
     ) {
@@ -106,8 +109,9 @@ impl Extractor {
             let listed = fields.get(element.key());
             let Some(field) = listed.or(dynamic) else { continue };
             let Some(path) = child_path(parent, element.key()) else { continue };
-            self.term(Kind::Exists, &path, "");
-            if self.vector(field, &path, element.value()).is_some() && !field.has(Kind::Number) {
+            self.term(TermKind::Exists, &path, "");
+            if self.vector(field, &path, element.value()).is_some() && !field.has(TermKind::Number)
+            {
                 continue;
             }
             flatten(element.value(), &mut |value| {
@@ -119,7 +123,7 @@ impl Extractor {
         }
     }
 
-    fn vector(&mut self, field: &Field, path: &str, value: RawValue<'_>) -> Option<()> {
+    fn vector(&mut self, field: &FieldMapping, path: &str, value: RawValue<'_>) -> Option<()> {
         let options = field.vector?;
         let vector = values::indexable_vector(value, options)?;
         if self.draft.vector_paths.insert(path.to_owned())
@@ -134,7 +138,7 @@ impl Extractor {
         Some(())
     }
 
-    fn value(&mut self, field: &Field, path: &str, value: RawValue<'_>) {
+    fn value(&mut self, field: &FieldMapping, path: &str, value: RawValue<'_>) {
         if let Some((kind, text)) = field.encode_stored(value) {
             self.term(kind, path, &text);
         }
@@ -148,8 +152,8 @@ impl Extractor {
             }
             RawValue::Document(doc) => {
                 match field.has_points.then(|| as_point(doc)).flatten() {
-                    Some(point) => self.term(Kind::Point, path, &terms::point(point)),
-                    None if field.has_shapes => self.term(Kind::Shape, path, ""),
+                    Some(point) => self.term(TermKind::Point, path, &terms::point(point)),
+                    None if field.has_shapes => self.term(TermKind::Shape, path, ""),
                     None => {}
                 }
                 field
@@ -162,7 +166,7 @@ impl Extractor {
         }
     }
 
-    fn term(&mut self, kind: Kind, path: &str, value: &str) {
+    fn term(&mut self, kind: TermKind, path: &str, value: &str) {
         if self.value_budget.spend(path.len() + value.len()) {
             self.draft.entry.terms.push((kind.term(path, value), 0));
         }
@@ -170,26 +174,39 @@ impl Extractor {
 
     fn text(&mut self, field: &TextField, path: &str, text: &str) {
         if field.ignore_above.is_none_or(|limit| text.encode_utf16().nth(limit as usize).is_none())
-            && let Some(mut add) = self.token_writer(Kind::Text.prefix(path))
+            && let Some(mut add) =
+                self.draft.token_writer(&mut self.text_budget, TermKind::Text.prefix(path))
         {
-            let _ =
-                field.analyzer.tokens(text).iter().try_for_each(|it| add(&it.text, it.position));
+            let _ = field
+                .analyzer
+                .tokens(text, &mut self.analysis_budget)
+                .iter()
+                .try_for_each(|it| add(&it.text, it.position));
         }
     }
 
     fn grams(&mut self, field: &Autocomplete, path: &str, text: &str) {
-        if let Some(mut add) = self.token_writer(Kind::Grams.prefix(path)) {
-            let _ = field.grams(text, |gram, position, _| add(gram, position));
+        if let Some(mut add) =
+            self.draft.token_writer(&mut self.text_budget, TermKind::Grams.prefix(path))
+        {
+            let _ = field
+                .grams(text, &mut self.analysis_budget, |gram, position, _| add(gram, position));
         }
     }
+}
 
+impl Draft {
     /// Returns a function that adds the tokens of one value, until the budget is exhausted.
-    fn token_writer(&mut self, prefix: String) -> Option<impl FnMut(&str, u32) -> ControlFlow<()>> {
-        let (budget, terms) = (&mut self.text_budget, &mut self.draft.entry.terms);
+    fn token_writer(
+        &mut self,
+        budget: &mut Budget,
+        prefix: String,
+    ) -> Option<impl FnMut(&str, u32) -> ControlFlow<()>> {
+        let terms = &mut self.entry.terms;
         if !budget.spend(prefix.len()) {
             return None;
         }
-        let length = self.draft.lengths.entry(prefix.clone()).or_default();
+        let length = self.lengths.entry(prefix.clone()).or_default();
         let base = length.last_position.map_or(0, |it| it + POSITION_GAP + 1);
         Some(move |text: &str, position: u32| {
             let (position, bytes) = (base.saturating_add(position), prefix.len() + text.len());

@@ -7,9 +7,9 @@ mod files;
 mod merges;
 mod writer;
 
-use crate::definition::Definition;
+use crate::definition::SearchDefinition;
 use crate::query::IndexSnapshot;
-use files::SegmentFiles;
+use files::SegmentDirectory;
 use parking_lot::{Condvar, Mutex};
 use quire_documents::{CollectionId, Documents, RowJournal};
 use quire_errors::{Code, CommandError, Result};
@@ -28,7 +28,7 @@ const WAIT_SLICE: Duration = Duration::from_millis(1);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
-pub(crate) struct Status {
+pub(crate) struct IndexStatus {
     pub(crate) segments: Arc<[LiveSegment]>,
     /// The journal's sequence number that `segments` reflect; `None` until the index is built.
     pub(crate) sequence: Option<u64>,
@@ -40,13 +40,13 @@ pub(crate) struct LocalIndex {
     /// Names the index in messages.
     label: String,
     collection: CollectionId,
-    pub(crate) definition: Arc<Definition>,
+    pub(crate) definition: Arc<SearchDefinition>,
     documents: Arc<Documents>,
     journal: Arc<RowJournal>,
-    files: SegmentFiles,
+    files: SegmentDirectory,
     segment_bytes_max: usize,
     writer: Mutex<Writer>,
-    status: Mutex<Status>,
+    status: Mutex<IndexStatus>,
     published: Condvar,
     is_closed: AtomicBool,
 }
@@ -55,7 +55,7 @@ impl LocalIndex {
     pub(crate) fn new(
         label: String,
         (documents, collection): (&Arc<Documents>, CollectionId),
-        definition: Definition,
+        definition: SearchDefinition,
         directory: Option<PathBuf>,
         segment_bytes_max: usize,
     ) -> LocalIndex {
@@ -65,7 +65,7 @@ impl LocalIndex {
             definition: Arc::new(definition),
             documents: documents.clone(),
             journal: documents.open_journal(collection),
-            files: SegmentFiles::new(directory),
+            files: SegmentDirectory::new(directory),
             segment_bytes_max,
             writer: Mutex::default(),
             status: Mutex::default(),
@@ -74,7 +74,7 @@ impl LocalIndex {
         }
     }
 
-    pub(crate) fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> IndexStatus {
         self.status.lock().clone()
     }
 
@@ -132,6 +132,7 @@ impl LocalIndex {
             return false;
         }
         let mut writer = self.writer.lock();
+        self.status.lock().failure = None;
         self.guard(&mut writer, |writer| writer.step(self, Effort::Background));
         writer.is_in_pass()
     }

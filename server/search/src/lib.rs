@@ -13,6 +13,6 @@ mod service;
 mod terms;
 
 pub use catalog::StoredIndex;
-pub use definition::{Definition, IndexType};
-pub use query::{Demand, Results, SearchQuery};
+pub use definition::{IndexType, SearchDefinition};
+pub use query::{Demand, SearchQuery, SearchResults};
 pub use service::{CollectionRows, SearchService};

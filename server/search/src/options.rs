@@ -30,19 +30,19 @@ pub(crate) fn as_number(value: RawValue<'_>) -> Option<f64> {
 
 /// A value with the names that identify it in an error.
 #[derive(Clone, Copy)]
-pub(crate) struct Value<'a> {
+pub(crate) struct OptionValue<'a> {
     parent: &'a str,
     pub name: &'a str,
     pub raw: RawValue<'a>,
 }
 
-impl<'a> Value<'a> {
-    pub fn root(name: &'a str, doc: RawDoc<'a>) -> Value<'a> {
-        Value { parent: "", name, raw: RawValue::Document(doc) }
+impl<'a> OptionValue<'a> {
+    pub fn root(name: &'a str, doc: RawDoc<'a>) -> OptionValue<'a> {
+        OptionValue { parent: "", name, raw: RawValue::Document(doc) }
     }
 
-    fn child(self, element: RawElement<'a>) -> Value<'a> {
-        Value { parent: self.name, name: element.key(), raw: element.value() }
+    fn child(self, element: RawElement<'a>) -> OptionValue<'a> {
+        OptionValue { parent: self.name, name: element.key(), raw: element.value() }
     }
 
     pub fn error(self, problem: impl Display) -> CommandError {
@@ -107,17 +107,17 @@ impl<'a> Value<'a> {
         self.raw.as_document().ok_or_else(|| self.expected("a document"))
     }
 
-    pub fn fields(self) -> Result<impl Iterator<Item = Value<'a>>> {
+    pub fn fields(self) -> Result<impl Iterator<Item = OptionValue<'a>>> {
         Ok(self.document()?.iter().map(move |it| self.child(it)))
     }
 
-    pub fn array(self) -> Result<impl Iterator<Item = Value<'a>>> {
+    pub fn array(self) -> Result<impl Iterator<Item = OptionValue<'a>>> {
         let array = self.raw.as_array().ok_or_else(|| self.expected("an array"))?;
-        Ok(array.iter().map(move |it| Value { raw: it.value(), ..self }))
+        Ok(array.iter().map(move |it| OptionValue { raw: it.value(), ..self }))
     }
 
     /// Reads a single value or a nonempty array.
-    pub fn list<T>(self, mut read: impl FnMut(Value<'a>) -> Result<T>) -> Result<Vec<T>> {
+    pub fn list<T>(self, mut read: impl FnMut(OptionValue<'a>) -> Result<T>) -> Result<Vec<T>> {
         let RawValue::Array(array) = self.raw else { return Ok(vec![read(self)?]) };
         self.ensure(!array.is_empty(), "cannot be empty")?;
         self.ensure(
@@ -141,13 +141,13 @@ impl<'a> Value<'a> {
 }
 
 pub(crate) struct Options<'a> {
-    pub value: Value<'a>,
+    pub value: OptionValue<'a>,
     doc: RawDoc<'a>,
     known: Vec<&'static str>,
 }
 
 impl<'a> Options<'a> {
-    pub fn get(&mut self, name: &'static str) -> Option<Value<'a>> {
+    pub fn get(&mut self, name: &'static str) -> Option<OptionValue<'a>> {
         self.known.push(name);
         self.doc
             .find(name)
@@ -155,12 +155,12 @@ impl<'a> Options<'a> {
             .filter(|it| !matches!(it.raw, RawValue::Null))
     }
 
-    pub fn required(&mut self, name: &'static str) -> Result<Value<'a>> {
+    pub fn required(&mut self, name: &'static str) -> Result<OptionValue<'a>> {
         self.get(name).ok_or_else(|| self.missing(name))
     }
 
     /// Returns a required option for which null is a value.
-    pub fn nullable(&mut self, name: &'static str) -> Result<Value<'a>> {
+    pub fn nullable(&mut self, name: &'static str) -> Result<OptionValue<'a>> {
         self.known.push(name);
         self.doc.find(name).map(|it| self.value.child(it)).ok_or_else(|| self.missing(name))
     }
@@ -172,13 +172,13 @@ impl<'a> Options<'a> {
     pub fn optional<T>(
         &mut self,
         name: &'static str,
-        read: impl FnOnce(Value<'a>) -> Result<T>,
+        read: impl FnOnce(OptionValue<'a>) -> Result<T>,
     ) -> Result<Option<T>> {
         self.get(name).map(read).transpose()
     }
 
     pub fn flag(&mut self, name: &'static str, default: bool) -> Result<bool> {
-        self.get(name).map_or(Ok(default), Value::boolean)
+        self.get(name).map_or(Ok(default), OptionValue::boolean)
     }
 
     pub fn integer(
@@ -195,7 +195,7 @@ impl<'a> Options<'a> {
         self.get(name).map_or(Ok(choices[0]), |it| it.choice(choices))
     }
 
-    pub fn at_most_one(&mut self, names: &[&'static str]) -> Result<Option<Value<'a>>> {
+    pub fn at_most_one(&mut self, names: &[&'static str]) -> Result<Option<OptionValue<'a>>> {
         let mut present = names.iter().filter_map(|name| self.get(name));
         match (present.next(), present.next()) {
             (Some(first), Some(second)) => {
@@ -206,7 +206,7 @@ impl<'a> Options<'a> {
     }
 
     /// Call it after reading the other options, so that an unsupported alternative is named.
-    pub fn exactly_one(&mut self, names: &[&'static str]) -> Result<Value<'a>> {
+    pub fn exactly_one(&mut self, names: &[&'static str]) -> Result<OptionValue<'a>> {
         if let Some(found) = self.at_most_one(names)? {
             return Ok(found);
         }

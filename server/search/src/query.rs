@@ -1,7 +1,7 @@
 //! The `$search`, `$searchMeta` and `$vectorSearch` stages.
 //!
 //! The planner compiles a stage against an index snapshot, the evaluator finds the matches in each
-//! segment, and [`Results`] orders them and reads their rows on demand.
+//! segment, and [`SearchResults`] orders them and reads their rows on demand.
 
 mod bm25;
 mod columns;
@@ -22,10 +22,10 @@ mod scope;
 mod search_stage;
 mod vector_stage;
 
-pub use results::Results;
+pub use results::SearchResults;
 
-use crate::definition::Definition;
-use crate::options::Value;
+use crate::definition::SearchDefinition;
+use crate::options::OptionValue;
 use planner::{Planner, Target};
 use quire_bson::{DocBuf, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
@@ -50,7 +50,7 @@ pub trait Rows {
 
 #[derive(Clone)]
 pub struct IndexSnapshot {
-    pub definition: Arc<Definition>,
+    pub definition: Arc<SearchDefinition>,
     pub segments: Arc<[LiveSegment]>,
 }
 
@@ -74,7 +74,7 @@ pub struct SearchQuery {
 impl SearchQuery {
     pub fn parse(stage: &str, spec: RawValue<'_>) -> Result<SearchQuery> {
         let spec = check_operand(stage, spec)?;
-        let (value, mut planner) = (Value::root(stage, spec), Planner::new(None));
+        let (value, mut planner) = (OptionValue::root(stage, spec), Planner::new(None));
         if stage == VECTOR_SEARCH {
             VectorStage::parse(value, &mut planner)
                 .map_err(|error| check_filter(spec).err().unwrap_or(error))?;
@@ -100,13 +100,13 @@ impl SearchQuery {
         index: Option<IndexSnapshot>,
         rows: &dyn Rows,
         demand: Demand,
-    ) -> Result<Results> {
+    ) -> Result<SearchResults> {
         let Some(index) = &index else {
-            return Ok(Results::without_index(self.stage == SEARCH_META));
+            return Ok(SearchResults::without_index(self.stage == SEARCH_META));
         };
         let target = Target { index, rows };
         let (value, mut planner) =
-            (Value::root(&self.stage, self.spec.as_raw()), Planner::new(Some(target)));
+            (OptionValue::root(&self.stage, self.spec.as_raw()), Planner::new(Some(target)));
         if self.stage == VECTOR_SEARCH {
             VectorStage::parse(value, &mut planner)?.run(target)
         } else {

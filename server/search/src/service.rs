@@ -1,9 +1,9 @@
 //! Owns this member's search indexes, and the two threads that update and merge them.
 
 use crate::catalog::StoredIndex;
-use crate::definition::Definition;
+use crate::definition::SearchDefinition;
 use crate::index::{LocalIndex, storage_error};
-use crate::query::{Demand, IndexSnapshot, Results, Rows, SearchQuery};
+use crate::query::{Demand, IndexSnapshot, Rows, SearchQuery, SearchResults};
 use parking_lot::Mutex;
 use quire_bson::{DateTime, DocBuf, ObjectId, doc};
 use quire_documents::{
@@ -134,9 +134,11 @@ impl SearchService {
         collection: CollectionId,
         query: SearchQuery,
         demand: Demand,
-    ) -> Result<Results> {
+    ) -> Result<SearchResults> {
         let snapshot = self.snapshot(collection, query.index_name())?;
-        query.run(snapshot, &self.rows(&self.shared.documents.view(), collection), demand)
+        let results =
+            query.run(snapshot, &self.rows(&self.shared.documents.view(), collection), demand);
+        checkpoint().and(results)
     }
 
     pub fn rows<'a>(&'a self, view: &'a ReadView, collection: CollectionId) -> CollectionRows<'a> {
@@ -163,13 +165,13 @@ impl SearchService {
         Err(CommandError::new(Code::InterruptedAtShutdown, "interrupted at shutdown"))
     }
 
-    /// Returns whether the latest versions of all of the collection's indexes are built.
-    pub fn is_built(&self, collection: &Collection) -> Result<bool> {
+    /// Returns whether the latest versions of all of the collection's indexes are built or have failed.
+    pub fn is_settled(&self, collection: &Collection) -> Result<bool> {
         let indexes = StoredIndex::all(collection)?;
         let opened: Vec<_> =
             indexes.iter().map(|it| self.shared.open(collection, it)).collect::<Result<_>>()?;
         self.wake()?;
-        Ok(opened.iter().all(|it| it.is_built()))
+        Ok(opened.iter().all(|it| it.is_built() || it.status().failure.is_some()))
     }
 
     /// Returns an index's entry in `$listSearchIndexes`, with its state on this member.
@@ -243,7 +245,7 @@ impl Shared {
         let index = LocalIndex::new(
             format!("'{}' of {}", stored.name, collection.namespace),
             (&self.documents, collection.id),
-            Definition::parse(stored.kind, stored.definition)?,
+            SearchDefinition::parse(stored.kind, stored.definition)?,
             self.directory.as_ref().map(|it| it.join(key.directory())),
             self.segment_bytes_max,
         );
@@ -251,7 +253,7 @@ impl Shared {
     }
 
     fn keep_indexing(&self) {
-        let mut synchronised = None;
+        let (mut synchronised, mut turn) = (None, 0);
         while !self.is_stopped.load(Ordering::SeqCst) {
             // A finished build makes the previous version obsolete.
             let built = self.all().iter().filter(|it| it.is_built()).count();
@@ -259,7 +261,13 @@ impl Shared {
             if std::mem::replace(&mut synchronised, state) != state {
                 self.synchronise();
             }
-            if self.all().iter().filter(|index| index.advance()).count() == 0 {
+            // Builds take turns, so that an update waits for only one step of one build.
+            let (built, mut building): (Vec<_>, Vec<_>) =
+                self.all().into_iter().partition(|it| it.is_built());
+            turn = (turn + 1) % building.len().max(1);
+            building.rotate_left(turn);
+            let is_updating = built.iter().filter(|index| index.advance()).count() > 0;
+            if !building.iter().any(|index| index.advance()) && !is_updating {
                 thread::park_timeout(IDLE_INTERVAL);
             }
         }
@@ -300,6 +308,7 @@ impl Shared {
         }
         self.indexes.lock().retain(|key, _| !obsolete.contains_key(key));
         obsolete.values().for_each(|index| index.close());
+        // A removed index may have been the last user of any synonym collection.
         self.synonyms
             .lock()
             .retain(|id, _| catalog.collection(*id).is_some() && obsolete.is_empty());

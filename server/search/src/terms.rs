@@ -14,7 +14,7 @@ const UUID_SUBTYPE: u8 = 4;
 /// The scalar types are in BSON's sort order.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Kind {
+pub(crate) enum TermKind {
     Null = b'0',
     Number,
     Token,
@@ -34,7 +34,7 @@ pub(crate) enum Kind {
     Scope,
 }
 
-impl Kind {
+impl TermKind {
     pub fn prefix(self, path: &str) -> String {
         self.term(path, "")
     }
@@ -47,19 +47,19 @@ impl Kind {
     }
 }
 
-pub(crate) fn scalar(value: RawValue<'_>) -> Option<(Kind, String)> {
+pub(crate) fn scalar(value: RawValue<'_>) -> Option<(TermKind, String)> {
     Some(match value {
-        RawValue::Null => (Kind::Null, String::new()),
-        RawValue::Double(it) => (Kind::Number, double(it)),
-        RawValue::Int32(it) => (Kind::Number, double(it.into())),
-        RawValue::Int64(it) => (Kind::Number, integer(it)),
-        RawValue::DateTime(it) => (Kind::Date, integer(it)),
-        RawValue::String(it) => (Kind::Token, truncated(it, TOKEN_CHARS_MAX).to_owned()),
+        RawValue::Null => (TermKind::Null, String::new()),
+        RawValue::Double(it) => (TermKind::Number, double(it)),
+        RawValue::Int32(it) => (TermKind::Number, double(it.into())),
+        RawValue::Int64(it) => (TermKind::Number, integer(it)),
+        RawValue::DateTime(it) => (TermKind::Date, integer(it)),
+        RawValue::String(it) => (TermKind::Token, truncated(it, TOKEN_CHARS_MAX).to_owned()),
         RawValue::Binary { subtype: UUID_SUBTYPE, bytes } if bytes.len() == 16 => {
-            (Kind::Uuid, hex_text(bytes))
+            (TermKind::Uuid, hex_text(bytes))
         }
-        RawValue::ObjectId(it) => (Kind::ObjectId, it.to_hex()),
-        RawValue::Boolean(it) => (Kind::Boolean, u8::from(it).to_string()),
+        RawValue::ObjectId(it) => (TermKind::ObjectId, it.to_hex()),
+        RawValue::Boolean(it) => (TermKind::Boolean, u8::from(it).to_string()),
         _ => return None,
     })
 }
@@ -118,4 +118,9 @@ pub(crate) fn decode_length(text: &str) -> Option<(u8, u64)> {
 pub(crate) fn length_of_norm(norm: u32) -> u32 {
     let code = norm.checked_sub(EXACT_NORMS).filter(|it| *it >= 8);
     code.map_or(norm, |code| EXACT_NORMS + (((code & 7) | 8) << ((code >> 3) - 1)))
+}
+
+/// An interrupted analysis is incomplete; the query then fails at its next checkpoint.
+pub(crate) fn query_budget() -> quire_analysis::AnalysisBudget {
+    quire_analysis::AnalysisBudget::new(|| quire_query::interruption::checkpoint().is_ok())
 }

@@ -2,7 +2,7 @@
 
 use crate::folding::{fold_case, fold_width};
 use crate::html;
-use crate::stream::{Flow, LimitReached, Limits};
+use crate::stream::{LimitReached, Limits, TokenFlow};
 use crate::token_filter::WordSet;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -25,7 +25,7 @@ impl CharFilter {
     }
 
     pub fn apply(&self, text: &str, limits: Limits) -> (String, OffsetMap) {
-        let mut editor = Editor {
+        let mut editor = TextEditor {
             input: text,
             read: 0,
             output: String::new(),
@@ -42,7 +42,7 @@ impl CharFilter {
     }
 }
 
-fn fold_graphemes(editor: &mut Editor<'_>, fold: fn(&str) -> String) -> Flow {
+fn fold_graphemes(editor: &mut TextEditor<'_>, fold: fn(&str) -> String) -> TokenFlow {
     // Segmenting only the remaining text avoids look-behind over long runs of flags.
     while let Some(grapheme) = editor.rest().graphemes(true).next() {
         editor.replace(grapheme.len(), &fold(grapheme))?;
@@ -50,7 +50,7 @@ fn fold_graphemes(editor: &mut Editor<'_>, fold: fn(&str) -> String) -> Flow {
     Ok(())
 }
 
-fn map(editor: &mut Editor<'_>, mappings: &BTreeMap<String, String>) -> Flow {
+fn map(editor: &mut TextEditor<'_>, mappings: &BTreeMap<String, String>) -> TokenFlow {
     // Limits the total work on partial matches of long keys.
     let mut lookups = editor.remaining.bytes * 2;
     while let Some(first) = editor.rest().chars().next() {
@@ -71,7 +71,7 @@ fn map(editor: &mut Editor<'_>, mappings: &BTreeMap<String, String>) -> Flow {
 }
 
 /// Builds a filter's output and records the replacements that shift offsets.
-pub(crate) struct Editor<'a> {
+pub(crate) struct TextEditor<'a> {
     input: &'a str,
     read: usize,
     output: String,
@@ -79,13 +79,13 @@ pub(crate) struct Editor<'a> {
     remaining: Limits,
 }
 
-impl<'a> Editor<'a> {
+impl<'a> TextEditor<'a> {
     pub fn rest(&self) -> &'a str {
         self.input.get(self.read..).unwrap_or_default()
     }
 
     /// Consumes `length` bytes of the input and writes `replacement`.
-    pub fn replace(&mut self, length: usize, replacement: &str) -> Flow {
+    pub fn replace(&mut self, length: usize, replacement: &str) -> TokenFlow {
         let shifts = length != replacement.len();
         self.remaining.charge(usize::from(shifts), replacement.len())?;
         if shifts {

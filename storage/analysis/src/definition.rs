@@ -4,8 +4,8 @@ use crate::Analyzer;
 use crate::builtin::Language;
 use crate::char_filter::CharFilter;
 use crate::grams::Grams;
-use crate::options::Options;
-use crate::pattern::{Pattern, Replacement};
+use crate::options::AnalyzerOptions;
+use crate::pattern::{AnalyzerPattern, ReplacementTemplate};
 use crate::token_filter::{Rewrite, TokenFilter, WordSet};
 use crate::tokenizer::{DEFAULT_MAX_LENGTH, Tokenizer};
 use crate::word_delimiter::WordDelimiter;
@@ -23,7 +23,7 @@ const INT_MAX: usize = i32::MAX as usize;
 const INCLUDE_OR_OMIT: &[(&str, bool)] = &[("include", true), ("omit", false)];
 
 pub(crate) fn parse(definition: RawDoc<'_>) -> Result<Analyzer> {
-    Options::read(Some(definition), "custom analyzer".to_owned(), |options| {
+    AnalyzerOptions::read(Some(definition), "custom analyzer".to_owned(), |options| {
         let name = options.string("name")?;
         if name.is_empty() {
             return Err(options.invalid("name", "cannot be empty"));
@@ -45,7 +45,7 @@ pub(crate) fn parse(definition: RawDoc<'_>) -> Result<Analyzer> {
     })
 }
 
-fn char_filter(options: &mut Options<'_>) -> Result<CharFilter> {
+fn char_filter(options: &mut AnalyzerOptions<'_>) -> Result<CharFilter> {
     Ok(match options.string("type")? {
         "htmlStrip" => {
             let tags = options.strings("ignoredTags", Some(Vec::new()))?;
@@ -71,7 +71,7 @@ fn char_filter(options: &mut Options<'_>) -> Result<CharFilter> {
     })
 }
 
-fn tokenizer(options: &mut Options<'_>) -> Result<Tokenizer> {
+fn tokenizer(options: &mut AnalyzerOptions<'_>) -> Result<Tokenizer> {
     let kind = options.string("type")?;
     let mut max_length =
         || options.integer("maxTokenLength", Some(DEFAULT_MAX_LENGTH), 1..=1 << 20);
@@ -91,7 +91,7 @@ fn tokenizer(options: &mut Options<'_>) -> Result<Tokenizer> {
     })
 }
 
-fn token_filter(options: &mut Options<'_>) -> Result<TokenFilter> {
+fn token_filter(options: &mut AnalyzerOptions<'_>) -> Result<TokenFilter> {
     let kind = options.string("type")?;
     Ok(match kind {
         "asciiFolding" if options.choice("originalTokens", Some(false), INCLUDE_OR_OMIT)? => {
@@ -113,8 +113,9 @@ fn token_filter(options: &mut Options<'_>) -> Result<TokenFilter> {
         }
         "regex" => {
             let pattern = pattern(options)?;
-            let replacement = Replacement::new(options.string("replacement")?, pattern.groups())
-                .map_err(|problem| options.invalid("replacement", problem))?;
+            let replacement =
+                ReplacementTemplate::new(options.string("replacement")?, pattern.groups())
+                    .map_err(|problem| options.invalid("replacement", problem))?;
             let count = options.choice("matches", None, &[("all", usize::MAX), ("first", 1)])?;
             TokenFilter::Regex { pattern, replacement, count }
         }
@@ -135,7 +136,7 @@ fn token_filter(options: &mut Options<'_>) -> Result<TokenFilter> {
     })
 }
 
-fn rewrite(options: &mut Options<'_>, kind: &str) -> Result<Rewrite> {
+fn rewrite(options: &mut AnalyzerOptions<'_>, kind: &str) -> Result<Rewrite> {
     use Rewrite::{Nfc, Nfd, Nfkc, Nfkd};
     Ok(match kind {
         "lowercase" => Rewrite::Lowercase,
@@ -161,17 +162,18 @@ fn rewrite(options: &mut Options<'_>, kind: &str) -> Result<Rewrite> {
     })
 }
 
-fn grams(options: &mut Options<'_>, kind: &str) -> Result<Grams> {
+fn grams(options: &mut AnalyzerOptions<'_>, kind: &str) -> Result<Grams> {
     let min = options.integer("minGram", None, 1..=INT_MAX)?;
     let max = options.integer("maxGram", None, min..=INT_MAX)?;
     Ok(Grams { sizes: min..=max, prefixes_only: kind == "edgeGram" })
 }
 
-fn pattern(options: &mut Options<'_>) -> Result<Pattern> {
-    Pattern::new(options.string("pattern")?).map_err(|problem| options.invalid("pattern", &problem))
+fn pattern(options: &mut AnalyzerOptions<'_>) -> Result<AnalyzerPattern> {
+    AnalyzerPattern::new(options.string("pattern")?)
+        .map_err(|problem| options.invalid("pattern", &problem))
 }
 
-fn word_delimiter(options: &mut Options<'_>) -> Result<WordDelimiter> {
+fn word_delimiter(options: &mut AnalyzerOptions<'_>) -> Result<WordDelimiter> {
     let protected = options.nested("protectedWords", |options| {
         let words = options.strings("words", Some(Vec::new()))?;
         Ok(WordSet::new(&words, options.flag("ignoreCase", true)?))

@@ -1,7 +1,7 @@
 //! Character n-grams, word n-grams (shingles) and CJK bigrams.
 
 use crate::pattern::LazyRegex;
-use crate::stream::{Flow, Sink, Term};
+use crate::stream::{PendingToken, TokenFlow, TokenSink};
 use std::iter::repeat_n;
 use std::ops::{Range, RangeInclusive};
 
@@ -14,7 +14,11 @@ pub(crate) struct Grams {
 }
 
 impl Grams {
-    pub fn for_each(&self, text: &str, mut visit: impl FnMut(Range<usize>) -> Flow) -> Flow {
+    pub fn for_each(
+        &self,
+        text: &str,
+        mut visit: impl FnMut(Range<usize>) -> TokenFlow,
+    ) -> TokenFlow {
         for (start, _) in text.char_indices() {
             let chars = text[start..].char_indices().take(*self.sizes.end());
             let mut last_chars = chars.skip(self.sizes.start() - 1).peekable();
@@ -29,13 +33,17 @@ impl Grams {
 }
 
 /// Joins consecutive terms. As in Lucene, `_` stands for a removed term.
-pub(crate) fn shingles(terms: &[Term], sizes: &RangeInclusive<usize>, sink: &mut Sink) -> Flow {
+pub(crate) fn shingles(
+    terms: &[PendingToken],
+    sizes: &RangeInclusive<usize>,
+    sink: &mut TokenSink,
+) -> TokenFlow {
     let slots = terms.iter().scan(0, |expected, term| {
         let gap = term.position.saturating_sub(*expected) as usize;
         *expected = term.position.saturating_add(1);
         Some(repeat_n(None, gap.min(sizes.end() - 1)).chain([Some(term)]))
     });
-    let slots: Vec<Option<&Term>> = slots.flatten().take(sink.remaining.tokens).collect();
+    let slots: Vec<Option<&PendingToken>> = slots.flatten().take(sink.remaining.tokens).collect();
     for first in 0..(slots.len() + 1).saturating_sub(*sizes.start()) {
         let mut text = String::new();
         let mut offsets: Option<Range<usize>> = None;
@@ -45,7 +53,7 @@ pub(crate) fn shingles(terms: &[Term], sizes: &RangeInclusive<usize>, sink: &mut
                 offsets.get_or_insert(term.offsets.clone()).end = term.offsets.end;
             }
             if let Some(offsets) = offsets.clone().filter(|_| sizes.contains(&size)) {
-                sink.push(Term {
+                sink.push(PendingToken {
                     text: text.clone(),
                     position: first as u32,
                     offsets,
@@ -59,8 +67,8 @@ pub(crate) fn shingles(terms: &[Term], sizes: &RangeInclusive<usize>, sink: &mut
 }
 
 /// Replaces each run of adjacent CJK characters with its overlapping pairs.
-pub(crate) fn cjk_bigrams(terms: &[Term], sink: &mut Sink) -> Flow {
-    let is_cjk = |term: &Term| CJK.find(&term.text).is_some();
+pub(crate) fn cjk_bigrams(terms: &[PendingToken], sink: &mut TokenSink) -> TokenFlow {
+    let is_cjk = |term: &PendingToken| CJK.find(&term.text).is_some();
     for run in terms.chunk_by(|a, b| a.offsets.end == b.offsets.start && is_cjk(a) && is_cjk(b)) {
         if let [term] = run
             && (!is_cjk(term) || term.text.chars().count() == 1)

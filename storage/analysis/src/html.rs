@@ -1,8 +1,8 @@
 //! The `htmlStrip` character filter.
 
-use crate::char_filter::Editor;
+use crate::char_filter::TextEditor;
 use crate::pattern::LazyRegex;
-use crate::stream::Flow;
+use crate::stream::TokenFlow;
 use crate::token_filter::WordSet;
 
 /// A failed match ends at the next `<`, which keeps stripping linear.
@@ -23,7 +23,7 @@ const LATIN_1_ENTITIES: &str = "iexcl cent pound curren yen brvbar sect uml copy
     aelig ccedil egrave eacute ecirc euml igrave iacute icirc iuml eth ntilde ograve oacute \
     ocirc otilde ouml divide oslash ugrave uacute ucirc uuml yacute thorn yuml";
 
-pub(crate) fn strip(editor: &mut Editor<'_>, ignored_tags: &WordSet) -> Flow {
+pub(crate) fn strip(editor: &mut TextEditor<'_>, ignored_tags: &WordSet) -> TokenFlow {
     while !editor.rest().is_empty() {
         let rest = editor.rest();
         if let Some((length, replacement)) = markup(rest, ignored_tags) {

@@ -25,7 +25,7 @@ use quire_bson::RawDoc;
 use quire_errors::Result;
 use std::borrow::Cow;
 use std::ops::Range;
-use stream::{Limits, Sink, Term};
+use stream::{Limits, PendingToken, TokenSink};
 use token_filter::TokenFilter;
 use tokenizer::Tokenizer;
 
@@ -36,6 +36,23 @@ pub struct Token {
     pub position: u32,
     /// Bytes of the original text, on character boundaries.
     pub offsets: Range<usize>,
+}
+
+/// Limits the intermediate output for all texts of one document. Further texts yield no tokens.
+pub struct AnalysisBudget {
+    bytes: usize,
+    proceed: fn() -> bool,
+}
+
+impl AnalysisBudget {
+    /// `proceed` is called for each token. If it returns false, the result is incomplete.
+    pub fn new(proceed: fn() -> bool) -> AnalysisBudget {
+        AnalysisBudget { bytes: 512 << 20, proceed }
+    }
+
+    fn spend(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_sub(bytes);
+    }
 }
 
 #[derive(Debug)]
@@ -58,14 +75,19 @@ impl Analyzer {
     }
 
     /// Analyses a text. A stage that reaches its output limit ignores the rest of its input.
-    pub fn tokens(&self, text: &str) -> Vec<Token> {
-        let limits = Limits::for_text(text);
+    pub fn tokens(&self, text: &str, budget: &mut AnalysisBudget) -> Vec<Token> {
+        if budget.bytes == 0 {
+            return Vec::new();
+        }
+        let limits = Limits { proceed: budget.proceed, ..Limits::for_text(text) };
         let (filtered, maps) = filter_chars(self.char_filters.iter(), text, limits);
-        let mut terms = Sink::collect(limits, |sink| self.tokenizer.split(&filtered, sink));
+        let mut terms = TokenSink::collect(limits, |sink| self.tokenizer.split(&filtered, sink));
+        budget.spend(filtered.len() * (1 + maps.len()));
         for filter in &self.token_filters {
+            budget.spend(terms.iter().map(|it| size_of_val(it) + it.text.len()).sum());
             terms = filter.apply(terms, limits);
         }
-        let finish = |term: Term| {
+        let finish = |term: PendingToken| {
             let range = maps.iter().rfold(term.offsets, |range, map| map.original(range));
             let end = text.ceil_char_boundary(range.end.max(range.start));
             let offsets = text.floor_char_boundary(range.start)..end;

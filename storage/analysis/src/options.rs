@@ -8,21 +8,21 @@ pub(crate) fn error(message: String) -> CommandError {
     CommandError::new(Code::UnknownError, message)
 }
 
-pub(crate) struct Options<'a> {
+pub(crate) struct AnalyzerOptions<'a> {
     document: Option<RawDoc<'a>>,
     /// Locates the document in error messages.
     pub context: String,
     known: Vec<&'static str>,
 }
 
-impl<'a> Options<'a> {
+impl<'a> AnalyzerOptions<'a> {
     /// Runs `parse`, then rejects the fields that it did not read.
     pub fn read<T>(
         document: Option<RawDoc<'a>>,
         context: String,
         parse: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let mut options = Options { document, context, known: Vec::new() };
+        let mut options = AnalyzerOptions { document, context, known: Vec::new() };
         let parsed = parse(&mut options)?;
         for field in document.into_iter().flatten() {
             if !options.known.contains(&field.key()) && !matches!(field.value(), RawValue::Null) {

@@ -1,6 +1,6 @@
 //! Regular expressions: the crate's own, and user patterns that run within a work limit.
 
-use crate::stream::{Flow, LimitReached, Limits, TERM_BYTES_MAX};
+use crate::stream::{LimitReached, Limits, TERM_BYTES_MAX, TokenFlow};
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::util::captures::Captures;
 use regex_automata::{Input, meta::Regex, nfa::thompson};
@@ -31,13 +31,13 @@ impl LazyRegex {
 }
 
 #[derive(Debug)]
-pub(crate) struct Pattern {
+pub(crate) struct AnalyzerPattern {
     regex: Regex,
     dfa: Box<DFA>,
 }
 
-impl Pattern {
-    pub fn new(source: &str) -> Result<Pattern, String> {
+impl AnalyzerPattern {
+    pub fn new(source: &str) -> Result<AnalyzerPattern, String> {
         if source.len() > PATTERN_BYTES_MAX {
             return Err(format!("is longer than {PATTERN_BYTES_MAX} bytes"));
         }
@@ -54,7 +54,7 @@ impl Pattern {
             .thompson(thompson::Config::new().nfa_size_limit(limit))
             .build(&source)
             .map_err(|_| too_large())?;
-        let pattern = Pattern { regex, dfa: Box::new(dfa) };
+        let pattern = AnalyzerPattern { regex, dfa: Box::new(dfa) };
         if pattern.groups() > GROUPS_MAX {
             return Err(format!("has more than {GROUPS_MAX} groups"));
         }
@@ -99,7 +99,7 @@ fn from_java(source: &str) -> String {
 }
 
 pub(crate) struct Matcher<'a> {
-    pattern: &'a Pattern,
+    pattern: &'a AnalyzerPattern,
     cache: Cache,
     captures: Captures,
     steps: usize,
@@ -111,8 +111,8 @@ impl Matcher<'_> {
         &mut self,
         text: &str,
         count: usize,
-        mut visit: impl FnMut(Range<usize>, &Captures) -> Flow,
-    ) -> Flow {
+        mut visit: impl FnMut(Range<usize>, &Captures) -> TokenFlow,
+    ) -> TokenFlow {
         let mut from = 0;
         for _ in 0..count {
             let Some(end) = self.match_end(text, from)? else { break };
@@ -153,7 +153,7 @@ impl Matcher<'_> {
     pub fn replace(
         &mut self,
         text: &str,
-        replacement: &Replacement,
+        replacement: &ReplacementTemplate,
         count: usize,
     ) -> Result<String, LimitReached> {
         let (mut out, mut copied) = (String::new(), 0);
@@ -176,14 +176,14 @@ impl Matcher<'_> {
 
 /// A replacement in Java's syntax: `$1` is a group, and a backslash escapes the next character.
 #[derive(Debug)]
-pub(crate) struct Replacement {
+pub(crate) struct ReplacementTemplate {
     /// Each group number, with the literal text before it.
     references: Vec<(String, usize)>,
     suffix: String,
 }
 
-impl Replacement {
-    pub fn new(source: &str, groups: usize) -> Result<Replacement, &'static str> {
+impl ReplacementTemplate {
+    pub fn new(source: &str, groups: usize) -> Result<ReplacementTemplate, &'static str> {
         if source.len() > PATTERN_BYTES_MAX || source.matches('$').count() > GROUPS_MAX {
             return Err("is too long");
         }
@@ -207,6 +207,6 @@ impl Replacement {
                 _ => literal.push(c),
             }
         }
-        Ok(Replacement { references, suffix: literal })
+        Ok(ReplacementTemplate { references, suffix: literal })
     }
 }

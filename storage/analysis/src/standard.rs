@@ -1,7 +1,7 @@
 //! The standard tokenizer: [Unicode word boundaries](https://www.unicode.org/reports/tr29/).
 
 use crate::pattern::LazyRegex;
-use crate::stream::{Flow, Sink};
+use crate::stream::{TokenFlow, TokenSink};
 use std::ops::Range;
 use unicode_segmentation::UnicodeSegmentation;
 
@@ -24,7 +24,12 @@ static URL_OR_EMAIL: LazyRegex = LazyRegex::new(
 /// Longer runs without white space are not searched for URLs, which keeps the time linear.
 const URL_BYTES_MAX: usize = 2048;
 
-pub(crate) fn split(text: &str, max_length: usize, keep_urls: bool, sink: &mut Sink) -> Flow {
+pub(crate) fn split(
+    text: &str,
+    max_length: usize,
+    keep_urls: bool,
+    sink: &mut TokenSink,
+) -> TokenFlow {
     let mut start = 0;
     for chunk in text.as_bytes().split(u8::is_ascii_whitespace) {
         let end = start + chunk.len();
@@ -46,7 +51,12 @@ pub(crate) fn split(text: &str, max_length: usize, keep_urls: bool, sink: &mut S
     Ok(())
 }
 
-fn split_words(text: &str, range: Range<usize>, max_length: usize, sink: &mut Sink) -> Flow {
+fn split_words(
+    text: &str,
+    range: Range<usize>,
+    max_length: usize,
+    sink: &mut TokenSink,
+) -> TokenFlow {
     let chunk = &text[range.clone()];
     let mut emit = |at: usize, length: usize| {
         sink.append_word(text, range.start + at..range.start + at + length, max_length)

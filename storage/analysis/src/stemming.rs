@@ -14,7 +14,7 @@ pub(crate) fn snowball(algorithm: Algorithm, word: &str) -> String {
     catch_unwind(|| Stemmer::new(algorithm).stem(word)).unwrap_or(word.into()).into_owned()
 }
 
-/// Snowball implements Porter's paper. Lucene follows his reference implementation, whose
+/// Snowball implements Porter's paper. Lucene follows the reference implementation, whose
 /// [differences](https://tartarus.org/martin/PorterStemmer/) are applied here.
 pub(crate) fn porter(word: &str) -> String {
     if word.chars().nth(2).is_none() {

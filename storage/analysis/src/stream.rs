@@ -10,7 +10,7 @@ const TOKENS_PER_INPUT_BYTE: usize = 128;
 const BYTES_PER_INPUT_BYTE: usize = 2048;
 
 #[derive(Clone)]
-pub(crate) struct Term {
+pub(crate) struct PendingToken {
     pub text: String,
     pub position: u32,
     /// Bytes of the tokenizer's input.
@@ -19,9 +19,9 @@ pub(crate) struct Term {
     pub keyword: bool,
 }
 
-impl Term {
-    pub fn with_text(&self, text: impl Into<String>) -> Term {
-        Term { text: text.into(), offsets: self.offsets.clone(), ..*self }
+impl PendingToken {
+    pub fn with_text(&self, text: impl Into<String>) -> PendingToken {
+        PendingToken { text: text.into(), offsets: self.offsets.clone(), ..*self }
     }
 }
 
@@ -29,6 +29,7 @@ impl Term {
 pub(crate) struct Limits {
     pub tokens: usize,
     pub bytes: usize,
+    pub proceed: fn() -> bool,
 }
 
 impl Limits {
@@ -38,36 +39,40 @@ impl Limits {
         Limits {
             tokens: length.saturating_mul(TOKENS_PER_INPUT_BYTE).min(TOKENS_MAX),
             bytes: length.saturating_mul(BYTES_PER_INPUT_BYTE).min(BYTES_MAX),
+            proceed: || true,
         }
     }
 
-    pub fn charge(&mut self, tokens: usize, bytes: usize) -> Flow {
+    pub fn charge(&mut self, tokens: usize, bytes: usize) -> TokenFlow {
         self.tokens = self.tokens.checked_sub(tokens).ok_or(LimitReached)?;
         self.bytes = self.bytes.checked_sub(bytes).ok_or(LimitReached)?;
-        Ok(())
+        if (self.proceed)() { Ok(()) } else { Err(LimitReached) }
     }
 }
 
 /// Ends a stage early. The output produced so far is kept.
 pub(crate) struct LimitReached;
 
-pub(crate) type Flow = Result<(), LimitReached>;
+pub(crate) type TokenFlow = Result<(), LimitReached>;
 
 /// Collects the output of one stage.
-pub(crate) struct Sink {
-    terms: Vec<Term>,
+pub(crate) struct TokenSink {
+    terms: Vec<PendingToken>,
     next_position: u32,
     pub remaining: Limits,
 }
 
-impl Sink {
-    pub fn collect(limits: Limits, stage: impl FnOnce(&mut Sink) -> Flow) -> Vec<Term> {
-        let mut sink = Sink { terms: Vec::new(), next_position: 0, remaining: limits };
+impl TokenSink {
+    pub fn collect(
+        limits: Limits,
+        stage: impl FnOnce(&mut TokenSink) -> TokenFlow,
+    ) -> Vec<PendingToken> {
+        let mut sink = TokenSink { terms: Vec::new(), next_position: 0, remaining: limits };
         let (Ok(()) | Err(LimitReached)) = stage(&mut sink);
         sink.terms
     }
 
-    pub fn push(&mut self, term: Term) -> Flow {
+    pub fn push(&mut self, term: PendingToken) -> TokenFlow {
         self.remaining.charge(1, term.text.len())?;
         if term.text.len() <= TERM_BYTES_MAX {
             self.terms.push(term);
@@ -76,18 +81,18 @@ impl Sink {
     }
 
     /// Appends a term at the next position.
-    pub fn append(&mut self, text: String, offsets: Range<usize>) -> Flow {
+    pub fn append(&mut self, text: String, offsets: Range<usize>) -> TokenFlow {
         let position = self.next_position;
         self.next_position += 1;
-        self.push(Term { text, position, offsets, keyword: false })
+        self.push(PendingToken { text, position, offsets, keyword: false })
     }
 
-    pub fn append_slice(&mut self, text: &str, range: Range<usize>) -> Flow {
+    pub fn append_slice(&mut self, text: &str, range: Range<usize>) -> TokenFlow {
         self.append(text.get(range.clone()).unwrap_or_default().to_owned(), range)
     }
 
     /// Appends a non-empty slice in pieces of `max_length` UTF-16 code units.
-    pub fn append_word(&mut self, text: &str, range: Range<usize>, max_length: usize) -> Flow {
+    pub fn append_word(&mut self, text: &str, range: Range<usize>, max_length: usize) -> TokenFlow {
         let mut start = range.start;
         if range.len() > max_length {
             let mut length = 0;

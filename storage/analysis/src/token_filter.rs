@@ -2,9 +2,9 @@
 
 use crate::folding::{fold_diacritics, fold_to_ascii, lowercase};
 use crate::grams::{self, Grams};
-use crate::pattern::{Pattern, Replacement};
+use crate::pattern::{AnalyzerPattern, ReplacementTemplate};
 use crate::stemming;
-use crate::stream::{Flow, Limits, Sink, TERM_BYTES_MAX, Term};
+use crate::stream::{Limits, PendingToken, TERM_BYTES_MAX, TokenFlow, TokenSink};
 use crate::tokenizer::is_whitespace;
 use crate::word_delimiter::WordDelimiter;
 use frostem::Algorithm;
@@ -23,8 +23,8 @@ pub(crate) enum TokenFilter {
     Limit(usize),
     AsciiFoldingWithOriginal,
     Regex {
-        pattern: Pattern,
-        replacement: Replacement,
+        pattern: AnalyzerPattern,
+        replacement: ReplacementTemplate,
         count: usize,
     },
     Grams {
@@ -41,7 +41,7 @@ pub(crate) enum TokenFilter {
 }
 
 impl TokenFilter {
-    pub fn apply(&self, mut terms: Vec<Term>, mut limits: Limits) -> Vec<Term> {
+    pub fn apply(&self, mut terms: Vec<PendingToken>, mut limits: Limits) -> Vec<PendingToken> {
         match self {
             Self::Rewrite(rewrite) => {
                 let over_limit = terms.iter_mut().position(|term| {
@@ -84,15 +84,15 @@ impl TokenFilter {
                 });
             }
             Self::Shingle(sizes) => {
-                return Sink::collect(limits, |sink| grams::shingles(&terms, sizes, sink));
+                return TokenSink::collect(limits, |sink| grams::shingles(&terms, sizes, sink));
             }
             Self::CjkBigram => {
-                return Sink::collect(limits, |sink| grams::cjk_bigrams(&terms, sink));
+                return TokenSink::collect(limits, |sink| grams::cjk_bigrams(&terms, sink));
             }
             Self::KeywordRepeat => {
                 return expand(terms, limits, |term, sink| {
-                    sink.push(Term { keyword: true, ..term.clone() })?;
-                    sink.push(Term { keyword: false, ..term })
+                    sink.push(PendingToken { keyword: true, ..term.clone() })?;
+                    sink.push(PendingToken { keyword: false, ..term })
                 });
             }
             Self::RemoveDuplicates => {
@@ -105,7 +105,7 @@ impl TokenFilter {
                 });
             }
             Self::WordDelimiter(delimiter) => {
-                return Sink::collect(limits, |sink| delimiter.apply(terms, sink));
+                return TokenSink::collect(limits, |sink| delimiter.apply(terms, sink));
             }
             Self::FlattenGraph => {}
         }
@@ -124,11 +124,11 @@ impl TokenFilter {
 }
 
 fn expand(
-    terms: Vec<Term>,
+    terms: Vec<PendingToken>,
     limits: Limits,
-    mut each: impl FnMut(Term, &mut Sink) -> Flow,
-) -> Vec<Term> {
-    Sink::collect(limits, |sink| terms.into_iter().try_for_each(|term| each(term, sink)))
+    mut each: impl FnMut(PendingToken, &mut TokenSink) -> TokenFlow,
+) -> Vec<PendingToken> {
+    TokenSink::collect(limits, |sink| terms.into_iter().try_for_each(|term| each(term, sink)))
 }
 
 /// A filter that changes only the text of each term.

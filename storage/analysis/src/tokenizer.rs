@@ -1,9 +1,9 @@
 //! Tokenizers, which split a text into terms.
 
 use crate::grams::Grams;
-use crate::pattern::{LazyRegex, Pattern};
+use crate::pattern::{AnalyzerPattern, LazyRegex};
 use crate::standard;
-use crate::stream::{Flow, Sink};
+use crate::stream::{TokenFlow, TokenSink};
 
 pub(crate) const DEFAULT_MAX_LENGTH: usize = 255;
 
@@ -16,12 +16,12 @@ pub(crate) enum Tokenizer {
     Letter,
     Keyword,
     Grams(Grams),
-    RegexSplit(Pattern),
-    RegexGroup(Pattern, usize),
+    RegexSplit(AnalyzerPattern),
+    RegexGroup(AnalyzerPattern, usize),
 }
 
 impl Tokenizer {
-    pub fn split(&self, text: &str, sink: &mut Sink) -> Flow {
+    pub fn split(&self, text: &str, sink: &mut TokenSink) -> TokenFlow {
         match self {
             Self::Standard { max_length, keep_urls } => {
                 standard::split(text, *max_length, *keep_urls, sink)
@@ -52,8 +52,8 @@ fn split_on(
     text: &str,
     is_separator: impl Fn(char) -> bool,
     max_length: usize,
-    sink: &mut Sink,
-) -> Flow {
+    sink: &mut TokenSink,
+) -> TokenFlow {
     let mut start = 0;
     for (at, separator) in text.match_indices(is_separator) {
         sink.append_word(text, start..at, max_length)?;

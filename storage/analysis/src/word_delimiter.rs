@@ -1,7 +1,7 @@
 //! The `wordDelimiterGraph` filter, which splits terms at punctuation, case changes and digits.
 //! The output is flat: a concatenation has the position of its first part.
 
-use crate::stream::{Flow, Sink, Term};
+use crate::stream::{PendingToken, TokenFlow, TokenSink};
 use crate::token_filter::WordSet;
 use std::ops::Range;
 use unicode_normalization::char::is_combining_mark;
@@ -22,7 +22,7 @@ pub(crate) struct WordDelimiter {
 }
 
 impl WordDelimiter {
-    pub fn apply(&self, terms: Vec<Term>, sink: &mut Sink) -> Flow {
+    pub fn apply(&self, terms: Vec<PendingToken>, sink: &mut TokenSink) -> TokenFlow {
         let mut shift = 0;
         for mut term in terms {
             term.position = term.position.saturating_add(shift);
@@ -40,7 +40,13 @@ impl WordDelimiter {
     }
 
     /// Adds the number of extra positions used to `shift`.
-    fn emit(&self, term: &Term, parts: &[Range<usize>], shift: &mut u32, sink: &mut Sink) -> Flow {
+    fn emit(
+        &self,
+        term: &PendingToken,
+        parts: &[Range<usize>],
+        shift: &mut u32,
+        sink: &mut TokenSink,
+    ) -> TokenFlow {
         if self.preserve_original {
             sink.push(term.clone())?;
         }

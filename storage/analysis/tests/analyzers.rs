@@ -1,6 +1,7 @@
 //! Compares the analysers with Lucene's recorded output, and tests offsets, errors and limits.
 #![cfg(test)]
 
+use quire_analysis::AnalysisBudget;
 use quire_analysis::{Analyzer, fold_diacritics};
 use quire_bson::{Bson, DocBuf};
 use quire_errors::{Code, Result};
@@ -40,7 +41,9 @@ fn recorded_cases() -> Vec<Value> {
 fn tokens_match_lucene() {
     let mut differences = Vec::new();
     for case in recorded_cases() {
-        let tokens = parse(&case["analyzer"]).unwrap().tokens(case["text"].as_str().unwrap());
+        let tokens = parse(&case["analyzer"])
+            .unwrap()
+            .tokens(case["text"].as_str().unwrap(), &mut AnalysisBudget::new(|| true));
         let actual: Value =
             tokens.iter().map(|token| json!([token.text, token.position])).collect();
         if actual != case["tokens"] {
@@ -64,7 +67,7 @@ fn random_texts_have_valid_offsets_and_positions() {
                 corpus.iter().skip((state >> 8) as usize % corpus.len()).take(length)
             });
             let text: String = pieces.collect();
-            let tokens = analyzer.tokens(&text);
+            let tokens = analyzer.tokens(&text, &mut AnalysisBudget::new(|| true));
             assert!(tokens.is_sorted_by_key(|token| token.position), "{text}");
             assert!(tokens.into_iter().all(|token| text.get(token.offsets).is_some()), "{text}");
         }
@@ -76,7 +79,9 @@ fn offsets_refer_to_the_original_text() {
     let mapping = json!({"type": "mapping", "mappings": {"+": "plus", "++": "pp"}});
     let filters = json!([{"type": "htmlStrip"}, {"type": "icuNormalize"}, mapping]);
     let text = "<p>Caf&eacute; <b>ﬁx</b> C++ +</p>";
-    let tokens = chain(filters, "standard", Value::Null).unwrap().tokens(text);
+    let tokens = chain(filters, "standard", Value::Null)
+        .unwrap()
+        .tokens(text, &mut AnalysisBudget::new(|| true));
     let pairs: Vec<_> =
         tokens.iter().map(|token| (&*token.text, &text[token.offsets.clone()])).collect();
     assert_eq!(pairs, [("café", "Caf&eacute;"), ("fix", "ﬁx"), ("cpp", "C++"), ("plus", "+")]);
@@ -113,7 +118,7 @@ fn expansion_is_bounded() {
     let grams = json!({"type": "nGram", "minGram": 1, "maxGram": 1000});
     let shingles = json!({"type": "shingle", "minShingleSize": 2, "maxShingleSize": 32});
     let analyzer = chain(json!([mapping, mapping]), "standard", json!([grams, shingles, grams]));
-    let tokens = analyzer.unwrap().tokens(&"a".repeat(16 << 20));
+    let tokens = analyzer.unwrap().tokens(&"a".repeat(16 << 20), &mut AnalysisBudget::new(|| true));
     assert!((1..=1_000_000).contains(&tokens.len()));
     assert!(tokens.iter().map(|token| token.text.len()).sum::<usize>() <= 16 << 20);
 }
@@ -122,5 +127,9 @@ fn expansion_is_bounded() {
 fn quadratic_pattern_stops_early() {
     let tokenizer = json!({"type": "regexCaptureGroup", "pattern": ".*b|a", "group": 0});
     let analyzer = parse(&json!({"name": "a", "tokenizer": tokenizer})).unwrap();
-    assert!((1..=16).contains(&analyzer.tokens(&"a".repeat(1 << 20)).len()));
+    assert!(
+        (1..=16).contains(
+            &analyzer.tokens(&"a".repeat(1 << 20), &mut AnalysisBudget::new(|| true)).len()
+        )
+    );
 }

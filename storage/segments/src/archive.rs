@@ -19,12 +19,12 @@ pub(crate) const ROWS: &str = "rows";
 pub(crate) const VECTORS_PREFIX: &str = "vectors/";
 
 #[derive(Default)]
-pub(crate) struct ArchiveWriter(Vec<u8>);
+pub(crate) struct SectionWriter(Vec<u8>);
 
-impl ArchiveWriter {
+impl SectionWriter {
     /// Starts with the files of `index`, which is stored in `directory`.
-    pub(crate) fn with_index(index: &Index, directory: &RamDirectory) -> Result<ArchiveWriter> {
-        let mut archive = ArchiveWriter::default();
+    pub(crate) fn with_index(index: &Index, directory: &RamDirectory) -> Result<SectionWriter> {
+        let mut archive = SectionWriter::default();
         let mut paths = index.directory().list_managed_files();
         paths.insert("meta.json".into());
         for path in paths.iter().filter(|path| directory.exists(path).unwrap_or(false)) {

@@ -1,6 +1,6 @@
 //! Builds a segment in memory, on the caller's thread.
 
-use crate::archive::{ArchiveWriter, ROWS, VECTORS_PREFIX};
+use crate::archive::{ROWS, SectionWriter, VECTORS_PREFIX};
 use crate::damaged;
 use crate::rows::RowTableWriter;
 use quire_errors::Result;
@@ -23,7 +23,7 @@ const INITIAL_BUDGET: usize = 100_000;
 
 /// The indexed content of a row, or of one of its embedded documents.
 #[derive(Debug, Default)]
-pub struct Entry {
+pub struct IndexedDocument {
     /// Terms with their positions, in any order. Positions must be below 2^31.
     pub terms: Vec<(String, u32)>,
     /// At most one vector for each column name. A name must imply the options and the kind of vector.
@@ -73,9 +73,14 @@ impl SegmentBuilder {
 
     /// Adds a row as consecutive documents: its embedded documents, and then the row itself. Keys
     /// must be distinct and not empty.
-    pub fn add(&mut self, key: &[u8], fingerprint: u64, entries: Vec<Entry>) -> Result<()> {
+    pub fn add(
+        &mut self,
+        key: &[u8],
+        fingerprint: u64,
+        entries: Vec<IndexedDocument>,
+    ) -> Result<()> {
         let count = entries.len();
-        for (n, Entry { mut terms, vectors }) in entries.into_iter().enumerate() {
+        for (n, IndexedDocument { mut terms, vectors }) in entries.into_iter().enumerate() {
             for (name, options, vector) in vectors {
                 let column =
                     self.vectors.entry(name).or_insert_with(|| ColumnBuilder::new(options));
@@ -108,7 +113,7 @@ impl SegmentBuilder {
     /// Returns the content of the segment's file.
     pub fn finish(self) -> Result<Vec<u8>> {
         let mut archive =
-            ArchiveWriter::with_index(&self.writer.finalize().map_err(damaged)?, &self.directory)?;
+            SectionWriter::with_index(&self.writer.finalize().map_err(damaged)?, &self.directory)?;
         archive.add(ROWS, &self.rows.finish());
         for (name, column) in self.vectors {
             archive.add(&format!("{VECTORS_PREFIX}{name}"), &column.finish());

@@ -9,15 +9,16 @@ mod archive;
 mod builder;
 mod live;
 mod merge;
+mod regex;
 mod rows;
 mod segment;
 mod terms;
 
-pub use builder::{Entry, SegmentBuilder, TERM_BYTES_MAX};
+pub use builder::{IndexedDocument, SegmentBuilder, TERM_BYTES_MAX};
 pub use live::LiveSegment;
 pub use merge::merge;
-pub use segment::Segment;
-pub use terms::{Positions, Term, TermPattern};
+pub use segment::IndexSegment;
+pub use terms::{IndexTerm, Positions, TermPattern};
 
 use quire_errors::{Code, CommandError};
 

@@ -1,18 +1,18 @@
 //! A segment with the set of its documents that are not deleted.
 
-use crate::Segment;
+use crate::IndexSegment;
 use std::sync::Arc;
 
 /// Clones share the set until one of them changes it.
 #[derive(Clone)]
 pub struct LiveSegment {
-    pub segment: Arc<Segment>,
+    pub segment: Arc<IndexSegment>,
     pub(crate) words: Arc<[u64]>,
     count: u32,
 }
 
 impl LiveSegment {
-    pub fn none_of(segment: Arc<Segment>) -> LiveSegment {
+    pub fn none_of(segment: Arc<IndexSegment>) -> LiveSegment {
         LiveSegment {
             words: vec![0; segment.documents().div_ceil(64) as usize].into(),
             segment,
@@ -20,7 +20,7 @@ impl LiveSegment {
         }
     }
 
-    pub fn all_of(segment: Arc<Segment>) -> LiveSegment {
+    pub fn all_of(segment: Arc<IndexSegment>) -> LiveSegment {
         let count = segment.documents();
         let word = |first: u32| u64::MAX >> (64 - (count - first).min(64));
         LiveSegment { words: (0..count).step_by(64).map(word).collect(), segment, count }

@@ -1,6 +1,6 @@
 //! Merges segments, without their deleted documents.
 
-use crate::archive::{ArchiveWriter, ROWS, VECTORS_PREFIX};
+use crate::archive::{ROWS, SectionWriter, VECTORS_PREFIX};
 use crate::builder::settings;
 use crate::rows::RowTableWriter;
 use crate::{LiveSegment, damaged};
@@ -23,7 +23,7 @@ pub fn merge(
         (parts.iter().map(|it| Some(alive_set(it))).collect(), RamDirectory::create());
     let index =
         merge_filtered_segments(&stored, settings(), alive, directory.clone()).map_err(damaged)?;
-    let mut archive = ArchiveWriter::with_index(&index, &directory)?;
+    let mut archive = SectionWriter::with_index(&index, &directory)?;
     drop((index, directory));
     let (mut rows, mut renumberings) = (RowTableWriter::default(), Vec::new());
     for part in parts {

@@ -5,7 +5,7 @@ use crate::builder::TERMS;
 use crate::damaged;
 use crate::rows::RowTable;
 use parking_lot::Mutex;
-use quire_errors::Result;
+use quire_errors::{Code, CommandError, Result};
 use quire_vectors::Column;
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -24,7 +24,7 @@ struct Cache {
     bytes: usize,
 }
 
-pub struct Segment {
+pub struct IndexSegment {
     pub(crate) stored: tantivy::Segment,
     pub(crate) inverted: Arc<InvertedIndexReader>,
     pub(crate) rows: RowTable,
@@ -34,23 +34,22 @@ pub struct Segment {
     cache: Mutex<Cache>,
 }
 
-impl Segment {
-    pub fn in_memory(bytes: Vec<u8>) -> Result<Segment> {
-        Segment::new(&OwnedBytes::new(bytes), None)
+impl IndexSegment {
+    pub fn in_memory(bytes: Vec<u8>) -> Result<IndexSegment> {
+        IndexSegment::new(&OwnedBytes::new(bytes), None)
     }
 
     /// Maps a file into memory, and verifies its checksum.
-    pub fn open(path: &Path) -> Result<Segment> {
+    pub fn open(path: &Path) -> Result<IndexSegment> {
         let (directory, name) =
             path.parent().zip(path.file_name()).ok_or_else(|| damaged("invalid path"))?;
-        let file = MmapDirectory::open(directory)
-            .map_err(damaged)?
-            .open_read(name.as_ref())
-            .map_err(damaged)?;
-        Segment::new(&file.read_bytes().map_err(damaged)?, Some(path.to_owned()))
+        let unreadable = |why: String| CommandError::new(Code::FileOpenFailed, why);
+        let directory = MmapDirectory::open(directory).map_err(|it| unreadable(it.to_string()))?;
+        let file = directory.open_read(name.as_ref()).map_err(|it| unreadable(it.to_string()))?;
+        IndexSegment::new(&file.read_bytes().map_err(damaged)?, Some(path.to_owned()))
     }
 
-    fn new(bytes: &OwnedBytes, path: Option<PathBuf>) -> Result<Segment> {
+    fn new(bytes: &OwnedBytes, path: Option<PathBuf>) -> Result<IndexSegment> {
         let archive = Archive::open(bytes).ok_or_else(|| damaged("checksum mismatch"))?;
         let stored = Index::open(archive.clone())
             .and_then(|it| it.searchable_segments())
@@ -73,7 +72,7 @@ impl Segment {
             }
         }
         let rows = rows.ok_or_else(|| damaged("invalid row table"))?;
-        Ok(Segment {
+        Ok(IndexSegment {
             stored,
             inverted,
             rows,

@@ -1,6 +1,7 @@
 //! Reads a segment's term dictionary and postings. Results include deleted documents.
 
-use crate::{Segment, damaged};
+use crate::regex::RegexTable;
+use crate::{IndexSegment, damaged};
 use levenshtein_automata::{DFA, Distance, LevenshteinAutomatonBuilder, SINK_STATE};
 use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
@@ -8,25 +9,25 @@ use std::sync::OnceLock;
 use tantivy::postings::{Postings, SegmentPostings, TermInfo};
 use tantivy::schema::IndexRecordOption;
 use tantivy::{DocSet, TERMINATED};
-use tantivy_fst::{Automaton, Regex};
+use tantivy_fst::Automaton;
 
 /// A term that occurs in a segment.
 #[derive(Clone)]
-pub struct Term<'s> {
-    segment: &'s Segment,
+pub struct IndexTerm<'s> {
+    segment: &'s IndexSegment,
     info: TermInfo,
 }
 
-type Visit<'v, 's> = &'v mut dyn FnMut(&str, Term<'s>) -> Result<ControlFlow<()>>;
+type Visit<'v, 's> = &'v mut dyn FnMut(&str, IndexTerm<'s>) -> Result<ControlFlow<()>>;
 
-impl Segment {
-    pub fn term(&self, text: &str) -> Result<Option<Term<'_>>> {
+impl IndexSegment {
+    pub fn term(&self, text: &str) -> Result<Option<IndexTerm<'_>>> {
         Ok(self
             .inverted
             .terms()
             .get(text)
             .map_err(damaged)?
-            .map(|info| Term { segment: self, info }))
+            .map(|info| IndexTerm { segment: self, info }))
     }
 
     /// Visits the terms that start with `prefix` and whose remainder is within the bounds and matches
@@ -52,7 +53,7 @@ impl Segment {
         let mut stream = range.into_stream().map_err(damaged)?;
         while let Some((key, info)) = stream.next() {
             let text = str::from_utf8(&key[prefix.len()..]).map_err(damaged)?;
-            if visit(text, Term { segment: self, info: info.clone() })?.is_break() {
+            if visit(text, IndexTerm { segment: self, info: info.clone() })?.is_break() {
                 break;
             }
         }
@@ -60,7 +61,7 @@ impl Segment {
     }
 }
 
-impl Term<'_> {
+impl IndexTerm<'_> {
     pub fn document_count(&self) -> u32 {
         self.info.doc_freq
     }
@@ -109,15 +110,15 @@ impl Positions {
 pub struct TermPattern(Kind);
 
 enum Kind {
-    Regex(Regex),
+    Regex(RegexTable),
     Fuzzy(DFA),
 }
 
 impl TermPattern {
-    /// Takes the syntax of the `regex` crate, without anchors and lazy repetitions. Fails if the
-    /// automaton needs more than 1,000 states.
-    pub fn regex(pattern: &str) -> Result<TermPattern, String> {
-        Regex::new(pattern)
+    /// Takes the syntax of the `regex` crate. Fails if the automaton is too large, or if `proceed`
+    /// returns false.
+    pub fn regex(pattern: &str, proceed: fn() -> bool) -> Result<TermPattern, String> {
+        RegexTable::new(pattern, proceed)
             .map(|it| TermPattern(Kind::Regex(it)))
             .map_err(|error| error.to_string())
     }
@@ -142,14 +143,14 @@ impl TermPattern {
 
     fn start(&self) -> Option<usize> {
         match &self.0 {
-            Kind::Regex(regex) => regex.start(),
+            Kind::Regex(_) => Some(0),
             Kind::Fuzzy(dfa) => Some(dfa.initial_state() as usize),
         }
     }
 
     fn step(&self, state: usize, byte: u8) -> Option<usize> {
         match &self.0 {
-            Kind::Regex(regex) => regex.accept(&Some(state), byte),
+            Kind::Regex(regex) => regex.step(state, byte),
             Kind::Fuzzy(dfa) => Some(dfa.transition(state as u32, byte) as usize)
                 .filter(|it| *it != SINK_STATE as usize),
         }
@@ -157,7 +158,7 @@ impl TermPattern {
 
     fn distance_at(&self, state: usize) -> Option<u8> {
         match &self.0 {
-            Kind::Regex(regex) => regex.is_match(&Some(state)).then_some(0),
+            Kind::Regex(regex) => regex.is_match(state).then_some(0),
             Kind::Fuzzy(dfa) => match dfa.distance(state as u32) {
                 Distance::Exact(edits) => Some(edits),
                 Distance::AtLeast(_) => None,

@@ -4,8 +4,8 @@ use crate::center;
 use crate::codec::{Codec, Point};
 use crate::column::header;
 use crate::options::ColumnOptions;
-use crate::progress::Progress;
-use crate::vector::{Kind, Vector};
+use crate::progress::WorkCounter;
+use crate::vector::{Vector, VectorKind};
 
 /// Buffers unquantised vectors, because their encoding depends on their distribution.
 pub struct ColumnBuilder {
@@ -31,9 +31,9 @@ impl ColumnBuilder {
     /// Returns the memory that the builder holds.
     pub fn bytes(&self) -> usize {
         let vector_size = match self.kind() {
-            Some(Kind::Float) => self.options.dimensions * 4,
-            Some(Kind::Int8) => self.options.dimensions,
-            Some(Kind::Bits) => self.options.dimensions / 8,
+            Some(VectorKind::Float) => self.options.dimensions * 4,
+            Some(VectorKind::Int8) => self.options.dimensions,
+            Some(VectorKind::Bits) => self.options.dimensions / 8,
             None => 0,
         };
         self.vectors.capacity() * size_of::<(u32, Vector)>() + self.vectors.len() * vector_size
@@ -42,7 +42,7 @@ impl ColumnBuilder {
     /// Returns a column without a graph.
     pub fn finish(self) -> Vec<u8> {
         let count = self.vectors.len();
-        let mut codec = Codec::new(self.options, self.kind().unwrap_or(Kind::Float), count);
+        let mut codec = Codec::new(self.options, self.kind().unwrap_or(VectorKind::Float), count);
         if count == 0 {
             return header(self.options, &codec, 0);
         }
@@ -51,7 +51,7 @@ impl ColumnBuilder {
             _ => None,
         };
         codec.center =
-            center::choose(&codec, &[], count, point, &mut Progress::new(0, &mut || true))
+            center::choose(&codec, &[], count, point, &mut WorkCounter::new(0, &mut || true))
                 .unwrap_or_default();
         let mut out = header(self.options, &codec, count);
         out.reserve_exact(count * (4 + codec.record_size()));
@@ -62,7 +62,7 @@ impl ColumnBuilder {
         out
     }
 
-    fn kind(&self) -> Option<Kind> {
+    fn kind(&self) -> Option<VectorKind> {
         self.vectors.first().map(|(_, vector)| vector.kind())
     }
 }

@@ -6,8 +6,8 @@
 use crate::codec::{Codec, Point};
 use crate::kernels::{squared_distance, squared_norm};
 use crate::options::Similarity;
-use crate::progress::Progress;
-use crate::vector::Kind;
+use crate::progress::WorkCounter;
+use crate::vector::VectorKind;
 
 /// Returns the center for `count` points, or an empty vector for the origin.
 pub fn choose(
@@ -15,10 +15,10 @@ pub fn choose(
     current: &[f64],
     count: usize,
     point: impl Fn(usize) -> Option<Point>,
-    progress: &mut Progress<'_>,
+    progress: &mut WorkCounter<'_>,
 ) -> Option<Vec<f64>> {
     // Dot products are not invariant under translation.
-    if codec.kind != Kind::Float || codec.similarity == Similarity::DotProduct {
+    if codec.kind != VectorKind::Float || codec.similarity == Similarity::DotProduct {
         return Some(Vec::new());
     }
     let (sample_size, tolerance) = if codec.binary { (511, 0.25) } else { (31, 4.0) };

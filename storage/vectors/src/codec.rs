@@ -4,7 +4,7 @@
 
 use crate::kernels::{dot_i8, hamming, squared_distance, squared_norm, sum_pairs};
 use crate::options::{ColumnOptions, Quantization, Similarity};
-use crate::vector::{Kind, Vector};
+use crate::vector::{Vector, VectorKind};
 
 /// Smaller columns keep scalar codes: their center is unreliable, and moving it damages bit codes.
 const MIN_BINARY_COUNT: usize = 1024;
@@ -74,7 +74,7 @@ fn normalization(squared_norm: f64, similarity: Similarity) -> (f64, f64) {
 
 #[derive(Clone, PartialEq)]
 pub struct Codec {
-    pub kind: Kind,
+    pub kind: VectorKind,
     pub dimensions: usize,
     pub similarity: Similarity,
     pub binary: bool,
@@ -83,14 +83,14 @@ pub struct Codec {
 }
 
 impl Codec {
-    pub fn new(options: ColumnOptions, kind: Kind, count: usize) -> Self {
+    pub fn new(options: ColumnOptions, kind: VectorKind, count: usize) -> Self {
         let ColumnOptions { dimensions, similarity, quantization, .. } = options;
         let (binary, similarity) = match kind {
-            Kind::Float => {
+            VectorKind::Float => {
                 (quantization == Quantization::Binary && count >= MIN_BINARY_COUNT, similarity)
             }
-            Kind::Int8 => (false, similarity),
-            Kind::Bits => (true, Similarity::Euclidean),
+            VectorKind::Int8 => (false, similarity),
+            VectorKind::Bits => (true, Similarity::Euclidean),
         };
         Self { kind, dimensions, similarity, binary, center: Vec::new() }
     }

@@ -9,9 +9,9 @@
 use bytes::{Buf, Bytes};
 
 use crate::codec::{Codec, Record};
-use crate::graph::{Graph, Layout, read_u32};
+use crate::graph::{GraphLayout, HnswGraph, read_u32};
 use crate::options::{ColumnOptions, GraphOptions, Quantization, Similarity};
-use crate::vector::Kind;
+use crate::vector::VectorKind;
 
 const VERSION: usize = 1;
 /// The dot product of longer codes could overflow.
@@ -23,7 +23,7 @@ pub const MIN_GRAPH_COUNT: usize = 4096;
 pub struct Column {
     pub(crate) options: ColumnOptions,
     pub(crate) codec: Codec,
-    pub(crate) graph: Option<Graph<Bytes>>,
+    pub(crate) graph: Option<HnswGraph<Bytes>>,
     docs: Bytes,
     records: Bytes,
 }
@@ -42,7 +42,7 @@ impl Column {
         let edges = field().filter(|&edges| edges <= MAX_EDGES)?;
         let graph = (edges > 0).then_some(GraphOptions { edges, candidates: field()? });
         let options = ColumnOptions { dimensions, similarity, quantization, graph };
-        let kind = *[Kind::Float, Kind::Int8, Kind::Bits].get(field()?)?;
+        let kind = *[VectorKind::Float, VectorKind::Int8, VectorKind::Bits].get(field()?)?;
         let binary = field()? != 0;
         let center_length = field().filter(|&length| length == 0 || length == dimensions)?;
         let center =
@@ -52,10 +52,10 @@ impl Column {
         let mut section = |size| (size <= bytes.len()).then(|| bytes.split_to(size));
         let docs = section(count.checked_mul(4)?)?;
         let records = section(count.checked_mul(codec.record_size())?)?;
-        let layout = Layout::new(count, edges);
+        let layout = GraphLayout::new(count, edges);
         let graph = match bytes.len() {
             0 => None,
-            size if size == layout.size() => Some(Graph { layout, bytes }),
+            size if size == layout.size() => Some(HnswGraph { layout, bytes }),
             _ => return None,
         };
         Some(Column { options, codec, graph, docs, records })

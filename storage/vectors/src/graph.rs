@@ -13,7 +13,7 @@ use std::ops::Range;
 use crate::codec::Record;
 use crate::column::Records;
 use crate::kernels::prefetch;
-use crate::progress::Progress;
+use crate::progress::WorkCounter;
 
 pub const FANOUT_BITS: usize = 4;
 /// Fills unused entries, which then read as a node beyond the column.
@@ -23,14 +23,14 @@ pub fn read_u32(bytes: &[u8], index: u32) -> Option<u32> {
     bytes.as_chunks().0.get(index as usize).copied().map(u32::from_le_bytes)
 }
 
-pub struct Layout {
+pub struct GraphLayout {
     pub count: usize,
     edges: usize,
     /// The byte ranges of the duplicate chains, then of each layer from the bottom.
     pub sections: Vec<Range<usize>>,
 }
 
-impl Layout {
+impl GraphLayout {
     pub fn new(count: usize, edges: usize) -> Self {
         let mut layout = Self { count, edges, sections: Vec::new() };
         layout.sections.push(0..count * 4);
@@ -121,12 +121,12 @@ pub struct Beam<'a> {
     pub max_visits: usize,
 }
 
-pub struct Graph<B> {
-    pub layout: Layout,
+pub struct HnswGraph<B> {
+    pub layout: GraphLayout,
     pub bytes: B,
 }
 
-impl<B: AsRef<[u8]>> Graph<B> {
+impl<B: AsRef<[u8]>> HnswGraph<B> {
     pub fn neighbors(&self, node: u32, layer: usize) -> impl Iterator<Item = u32> {
         let list = self.bytes.as_ref().get(self.layout.list(node, layer)).unwrap_or_default();
         let nodes = list.as_chunks().0.iter().copied().map(u32::from_le_bytes);
@@ -143,7 +143,7 @@ impl<B: AsRef<[u8]>> Graph<B> {
         &self,
         beam: Beam<'_>,
         layer: usize,
-        progress: &mut Progress<'_>,
+        progress: &mut WorkCounter<'_>,
     ) -> Option<Vec<Candidate>> {
         // A greedy descent, of width 1, too often ends in the wrong cluster.
         let beam = Beam { width: 4, max_visits: usize::MAX, ..beam };
@@ -161,8 +161,8 @@ impl<B: AsRef<[u8]>> Graph<B> {
         beam: Beam<'_>,
         layer: usize,
         entries: &[Candidate],
-        accept: impl Fn(u32, &mut Progress<'_>) -> Option<bool>,
-        progress: &mut Progress<'_>,
+        accept: impl Fn(u32, &mut WorkCounter<'_>) -> Option<bool>,
+        progress: &mut WorkCounter<'_>,
     ) -> Option<Vec<Candidate>> {
         let shift = layer * FANOUT_BITS;
         let mut visited = vec![0u64; (self.layout.count >> shift) / 64 + 1];

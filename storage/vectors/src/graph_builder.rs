@@ -5,15 +5,15 @@ use std::collections::HashMap;
 use bytes::Bytes;
 
 use crate::column::Records;
-use crate::graph::{Beam, Candidate, FANOUT_BITS, Graph, Layout, UNUSED};
-use crate::progress::Progress;
+use crate::graph::{Beam, Candidate, FANOUT_BITS, GraphLayout, HnswGraph, UNUSED};
+use crate::progress::WorkCounter;
 
 /// Appends a graph that has only the edges of `base`, whose nodes must be a prefix of the new ones.
 pub fn allocate(
-    layout: &Layout,
-    base: Option<&Graph<Bytes>>,
+    layout: &GraphLayout,
+    base: Option<&HnswGraph<Bytes>>,
     out: &mut Vec<u8>,
-    progress: &mut Progress<'_>,
+    progress: &mut WorkCounter<'_>,
 ) -> Option<()> {
     const CHUNK: usize = 1 << 16;
     for (index, section) in layout.sections.iter().enumerate() {
@@ -31,14 +31,14 @@ pub fn allocate(
     Some(())
 }
 
-impl Graph<&mut [u8]> {
+impl HnswGraph<&mut [u8]> {
     /// Inserts all nodes after the first `linked`.
     pub fn build(
         &mut self,
         records: Records<'_>,
         linked: usize,
         width: usize,
-        progress: &mut Progress<'_>,
+        progress: &mut WorkCounter<'_>,
     ) -> Option<()> {
         let distinct = self.chain_duplicates(records, linked, progress)?;
         for node in distinct {
@@ -67,7 +67,7 @@ impl Graph<&mut [u8]> {
         &mut self,
         records: Records<'_>,
         linked: usize,
-        progress: &mut Progress<'_>,
+        progress: &mut WorkCounter<'_>,
     ) -> Option<Vec<u32>> {
         let mut tails = HashMap::with_capacity(self.layout.count);
         let mut distinct = Vec::new();
@@ -95,7 +95,7 @@ impl Graph<&mut [u8]> {
         from: u32,
         to: u32,
         layer: usize,
-        progress: &mut Progress<'_>,
+        progress: &mut WorkCounter<'_>,
     ) -> Option<()> {
         let degree = self.layout.degree(layer);
         let mut neighbors = Vec::with_capacity(degree + 1);
@@ -125,7 +125,7 @@ fn select(
     records: Records<'_>,
     sorted: &[Candidate],
     degree: usize,
-    progress: &mut Progress<'_>,
+    progress: &mut WorkCounter<'_>,
 ) -> Option<Vec<u32>> {
     let mut selected = Vec::with_capacity(degree);
     for candidate in sorted {

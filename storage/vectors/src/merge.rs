@@ -2,8 +2,8 @@
 
 use crate::codec::Codec;
 use crate::column::{Column, MIN_GRAPH_COUNT, Records, header};
-use crate::graph::{Graph, Layout};
-use crate::progress::Progress;
+use crate::graph::{GraphLayout, HnswGraph};
+use crate::progress::WorkCounter;
 use crate::{center, graph_builder};
 
 const DELETED: u32 = u32::MAX;
@@ -27,7 +27,7 @@ impl Column {
     ) -> Option<Vec<u8>> {
         let first = parts.first()?.0;
         let options = first.options;
-        let progress = &mut Progress::new(options.dimensions, proceed);
+        let progress = &mut WorkCounter::new(options.dimensions, proceed);
         let mut survivors = Vec::new();
         let mut base = None;
         for (index, &(column, mapping)) in parts.iter().enumerate() {
@@ -44,7 +44,7 @@ impl Column {
         let count = survivors.len();
         let codec = choose_codec(first, &survivors, progress)?;
         let graph = options.graph.filter(|_| builds_graph && count >= MIN_GRAPH_COUNT);
-        let graph = graph.map(|graph| (Layout::new(count, graph.edges), graph.candidates));
+        let graph = graph.map(|graph| (GraphLayout::new(count, graph.edges), graph.candidates));
         let graph_size = graph.as_ref().map_or(0, |(layout, _)| layout.size());
         let mut out = header(options, &codec, count);
         out.reserve_exact(count * (4 + codec.record_size()) + graph_size);
@@ -69,7 +69,7 @@ impl Column {
             let (head, bytes) = out.split_at_mut(graph_start);
             let records = Records::new(&codec, &head[records_start..]);
             let linked = base.map_or(0, |base| base.layout.count);
-            Graph { layout, bytes }.build(records, linked, candidates, progress)?;
+            HnswGraph { layout, bytes }.build(records, linked, candidates, progress)?;
         }
         Some(out)
     }
@@ -78,7 +78,7 @@ impl Column {
 fn choose_codec(
     first: &Column,
     survivors: &[Survivor<'_>],
-    progress: &mut Progress<'_>,
+    progress: &mut WorkCounter<'_>,
 ) -> Option<Codec> {
     let current = &survivors.first().map_or(first, |survivor| survivor.column).codec;
     let mut codec = Codec::new(first.options, current.kind, survivors.len());

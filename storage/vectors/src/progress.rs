@@ -2,13 +2,13 @@
 
 const INTERVAL_NANOS: usize = 100_000;
 
-pub struct Progress<'a> {
+pub struct WorkCounter<'a> {
     proceed: &'a mut dyn FnMut() -> bool,
     dimensions: usize,
     nanos: usize,
 }
 
-impl<'a> Progress<'a> {
+impl<'a> WorkCounter<'a> {
     pub fn new(dimensions: usize, proceed: &'a mut dyn FnMut() -> bool) -> Self {
         Self { proceed, dimensions, nanos: 0 }
     }

@@ -7,7 +7,7 @@ use crate::column::Column;
 use crate::estimate::Estimate;
 use crate::graph::{Beam, Candidate, Nearest};
 use crate::kernels::prefetch;
-use crate::progress::Progress;
+use crate::progress::WorkCounter;
 use crate::vector::Vector;
 
 /// The cost of an unfiltered graph search per candidate, in scanned vectors.
@@ -28,7 +28,7 @@ impl Column {
         let Some(query) = query.as_deref().and_then(Record::read) else {
             return Some(Vec::new());
         };
-        let progress = &mut Progress::new(self.codec.dimensions, proceed);
+        let progress = &mut WorkCounter::new(self.codec.dimensions, proceed);
         let records = self.records();
         let accepted = accepted_estimate.min(self.count());
         let selectivity = accepted as f64 / self.count() as f64;
@@ -61,7 +61,7 @@ impl Column {
     ) -> Option<Vec<Estimate>> {
         let mut estimates = Vec::new();
         if let Some(query) = self.encode_query(query).as_deref().and_then(Record::read) {
-            let progress = &mut Progress::new(self.codec.dimensions, proceed);
+            let progress = &mut WorkCounter::new(self.codec.dimensions, proceed);
             self.for_each_accepted(accept, progress, |node| {
                 estimates.push(self.estimate(query, node))
             })?;
@@ -73,11 +73,11 @@ impl Column {
         &self,
         beam: Beam<'_>,
         accept: &dyn Fn(u32) -> bool,
-        progress: &mut Progress<'_>,
+        progress: &mut WorkCounter<'_>,
     ) -> Option<Vec<u32>> {
         let mut nodes = Vec::new();
         let Some(graph) = &self.graph else { return Some(nodes) };
-        let accepts_any = |mut node, progress: &mut Progress<'_>| {
+        let accepts_any = |mut node, progress: &mut WorkCounter<'_>| {
             while !accept(self.doc(node)) {
                 progress.filtered()?;
                 let Some(next) = graph.next_duplicate(node) else { return Some(false) };
@@ -104,7 +104,7 @@ impl Column {
     fn for_each_accepted(
         &self,
         accept: &dyn Fn(u32) -> bool,
-        progress: &mut Progress<'_>,
+        progress: &mut WorkCounter<'_>,
         mut visit: impl FnMut(u32),
     ) -> Option<()> {
         // Filtering a block without branches avoids a misprediction per vector.

@@ -12,7 +12,7 @@ pub enum Vector {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Kind {
+pub(crate) enum VectorKind {
     Float = 0,
     Int8 = 1,
     Bits = 2,
@@ -42,11 +42,11 @@ impl Vector {
         Some(self.kind().score(distance, similarity, self.dimensions()))
     }
 
-    pub(crate) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> VectorKind {
         match self {
-            Self::Float(_) => Kind::Float,
-            Self::Int8(_) => Kind::Int8,
-            Self::Bits(_) => Kind::Bits,
+            Self::Float(_) => VectorKind::Float,
+            Self::Int8(_) => VectorKind::Int8,
+            Self::Bits(_) => VectorKind::Bits,
         }
     }
 }
@@ -64,7 +64,7 @@ fn distance<T: Copy + Into<f64>>(a: &[T], b: &[T], similarity: Similarity) -> f6
     }
 }
 
-impl Kind {
+impl VectorKind {
     /// Lucene's score formulas, in single precision. A greater distance never scores higher.
     pub fn score(self, distance: f64, similarity: Similarity, dimensions: usize) -> f32 {
         let dimensions = dimensions.max(1) as f32;

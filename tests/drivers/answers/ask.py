@@ -23,13 +23,15 @@ VERSIONS = ["8.0", "8.2"]
 def has_only_known_differences(folder: Path, version: str) -> bool:
     flags = ["--standalone", "--storageEngine", "inMemory", "--emulateVersion", version]
     with tempfile.TemporaryDirectory() as scratch, Quired(*flags) as server:
-        failed = Path(scratch) / "failed.jsonl"
         # Run serially, because some cases inspect the whole server. The runner exits non-zero on
         # any difference.
-        ask = [sys.executable, folder / "run.py", "--uri", server.uri, "--jobs", "1", "--failed", failed]
-        output = subprocess.run(ask, stdout=subprocess.PIPE, text=True, check=False).stdout
-        print(f"emulating {version}, runner totals:", *output.splitlines()[-1:], flush=True)
-        judge = [sys.executable, TESTS / "answers" / "run", failed, "--shown", version]
+        ask = [sys.executable, folder / "run.py", "--uri", server.uri, "--jobs", "1", "--failed"]
+        for part in (folder, folder / "search"):
+            files = [Path(scratch) / part.name, "--files", part / "*.jsonl.gz"]
+            output = subprocess.run([*ask, *files], stdout=subprocess.PIPE, text=True, check=False).stdout
+            print(f"emulating {version}, totals of {part.name}:", *output.splitlines()[-1:], flush=True)
+            assert files[0].exists(), "the runner failed"
+        judge = [sys.executable, TESTS / "answers" / "run", scratch, "--shown", version]
         return subprocess.run(judge, check=False).returncode == 0
 
 

@@ -3,7 +3,9 @@
 import json
 import math
 import random
+import re
 import time
+from contextlib import suppress
 from datetime import datetime
 from functools import reduce
 from pathlib import Path
@@ -258,3 +260,52 @@ def test_nested_vectors(db):
     assert nearest(queryVector=zero["v"]) == {1: 1, 2: 0.5}
     options = {"nestedOptions": {"scoreMode": "avg"}, "parentFilter": {"_id": 1}}
     assert nearest(queryVector=zero["v"], **options) == {1: 0.75}
+
+
+def test_cursor_ends_when_its_collection_is_renamed(db):
+    collection = indexed(db, [{"t": "a"} for _ in range(300)], {"mappings": {"dynamic": True}})
+    cursor = collection.aggregate([{"$search": text("a")}], batchSize=1)
+    collection.rename("private")
+    with pytest.raises(OperationFailure, match="renamed"):
+        list(cursor)
+
+
+def test_join_on_hybrid_search_is_rejected(shop):
+    hybrid = {"$rankFusion": {"input": {"pipelines": {"a": [{"$search": text("a")}]}}}}
+    with pytest.raises(OperationFailure, match="hybrid"):
+        shop.aggregate([{"$lookup": {"from": "c", "localField": "n", "foreignField": "n", "as": "o", "pipeline": [hybrid]}}])
+
+
+def test_nan_and_excluded_clauses_do_not_hide_facet_values(db):
+    collection = indexed(db, [{"n": [5, math.nan]}], {"mappings": {"dynamic": True}})
+    operator = {"compound": {"mustNot": [op("equals", "n", value=5, doesNotAffect="f")]}}
+    facets = {"f": {"type": "number", "path": "n", "boundaries": [0, 10]}}
+    (meta,) = collection.aggregate([{"$searchMeta": {"facet": {"operator": operator, "facets": facets}}}])
+    assert meta["facet"]["f"]["buckets"] == [{"_id": 0, "count": 1}]
+
+
+def test_expensive_queries_end(db, server):
+    """Unless it is limited or interrupted, each of these takes minutes or gigabytes."""
+    db.words.insert_many({"mappingType": "equivalent", "synonyms": ["a"] * 1024} for _ in range(100))
+    slow = [{"type": "porterStemming"}] * 15 + [{"type": "length", "min": 200}]
+    definition = {
+        "mappings": {"dynamic": True, "fields": {it: {"type": "string", "analyzer": it} for it in ("long", "slow")}},
+        "synonyms": [{"name": "s", "analyzer": "lucene.standard", "source": {"collection": "words"}}],
+        "analyzers": [
+            {"name": "long", "tokenizer": {"type": "keyword"}, "charFilters": [{"type": "mapping", "mappings": {"a": "b" * 2000}}]},
+            {"name": "slow", "tokenizer": {"type": "nGram", "minGram": 1, "maxGram": 15}, "tokenFilters": slow},
+        ],
+    }
+    collection = indexed(db, [{"t": "a." + " " * 400_000 + "a"}], definition)
+    for spec in [
+        regex("(.?){2000}"),
+        regex("(a?){100000}"),
+        {**text("a"), "highlight": {"path": "t"}},
+        text("a", synonyms="s"),
+        op("wildcard", "long", query="a*" * 100_000),
+        syntax(("long:[" + "a" * 1000 + " TO *] ") * 600),
+        text(["abcdefg" * 10_000] * 50, "slow"),
+    ]:
+        with server.client(socketTimeoutMS=30_000) as client, suppress(OperationFailure):
+            client[db.name][collection.name].aggregate([{"$search": spec}], maxTimeMS=1000)
+    assert int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]) < 800_000

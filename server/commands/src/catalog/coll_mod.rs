@@ -13,7 +13,6 @@ use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_view::Modification;
-use quire_query::Vocabulary;
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
@@ -35,7 +34,7 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1.with_nested_check(stable_index));
 
 /// Rejects index options that are not in the Stable API.
-fn stable_index(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
+fn stable_index(body: RawDoc<'_>) -> Result<()> {
     let index = body.get("index").and_then(RawValue::as_document);
     match index.is_some_and(|index| index.get("prepareUnique").is_some()) {
         true => Err(not_stable("collMod.index.prepareUnique")),

@@ -16,7 +16,6 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
     BUCKETS, Creation, NewCollection, Sequencer, create_collection_within, create_with_uuid,
 };
-use quire_query::Vocabulary;
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
@@ -63,9 +62,9 @@ const UNSTABLE: &[&str] =
     &["autoIndexId", "capped", "indexOptionDefaults", "max", "size", "storageEngine"];
 
 /// Rejects view stages that are not in the Stable API.
-fn stable_stages(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
+fn stable_stages(body: RawDoc<'_>) -> Result<()> {
     let stages = body.get("pipeline").and_then(RawValue::as_array);
-    stages.map_or(Ok(()), |stages| check_pipeline(vocabulary, stages))
+    stages.map_or(Ok(()), check_pipeline)
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {

@@ -17,7 +17,6 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_execution::{CommitDeadline, plan_collection};
 use quire_groups::commit_quorums::CommitQuorum;
-use quire_query::Vocabulary;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use std::sync::Arc;
@@ -34,7 +33,7 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1.with_nested_check(stable_indexes));
 
 /// Rejects index specifications that `apiStrict` does not allow.
-fn stable_indexes(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
+fn stable_indexes(body: RawDoc<'_>) -> Result<()> {
     let indexes = body.get("indexes").and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
     let mut indexes = indexes.iter().filter_map(|index| index.value().as_document());
     indexes.try_for_each(check_stable_index)

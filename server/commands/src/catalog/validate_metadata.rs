@@ -6,7 +6,6 @@ use quire_compat::stable_api::check_pipeline;
 use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
-use quire_query::Vocabulary;
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
     Resource,
@@ -44,7 +43,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     if let Some(name) = collection {
         check_name(name)?;
     }
-    let vocabulary = context.server.info().emulated_version.vocabulary();
     let catalog = context.group().documents.catalog();
     let is_selected = |found: &&std::sync::Arc<Collection>| {
         let namespace = &found.namespace;
@@ -54,7 +52,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| {
         reply.append_array("apiVersionErrors", |errors| {
             for found in catalog.collections().filter(is_selected) {
-                let Err(error) = check(vocabulary, found) else { continue };
+                let Err(error) = check(found) else { continue };
                 errors.push_with(|b| {
                     b.append_str("ns", &found.namespace.to_string());
                     b.append_i32("code", error.code().number());
@@ -88,9 +86,9 @@ fn check_name(name: &str) -> Result<()> {
     Ok(())
 }
 
-fn check(vocabulary: Vocabulary, collection: &Collection) -> Result<()> {
+fn check(collection: &Collection) -> Result<()> {
     if let Some(stages) = collection.option("pipeline").and_then(RawValue::as_array) {
-        check_pipeline(vocabulary, stages)?;
+        check_pipeline(stages)?;
     }
     let mut indexes = collection.indexes.iter().map(|index| index.spec.document.as_raw());
     indexes.try_for_each(check_stable_index)

@@ -21,7 +21,7 @@ use quire_context::{Command, Context, Handler, views};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::change_streams::is_change_stream;
 use quire_query::pipeline::{Pipeline, ends_in_sink};
-use quire_query::{Constants, ValueOrder, Vocabulary};
+use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::read_arguments;
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, ReadConcernLevel, ReadLevels,
@@ -72,9 +72,9 @@ const UNSTABLE: &[&str] = &[
 ];
 
 /// Rejects stages that `apiStrict` does not allow.
-fn stable_stages(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
+fn stable_stages(body: RawDoc<'_>) -> Result<()> {
     let stages = body.get("pipeline").and_then(RawValue::as_array);
-    stages.map_or(Ok(()), |stages| check_pipeline(vocabulary, stages))
+    stages.map_or(Ok(()), check_pipeline)
 }
 
 /// Returns whether the request writes its output with `$out` or `$merge`.

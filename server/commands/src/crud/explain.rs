@@ -22,7 +22,6 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::PlanNode;
 use quire_protocol::Request;
-use quire_query::Vocabulary;
 use quire_query::pipeline::Pipeline;
 use quire_request::command::{
     AccessRequest, Authorization, CommandProperties, DataUse, PrivilegeAction, RequiredPrivileges,
@@ -61,11 +60,11 @@ fn explained(command: RawDoc<'_>) -> Option<&'static CommandProperties> {
 }
 
 /// Rejects parts of the explained command that `apiStrict` does not allow.
-fn stable_command(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
+fn stable_command(body: RawDoc<'_>) -> Result<()> {
     let Some(command) = body.nth(0).and_then(|element| element.value().as_document()) else {
         return Ok(());
     };
-    let check = |known: &CommandProperties| known.api.check_fields(vocabulary, known.name, command);
+    let check = |known: &CommandProperties| known.api.check_fields(known.name, command);
     explained(command).map_or(Ok(()), check)
 }
 
@@ -183,6 +182,17 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         ));
     }
     answer(context, query, verbosity).await
+}
+
+/// Returns whether the request explains a query without executing it.
+pub(super) fn only_plans(context: &Context<'_>) -> bool {
+    let body = context.body();
+    match body.get("explain") {
+        Some(RawValue::Document(_)) => {
+            body.get("verbosity").and_then(RawValue::as_str) == Some("queryPlanner")
+        }
+        option => option.and_then(RawValue::as_bool) == Some(true),
+    }
 }
 
 /// Handles `aggregate` with `explain: true`.

@@ -13,7 +13,7 @@ use quire_execution::check_writable;
 use quire_execution::writes::{self, Selection, UpdateStatement, Updated, WriteContext};
 use quire_query::pipeline::check_stage_names;
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
-use quire_query::{Constants, ValueOrder, Vocabulary};
+use quire_query::{Constants, ValueOrder};
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, OperationClass, PrivilegeAction, RequiredPrivileges,
     Resource,
@@ -59,13 +59,13 @@ pub(super) struct UpdateArguments<'a> {
 }
 
 impl<'a> UpdateArguments<'a> {
-    pub(super) fn read(vocabulary: Vocabulary, doc: RawDoc<'a>) -> Result<UpdateArguments<'a>> {
+    pub(super) fn read(doc: RawDoc<'a>) -> Result<UpdateArguments<'a>> {
         let mut arguments = FieldReader::arguments("update.updates", doc)?;
         let filter = arguments.doc("q")?;
         let update = take_modification(&mut arguments, "u")?;
         // As in MongoDB, reject unknown pipeline stages before running any statement.
         if let RawValue::Array(stages) = update {
-            check_stage_names(vocabulary, stages)?;
+            check_stage_names(stages)?;
         }
         let statement = UpdateArguments {
             source: doc,
@@ -164,8 +164,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.flag("bypassEmptyTsReplacement")?;
     let variables = arguments.optional_doc("let")?;
     arguments.finish()?;
-    let vocabulary = context.server.info().emulated_version.vocabulary();
-    let statements = documents.into_iter().map(|doc| UpdateArguments::read(vocabulary, doc));
+    let statements = documents.into_iter().map(UpdateArguments::read);
     let statements: Vec<_> = statements.collect::<Result<_>>()?;
     let mut batch = StatementBatch::begin(context, statements.len(), ordered).await?;
     let order = collation::of_collection(context, &namespace);

@@ -36,9 +36,9 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Migration", crate::migration::COMMANDS),
     ("Diagnostics and monitoring", diagnostics::COMMANDS),
     ("Diagnostics and monitoring", crate::advisor::COMMANDS),
+    ("Search indexes", crate::search_indexes::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),
     (LEGACY, legacy::COMMANDS),
-    ("Atlas Search commands (not supported)", administration::SEARCH_COMMANDS),
 ];
 
 type Names = BTreeSet<&'static str>;

@@ -108,10 +108,10 @@ behaviours! {
     /// The server can rate-limit incoming requests and labels overload errors. Only late MongoDB
     /// 8.0 patch releases have this.
     IngressLimits: (8, 0), NEVER;
-    /// Query features of 8.1: `$sigmoid`, `$rankFusion`, the `$concatArrays` and `$setUnion`
+    /// Query features of 8.1: `$sigmoid`, the `$concatArrays` and `$setUnion`
     /// accumulators, and `$convert` between numbers and binary data.
     Vocabulary8_1: (8, 1), NEVER;
-    /// Query features of 8.2: `$currentDate`, `$minMaxScaler`, `$score` and `$scoreFusion`.
+    /// Query features of 8.2: `$currentDate` and `$minMaxScaler`.
     Vocabulary8_2: (8, 2), NEVER;
     /// Query features added in 8.3: array index variables in `$map` and similar operators,
     /// `$toArray`, `$toObject`, `$convert` with a base, `$subtype`, `$hash`, `$createObjectId` and

@@ -127,18 +127,16 @@ fn api_strict_rejects_unstable_fields_and_stages() {
 }
 
 #[test]
-fn newer_stages_are_unknown_rather_than_unstable() {
-    let strict = doc! {"apiVersion": "1", "apiStrict": true};
-    let stages = vec![doc! {"$scoreFusion": {}}];
-    let read = doc! {"aggregate": "c", "pipeline": stages.clone(), "cursor": {}};
-    let update = doc! {"update": "c", "updates": [{"q": {}, "u": stages}]};
-    let (before, since) = (Rig::primary_as("8.0"), Rig::primary_as("8.2"));
-    assert_eq!(before.rejected("db", with(read.clone(), &strict)).0, 40324);
-    assert_eq!(since.rejected("db", with(read, &strict)).0, 323);
-    // An unknown pipeline stage fails the whole command; a stage that `apiStrict` forbids fails
-    // only its statement.
-    let of_statement = |rig: &Rig| rig.run("db", update.clone()).get("writeErrors").is_some();
-    assert!(!of_statement(&before) && of_statement(&since));
+fn unknown_stages_differ_from_unstable_ones() {
+    let (rig, strict) = (Rig::primary_as("8.0"), doc! {"apiVersion": "1", "apiStrict": true});
+    for (name, code) in [("$unknown", 40324), ("$scoreFusion", 323)] {
+        let stages = vec![doc! {name: {}}];
+        let read = doc! {"aggregate": "c", "pipeline": stages.clone(), "cursor": {}};
+        assert_eq!(rig.rejected("db", with(read, &strict)).0, code);
+        // An unknown stage fails the whole command; a forbidden one fails only its statement.
+        let reply = rig.run("db", doc! {"update": "c", "updates": [{"q": {}, "u": stages}]});
+        assert_eq!(reply.get("writeErrors").is_some(), code == 323);
+    }
 }
 
 #[test]

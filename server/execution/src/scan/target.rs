@@ -64,7 +64,7 @@ impl ScanTarget {
 }
 
 /// Looks up the collection in a newer catalog. Fails if it was dropped or renamed.
-pub(crate) fn find_again<'c>(
+pub fn find_again<'c>(
     catalog: &'c Catalog,
     id: CollectionId,
     namespace: &Namespace,

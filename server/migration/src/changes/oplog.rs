@@ -13,7 +13,11 @@ use std::sync::Arc;
 /// `commitIndexBuild`.
 const WITHOUT_EFFECT: &[&str] = &["startIndexBuild", "abortIndexBuild", "dbCheck"];
 
-pub(super) async fn open(source: &Remote, after: Timestamp, read_concern: &str) -> Result<RemoteCursor> {
+pub(super) async fn open(
+    source: &Remote,
+    after: Timestamp,
+    read_concern: &str,
+) -> Result<RemoteCursor> {
     let find = doc! {
         "find": "oplog.rs", "filter": { "ts": { "$gte": after } },
         "tailable": true, "awaitData": true, "readConcern": { "level": read_concern },

@@ -39,6 +39,7 @@ pub struct SearchState {
     /// The collection that the inputs of a hybrid search read.
     pub collection: OnceLock<String>,
     pub(crate) has_metadata: AtomicBool,
+    pub(crate) lacks_score_details: AtomicBool,
     pub(crate) follows_sub_pipeline: AtomicBool,
     pub(crate) is_metadata_used: AtomicBool,
     pub(crate) are_tokens_used: AtomicBool,

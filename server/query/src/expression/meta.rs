@@ -66,14 +66,18 @@ fn parse(constants: &Constants, operand: RawValue<'_>) -> Result<ExpressionNode>
         return Ok(ExpressionNode::operator(Meta(known)));
     }
     let is_score = matches!(name, "score" | "scoreDetails");
+    let is_disabled = name == "scoreDetails"
+        && constants.metadata.search().is_some_and(|it| it.lacks_score_details.load(Relaxed));
     match PROVIDED_METADATA.iter().find(|(known, ..)| *known == name) {
-        Some((known, _, provider)) if constants.metadata.has(*provider) => {
+        Some((known, _, provider)) if !is_disabled && constants.metadata.has(*provider) => {
             if !is_score {
                 constants.metadata.add(MetadataKind::FilterMetadata);
             }
             Ok(ExpressionNode::operator(Meta(known)))
         }
-        Some((_, title, _)) if !is_score || constants.vocabulary >= Vocabulary::V8_1 => {
+        Some((_, title, _))
+            if is_disabled || !is_score || constants.vocabulary >= Vocabulary::V8_1 =>
+        {
             Err(CommandError::location(
                 40218,
                 format!("query requires {title} metadata, but it is not available"),

@@ -20,7 +20,6 @@ use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use super::sub_pipeline::{nested_constants, not_on_collection, sub_pipelines};
 use super::table::{self, StagePosition};
 use crate::Constants;
-use crate::context::vocabulary::Vocabulary;
 use crate::context::workspace::Workspace;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
@@ -200,7 +199,7 @@ pub(super) fn parse(
     let inner = Arc::new(nested_constants(constants, stages)?);
     let parsed = written.into_iter().map(|(name, stages)| {
         checkpoint()?;
-        check_stages(stages, constants.vocabulary, None)?;
+        check_stages(stages, None)?;
         Ok((name.to_owned(), Pipeline::parse(stages, &inner)?.optimised()?))
     });
     let pipelines = parsed.collect::<Result<_>>()?;
@@ -240,14 +239,14 @@ fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {
 
 /// Rejects nested `$facet`s and stages that must be first or last. For a sub-pipeline, `outer` is
 /// the stage that contains it.
-fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>) -> Result<()> {
+fn check_stages(stages: RawDoc<'_>, outer: Option<&str>) -> Result<()> {
     for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
         let name = stage.key();
         if matches!(name, "$currentOp" | "$listLocalSessions") {
             return Err(not_on_collection(name));
         }
         let has_fixed_position = |entry: &table::StageEntry| entry.position != StagePosition::Any;
-        if name == "$facet" || table::find_in(vocabulary, name).is_some_and(has_fixed_position) {
+        if name == "$facet" || table::find(name).is_some_and(has_fixed_position) {
             let location = outer.map(|outer| format!(" inside of {outer}")).unwrap_or_default();
             return reject(
                 40600,
@@ -255,7 +254,7 @@ fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>)
             );
         }
         for inner in sub_pipelines(stage) {
-            check_stages(inner, vocabulary, Some(name))?;
+            check_stages(inner, Some(name))?;
         }
     }
     Ok(())

@@ -10,7 +10,6 @@ use super::parsed::Pipeline;
 use super::sort_key::attach_sort_keys;
 use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
-use crate::context::vocabulary::Vocabulary;
 use crate::limits::working_memory::WorkingMemory;
 use crate::{Constants, MetadataKind};
 use quire_bson::{FieldReader, RawDoc, RawValue};
@@ -67,7 +66,7 @@ pub(super) fn pipeline_on_view(
             view.constants.metadata.remove(MetadataKind::SortKey);
         }
         let (name, spec) = single_field(element.value())?;
-        let entry = table::find_in(constants.vocabulary, name).ok_or_else(|| unrecognized(name))?;
+        let entry = table::find(name).ok_or_else(|| unrecognized(name))?;
         let follows_no_op = at == 1 && name == "$geoNear" && is_no_op(&pipeline);
         if follows_no_op {
             pipeline.stages.clear();
@@ -162,10 +161,10 @@ fn late_text() -> CommandError {
 
 /// Rejects stage names that the emulated MongoDB version does not have, without parsing the
 /// operands.
-pub fn check_stage_names(vocabulary: Vocabulary, stages: RawDoc<'_>) -> Result<()> {
+pub fn check_stage_names(stages: RawDoc<'_>) -> Result<()> {
     for element in stages {
         let (name, _) = single_field(element.value())?;
-        table::find_in(vocabulary, name).ok_or_else(|| unrecognized(name))?;
+        table::find(name).ok_or_else(|| unrecognized(name))?;
     }
     Ok(())
 }
@@ -180,7 +179,7 @@ const UPDATE_STAGES: [&str; 6] =
 pub(super) fn update(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
     for element in stages {
         let (name, _) = single_field(element.value())?;
-        if table::find_in(constants.vocabulary, name).is_some() && !UPDATE_STAGES.contains(&name) {
+        if table::find(name).is_some() && !UPDATE_STAGES.contains(&name) {
             return Err(CommandError::invalid_options(format!(
                 "{name} is not allowed to be used within an update"
             )));

@@ -45,6 +45,12 @@ pub(super) fn note_stage(
     {
         state.follows_sub_pipeline.store(true, Ordering::Relaxed);
     }
+    if matches!(name, "$search" | "$score")
+        && let Some(state) = constants.metadata.search()
+    {
+        let details = spec.as_document().and_then(|it| it.get("scoreDetails")?.as_bool());
+        state.lacks_score_details.store(details != Some(true), Ordering::Relaxed);
+    }
 }
 
 impl Endpoint {

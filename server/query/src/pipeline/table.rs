@@ -7,7 +7,6 @@ use super::{
     union_with, unwind,
 };
 use crate::Constants;
-use crate::context::vocabulary::Vocabulary;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -40,8 +39,6 @@ pub(super) struct StageEntry {
     pub(super) parse: StageParser,
     /// True if the stage is part of the Stable API, and so allowed with `apiStrict`.
     pub(super) stable: bool,
-    /// The MongoDB version that introduced the stage.
-    since: Vocabulary,
 }
 
 const fn stage(name: &'static str, parse: ParseStages) -> StageEntry {
@@ -50,7 +47,6 @@ const fn stage(name: &'static str, parse: ParseStages) -> StageEntry {
         position: StagePosition::Any,
         parse: StageParser::Stages(parse),
         stable: true,
-        since: Vocabulary::V8_0,
     }
 }
 
@@ -76,11 +72,6 @@ const fn absent(name: &'static str, position: StagePosition) -> StageEntry {
 
 const fn unstable(entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, ..entry }
-}
-
-/// Declares a stage that was added in the given version and is outside the Stable API.
-const fn added_in(since: Vocabulary, entry: StageEntry) -> StageEntry {
-    StageEntry { stable: false, since, ..entry }
 }
 
 /// Declares a stage that determines its own result order and must come first.
@@ -147,11 +138,6 @@ pub(super) fn find(name: &str) -> Option<&'static StageEntry> {
     STAGES.iter().find(|entry| entry.name == name)
 }
 
-/// Returns the named stage, if the emulated MongoDB version has it.
-pub(super) fn find_in(vocabulary: Vocabulary, name: &str) -> Option<&'static StageEntry> {
-    find(name).filter(|entry| entry.since <= vocabulary)
-}
-
 pub fn stage_names() -> impl Iterator<Item = &'static str> {
     STAGES.iter().map(|entry| entry.name)
 }
@@ -166,8 +152,8 @@ pub fn movable_stage_names() -> impl Iterator<Item = &'static str> {
 
 /// Returns whether a stage is allowed with `apiStrict`. Unknown names return true, since the parser
 /// rejects them.
-pub fn is_in_stable_api(vocabulary: Vocabulary, name: &str) -> bool {
-    find_in(vocabulary, name).is_none_or(|entry| entry.stable)
+pub fn is_in_stable_api(name: &str) -> bool {
+    find(name).is_none_or(|entry| entry.stable)
 }
 
 /// Returns whether an unparsed pipeline ends in a sink (`$out` or `$merge`).

@@ -7,7 +7,6 @@ use quire_access::{AccessRights, ActionSet, UserName};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use quire_protocol::Request;
-use quire_query::Vocabulary;
 
 pub use quire_access::{AccessTarget, PrivilegeAction, RequiredPrivileges};
 
@@ -53,8 +52,6 @@ pub struct AccessRequest<'a> {
     pub rights: &'a AccessRights,
     /// The authenticated user; `None` under the localhost exception, before the first user exists.
     pub user: Option<&'a UserName>,
-    /// The operators and stages available in the emulated version.
-    pub vocabulary: Vocabulary,
 }
 
 impl Authorization {

@@ -2,7 +2,7 @@
 
 use super::TextField;
 use crate::options::{INT_MAX, Options};
-use quire_analysis::{Token, fold_diacritics};
+use quire_analysis::{AnalysisBudget, Token, fold_diacritics};
 use quire_errors::Result;
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
@@ -40,8 +40,8 @@ impl Autocomplete {
         Ok(Autocomplete { text, anchor, min, max, folds: options.flag("foldDiacritics", true)? })
     }
 
-    fn words(&self, text: &str) -> Vec<Token> {
-        let mut words = self.text.analyzer.tokens(text);
+    fn words(&self, text: &str, budget: &mut AnalysisBudget) -> Vec<Token> {
+        let mut words = self.text.analyzer.tokens(text, budget);
         if self.folds {
             words.iter_mut().for_each(|it| it.text = fold_diacritics(&it.text));
         }
@@ -52,9 +52,10 @@ impl Autocomplete {
     pub fn grams(
         &self,
         text: &str,
+        budget: &mut AnalysisBudget,
         mut visit: impl FnMut(&str, u32, Range<usize>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let words = self.words(text);
+        let words = self.words(text, budget);
         for (first, word) in words.iter().enumerate() {
             let runs: Vec<_> = runs(&words[first..]).collect();
             let mut seen = HashSet::new();
@@ -82,7 +83,7 @@ impl Autocomplete {
 
     /// Returns the grams to look up: all runs of the query, or only the longest first one.
     pub fn query_grams(&self, query: &str, is_sequential: bool) -> Vec<String> {
-        let words = self.words(query);
+        let words = self.words(query, &mut crate::terms::query_budget());
         let runs: Vec<_> = if is_sequential {
             runs(&words).last().into_iter().collect()
         } else {

@@ -2,7 +2,7 @@
 
 use super::{Autocomplete, StoredSource};
 use crate::options::{as_number, invalid};
-use crate::terms::{self, Kind};
+use crate::terms::{self, TermKind};
 use quire_analysis::{Analyzer, lowercase};
 use quire_bson::RawValue;
 use quire_errors::Result;
@@ -15,14 +15,14 @@ const DEPTH_MAX: usize = 50;
 #[derive(Default)]
 pub(crate) struct Mapping {
     /// Applies, at any depth, to the fields that are not listed.
-    pub dynamic: Option<Arc<Field>>,
-    pub fields: BTreeMap<String, Field>,
+    pub dynamic: Option<Arc<FieldMapping>>,
+    pub fields: BTreeMap<String, FieldMapping>,
 }
 
 #[derive(Default)]
-pub(crate) struct Field {
+pub(crate) struct FieldMapping {
     /// The types that are indexed as single terms.
-    pub scalars: Vec<Kind>,
+    pub scalars: Vec<TermKind>,
     pub lowercases_tokens: bool,
     pub numbers: Numbers,
     pub text: Option<TextField>,
@@ -71,7 +71,7 @@ pub(crate) struct TextField {
 }
 
 impl Mapping {
-    pub fn field(&self, path: &str) -> Option<&Field> {
+    pub fn field(&self, path: &str) -> Option<&FieldMapping> {
         let (name, rest) = path.split_once('.').map_or((path, None), |it| (it.0, Some(it.1)));
         match (self.fields.get(name), rest) {
             (None, _) => self.dynamic.as_deref(),
@@ -94,7 +94,7 @@ impl Mapping {
     }
 
     /// Returns the field at a dotted path, creating it and its parents. `depth` is that of `self`.
-    pub(super) fn declare(&mut self, path: &str, depth: usize) -> Result<&mut Field> {
+    pub(super) fn declare(&mut self, path: &str, depth: usize) -> Result<&mut FieldMapping> {
         if depth >= DEPTH_MAX {
             return Err(invalid(format!(
                 "an indexed path cannot have more than {DEPTH_MAX} levels"
@@ -113,13 +113,13 @@ impl Mapping {
     }
 }
 
-impl Field {
-    pub fn has(&self, kind: Kind) -> bool {
+impl FieldMapping {
+    pub fn has(&self, kind: TermKind) -> bool {
         self.scalars.contains(&kind)
     }
 
     /// Encodes a query's value for comparison with this field's terms.
-    pub fn encode(&self, value: RawValue<'_>) -> Option<(Kind, String)> {
+    pub fn encode(&self, value: RawValue<'_>) -> Option<(TermKind, String)> {
         match value {
             RawValue::String(it) if self.lowercases_tokens => {
                 terms::scalar(RawValue::String(&lowercase(it)))
@@ -132,9 +132,9 @@ impl Field {
     }
 
     /// Encodes a document's value, if this field indexes it as a single term.
-    pub fn encode_stored(&self, value: RawValue<'_>) -> Option<(Kind, String)> {
+    pub fn encode_stored(&self, value: RawValue<'_>) -> Option<(TermKind, String)> {
         let value = match value {
-            RawValue::String(_) if !self.has(Kind::Token) => return None,
+            RawValue::String(_) if !self.has(TermKind::Token) => return None,
             RawValue::Int32(_) | RawValue::Int64(_) if self.numbers.skips_integers => return None,
             RawValue::Double(_) if self.numbers.skips_doubles => return None,
             RawValue::Double(it) if self.numbers.representation == Representation::Int64 => {
@@ -142,6 +142,6 @@ impl Field {
             }
             _ => value,
         };
-        self.encode(value).filter(|(kind, _)| *kind == Kind::Null || self.has(*kind))
+        self.encode(value).filter(|(kind, _)| *kind == TermKind::Null || self.has(*kind))
     }
 }

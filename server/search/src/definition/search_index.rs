@@ -2,11 +2,11 @@
 
 use super::mapping::{Numbers, Representation};
 use super::{
-    Autocomplete, Definition, Field, Mapping, StoredSource, SynonymSource, TextField, conflict,
-    vector_index,
+    Autocomplete, FieldMapping, Mapping, SearchDefinition, StoredSource, SynonymSource, TextField,
+    conflict, vector_index,
 };
-use crate::options::{INT_MAX, Options, Value, invalid};
-use crate::terms::Kind;
+use crate::options::{INT_MAX, OptionValue, Options, invalid};
+use crate::terms::TermKind;
 use quire_analysis::Analyzer;
 use quire_errors::Result;
 use std::collections::HashMap;
@@ -37,14 +37,14 @@ const TYPES: &[&str] = &[
 
 struct Parser<'a> {
     analyzers: HashMap<&'a str, Arc<Analyzer>>,
-    type_sets: HashMap<&'a str, Arc<Field>>,
+    type_sets: HashMap<&'a str, Arc<FieldMapping>>,
     /// The index's default analysers, for indexing and for queries.
     defaults: (&'a str, &'a str),
     embedding: usize,
     has_scopes: bool,
 }
 
-pub(super) fn parse(options: &mut Options<'_>, definition: &mut Definition) -> Result<()> {
+pub(super) fn parse(options: &mut Options<'_>, definition: &mut SearchDefinition) -> Result<()> {
     let mappings = options.get("mappings").ok_or_else(|| {
         invalid("Attribute mappings missing. A vector index requires type \"vectorSearch\"")
     })?;
@@ -61,7 +61,7 @@ pub(super) fn parse(options: &mut Options<'_>, definition: &mut Definition) -> R
     }
     parser.text_field(defaults)?;
     for (name, value) in named_items(options, "typeSets")? {
-        let mut field = Field::default();
+        let mut field = FieldMapping::default();
         value.options(|it| {
             parser.field(it.required("name").and(it.required("types"))?, &mut field, 0)
         })?;
@@ -82,9 +82,9 @@ pub(super) fn parse(options: &mut Options<'_>, definition: &mut Definition) -> R
 fn named_items<'a>(
     options: &mut Options<'a>,
     list: &'static str,
-) -> Result<Vec<(&'a str, Value<'a>)>> {
+) -> Result<Vec<(&'a str, OptionValue<'a>)>> {
     let mut items = Vec::new();
-    for item in options.optional(list, Value::array)?.into_iter().flatten() {
+    for item in options.optional(list, OptionValue::array)?.into_iter().flatten() {
         item.ensure(
             items.len() < NAMED_ITEMS_MAX,
             format_args!("cannot have more than {NAMED_ITEMS_MAX} elements"),
@@ -102,10 +102,10 @@ fn analyzer_names<'a>(
     options: &mut Options<'a>,
     defaults: (&'a str, &'a str),
 ) -> Result<(&'a str, &'a str)> {
-    let analyzer = options.optional("analyzer", Value::string)?;
+    let analyzer = options.optional("analyzer", OptionValue::string)?;
     Ok((
         analyzer.unwrap_or(defaults.0),
-        options.optional("searchAnalyzer", Value::string)?.or(analyzer).unwrap_or(defaults.1),
+        options.optional("searchAnalyzer", OptionValue::string)?.or(analyzer).unwrap_or(defaults.1),
     ))
 }
 
@@ -143,7 +143,7 @@ impl<'a> Parser<'a> {
         depth: usize,
     ) -> Result<()> {
         mapping.dynamic = options.optional("dynamic", |it| self.dynamic(it))?.flatten();
-        for value in options.optional("fields", Value::fields)?.into_iter().flatten() {
+        for value in options.optional("fields", OptionValue::fields)?.into_iter().flatten() {
             self.field(
                 value,
                 mapping.declare(value.name, depth)?,
@@ -153,7 +153,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    fn dynamic(&mut self, value: Value<'a>) -> Result<Option<Arc<Field>>> {
+    fn dynamic(&mut self, value: OptionValue<'a>) -> Result<Option<Arc<FieldMapping>>> {
         if value.raw.as_document().is_some() {
             let name = value.options(|it| it.required("typeSet")?.string())?;
             return self
@@ -163,13 +163,27 @@ impl<'a> Parser<'a> {
                 .map(Some)
                 .ok_or_else(|| conflict(format!("type set \"{name}\" is not defined")));
         }
-        let scalars = vec![Kind::Number, Kind::Uuid, Kind::ObjectId, Kind::Boolean, Kind::Date];
-        let field =
-            Field { scalars, text: Some(self.text_field(self.defaults)?), ..Field::default() };
+        let scalars = vec![
+            TermKind::Number,
+            TermKind::Uuid,
+            TermKind::ObjectId,
+            TermKind::Boolean,
+            TermKind::Date,
+        ];
+        let field = FieldMapping {
+            scalars,
+            text: Some(self.text_field(self.defaults)?),
+            ..FieldMapping::default()
+        };
         Ok(value.boolean()?.then(|| field.into()))
     }
 
-    fn field(&mut self, value: Value<'a>, field: &mut Field, depth: usize) -> Result<()> {
+    fn field(
+        &mut self,
+        value: OptionValue<'a>,
+        field: &mut FieldMapping,
+        depth: usize,
+    ) -> Result<()> {
         let types = value.list(|it| it.options(|it| self.field_type(it, field, depth)))?;
         let duplicate = quire_bson::first_duplicate(types.iter().copied());
         duplicate.map_or(Ok(()), |it| {
@@ -180,31 +194,31 @@ impl<'a> Parser<'a> {
     fn field_type(
         &mut self,
         options: &mut Options<'a>,
-        field: &mut Field,
+        field: &mut FieldMapping,
         depth: usize,
     ) -> Result<&'static str> {
         let name = options.required("type")?.choice(TYPES)?;
         match name {
-            "boolean" => field.scalars.push(Kind::Boolean),
-            "date" | "dateFacet" => field.scalars.push(Kind::Date),
-            "objectId" => field.scalars.push(Kind::ObjectId),
-            "uuid" => field.scalars.push(Kind::Uuid),
-            "stringFacet" => field.scalars.push(Kind::Token),
+            "boolean" => field.scalars.push(TermKind::Boolean),
+            "date" | "dateFacet" => field.scalars.push(TermKind::Date),
+            "objectId" => field.scalars.push(TermKind::ObjectId),
+            "uuid" => field.scalars.push(TermKind::Uuid),
+            "stringFacet" => field.scalars.push(TermKind::Token),
             "token" => {
-                field.scalars.push(Kind::Token);
+                field.scalars.push(TermKind::Token);
                 field.lowercases_tokens =
                     options.choice("normalizer", &["none", "lowercase"])? == "lowercase";
             }
             "number" | "numberFacet" => {
                 let numbers = numbers(options)?;
-                if name == "number" || !field.has(Kind::Number) {
+                if name == "number" || !field.has(TermKind::Number) {
                     field.numbers = numbers;
                 }
-                field.scalars.push(Kind::Number);
+                field.scalars.push(TermKind::Number);
             }
             "string" => {
                 field.text = Some(self.string(options)?);
-                for value in options.optional("multi", Value::fields)?.into_iter().flatten() {
+                for value in options.optional("multi", OptionValue::fields)?.into_iter().flatten() {
                     value.ensure(
                         field.multi.len() < NAMED_ITEMS_MAX,
                         format_args!("exceeds the limit of {NAMED_ITEMS_MAX} analyzers"),
@@ -214,7 +228,7 @@ impl<'a> Parser<'a> {
             }
             "autocomplete" => {
                 let analyzer =
-                    options.optional("analyzer", Value::string)?.unwrap_or(STANDARD_ANALYZER);
+                    options.optional("analyzer", OptionValue::string)?.unwrap_or(STANDARD_ANALYZER);
                 let text = TextField {
                     is_boolean: is_boolean(options)?,
                     ..self.text_field((analyzer, analyzer))?

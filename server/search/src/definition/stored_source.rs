@@ -1,6 +1,6 @@
 //! `storedSource`. Nothing is stored twice: the option is a projection of the row.
 
-use crate::options::Value;
+use crate::options::OptionValue;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
 
@@ -11,7 +11,7 @@ pub(crate) struct StoredSource {
 }
 
 impl StoredSource {
-    pub(super) fn parse(value: Value<'_>) -> Result<Option<StoredSource>> {
+    pub(super) fn parse(value: OptionValue<'_>) -> Result<Option<StoredSource>> {
         if let Some(is_stored) = value.raw.as_bool() {
             return Ok(is_stored.then_some(StoredSource { is_inclusion: false, paths: Vec::new() }));
         }

@@ -1,12 +1,13 @@
 //! Synonym mappings. They apply to queries only, so a change to the source needs no reindexing.
 
-use crate::options::Value;
+use crate::options::{LIST_LENGTH_MAX, OptionValue};
+use crate::terms::query_budget;
 use parking_lot::Mutex;
 use quire_analysis::Analyzer;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 
 const PHRASE_WORDS_MAX: usize = 32;
@@ -35,9 +36,9 @@ impl SynonymSource {
         }
         let mut synonyms = Synonyms::default();
         for document in documents.iter() {
-            checkpoint()?;
             self.add(document.as_raw(), &mut synonyms)
                 .map_err(|it| it.context("Invalid synonym document"))?;
+            checkpoint()?;
         }
         let synonyms = Arc::new(synonyms);
         *self.cache.lock() = (Arc::downgrade(documents), synonyms.clone());
@@ -45,15 +46,15 @@ impl SynonymSource {
     }
 
     fn add(&self, document: RawDoc<'_>, synonyms: &mut Synonyms) -> Result<()> {
-        let analyze = |value: Value<'_>| -> Result<Words> {
-            let tokens = self.analyzer.tokens(value.nonempty_string()?);
+        let analyze = |value: OptionValue<'_>| -> Result<Words> {
+            let tokens = self.analyzer.tokens(value.nonempty_string()?, &mut query_budget());
             value.ensure(
                 tokens.len() <= PHRASE_WORDS_MAX,
                 format_args!("cannot have more than {PHRASE_WORDS_MAX} words"),
             )?;
             Ok(tokens.into_iter().map(|it| (it.text, it.position)).collect())
         };
-        let mut options = Value::root(&self.collection, document).lenient()?;
+        let mut options = OptionValue::root(&self.collection, document).lenient()?;
         let outputs: Arc<[Words]> = options
             .required("synonyms")?
             .list(analyze)?
@@ -64,13 +65,11 @@ impl SynonymSource {
             "explicit" => options.required("input")?.list(analyze)?,
             _ => outputs.to_vec(),
         };
-        for input in inputs {
+        for input in BTreeSet::from_iter(
+            inputs.into_iter().map(|words| Vec::from_iter(words.into_iter().map(|it| it.0))),
+        ) {
             synonyms.longest = synonyms.longest.max(input.len());
-            synonyms
-                .replacements
-                .entry(input.into_iter().map(|it| it.0).collect())
-                .or_default()
-                .push(outputs.clone());
+            synonyms.replacements.entry(input).or_default().push(outputs.clone());
         }
         Ok(())
     }
@@ -82,9 +81,13 @@ impl Synonyms {
         let (length, groups) = (1..=self.longest.min(words.len()))
             .rev()
             .find_map(|it| Some((it, self.replacements.get(&words[..it])?)))?;
-        let mut replacements: Vec<_> = groups.iter().flat_map(|it| it.iter()).collect();
-        replacements.sort_unstable();
-        replacements.dedup();
-        Some((length, replacements))
+        let mut replacements = BTreeSet::new();
+        for words in groups.iter().flat_map(|it| it.iter()) {
+            // The caller rejects a longer list.
+            if replacements.insert(words) && replacements.len() > LIST_LENGTH_MAX {
+                break;
+            }
+        }
+        Some((length, replacements.into_iter().collect()))
     }
 }

@@ -1,9 +1,9 @@
 //! Parses the definition of a `vectorSearch` index.
 
 use super::mapping::Representation;
-use super::{Definition, conflict};
-use crate::options::{Options, Value};
-use crate::terms::Kind;
+use super::{SearchDefinition, conflict};
+use crate::options::{OptionValue, Options};
+use crate::terms::TermKind;
 use quire_errors::Result;
 use quire_vectors::{ColumnOptions, GraphOptions, Quantization, Similarity};
 
@@ -11,14 +11,14 @@ const DIMENSIONS_MAX: u32 = 8192;
 const DEFAULT_EDGES: u32 = 16;
 const DEFAULT_CANDIDATES: u32 = 100;
 
-pub(super) fn parse(options: &mut Options<'_>, definition: &mut Definition) -> Result<()> {
+pub(super) fn parse(options: &mut Options<'_>, definition: &mut SearchDefinition) -> Result<()> {
     if let Some(stored) = options.get("storedSource") {
         stored.ensure(
             stored.raw.as_bool() != Some(true),
             "cannot be true in a vector index; use include or exclude",
         )?;
     }
-    let root = options.optional("nestedRoot", Value::nonempty_string)?;
+    let root = options.optional("nestedRoot", OptionValue::nonempty_string)?;
     (definition.nested_root, definition.has_scopes) = (root.map(str::to_owned), root.is_some());
     let (fields, mut has_vector) = (options.required("fields")?, false);
     for value in fields.array()? {
@@ -39,12 +39,12 @@ pub(super) fn parse(options: &mut Options<'_>, definition: &mut Definition) -> R
             };
             if !is_vector {
                 field.scalars = vec![
-                    Kind::Number,
-                    Kind::Token,
-                    Kind::Uuid,
-                    Kind::ObjectId,
-                    Kind::Boolean,
-                    Kind::Date,
+                    TermKind::Number,
+                    TermKind::Token,
+                    TermKind::Uuid,
+                    TermKind::ObjectId,
+                    TermKind::Boolean,
+                    TermKind::Date,
                 ];
                 field.numbers.representation = Representation::Exact;
             } else if field.vector.replace(column(options, "numDimensions")?).is_some() {

@@ -2,8 +2,8 @@
 
 use super::storage_error;
 use quire_bson::ObjectId;
-use quire_errors::Result;
-use quire_segments::Segment;
+use quire_errors::{Code, Result};
+use quire_segments::IndexSegment;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
@@ -15,15 +15,15 @@ pub(super) const SMALL_BYTES: usize = 256 << 10;
 const EXTENSION: &str = "segment";
 
 /// Without a directory, all segments stay in memory.
-pub(super) struct SegmentFiles(Option<PathBuf>);
+pub(super) struct SegmentDirectory(Option<PathBuf>);
 
-impl SegmentFiles {
-    pub(super) fn new(directory: Option<PathBuf>) -> SegmentFiles {
-        SegmentFiles(directory)
+impl SegmentDirectory {
+    pub(super) fn new(directory: Option<PathBuf>) -> SegmentDirectory {
+        SegmentDirectory(directory)
     }
 
     /// Returns the intact segments, largest first, and the number of damaged files that it removed.
-    pub(super) fn load(&self) -> Result<(Vec<Arc<Segment>>, usize)> {
+    pub(super) fn load(&self) -> Result<(Vec<Arc<IndexSegment>>, usize)> {
         let (mut segments, mut damaged) = (Vec::new(), 0);
         let Some(directory) = self.0.as_ref().filter(|it| it.exists()) else {
             return Ok((segments, 0));
@@ -31,11 +31,12 @@ impl SegmentFiles {
         for entry in fs::read_dir(directory).map_err(storage_error)? {
             let path = entry.map_err(storage_error)?.path();
             if path.extension().is_some_and(|it| it == EXTENSION) {
-                match Segment::open(&path) {
+                match IndexSegment::open(&path) {
                     Ok(segment) => {
                         segments.push(Arc::new(segment));
                         continue;
                     }
+                    Err(error) if error.code() == Code::FileOpenFailed => return Err(error),
                     Err(error) => {
                         tracing::warn!(target: "INDEX", id = 7_500_002, file = %path.display(), error = %error, "A search index file is damaged; rebuilding it")
                     }
@@ -48,9 +49,9 @@ impl SegmentFiles {
         Ok((segments, damaged))
     }
 
-    pub(super) fn store(&self, bytes: Vec<u8>) -> Result<Arc<Segment>> {
+    pub(super) fn store(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
         let Some(directory) = self.0.as_ref().filter(|_| bytes.len() >= SMALL_BYTES) else {
-            return Segment::in_memory(bytes).map(Arc::new);
+            return IndexSegment::in_memory(bytes).map(Arc::new);
         };
         let temporary = directory.join(ObjectId::new().to_hex());
         let path = temporary.with_extension(EXTENSION);
@@ -62,11 +63,11 @@ impl SegmentFiles {
             fs::rename(&temporary, &path)
         };
         write().inspect_err(|_| _ = fs::remove_file(&temporary)).map_err(storage_error)?;
-        Segment::open(&path).map(Arc::new)
+        IndexSegment::open(&path).map(Arc::new)
     }
 }
 
 /// Running queries keep their mapping. A file that stays behind is removed after the next restart.
-pub(super) fn remove(segment: &Segment) {
+pub(super) fn remove(segment: &IndexSegment) {
     let _ = segment.path().map(fs::remove_file);
 }

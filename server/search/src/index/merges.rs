@@ -6,7 +6,7 @@ use super::files::{self, SMALL_BYTES};
 use super::writer::Writer;
 use super::{LocalIndex, without_panic};
 use quire_errors::Result;
-use quire_segments::{LiveSegment, Segment, merge};
+use quire_segments::{IndexSegment, LiveSegment, merge};
 use std::sync::Arc;
 
 const SMALL_SEGMENTS_MAX: usize = 12;
@@ -61,7 +61,7 @@ impl Writer {
     }
 
     /// Carries over the deletions that happened during the merge.
-    fn replace(&mut self, parts: &[LiveSegment], merged: Arc<Segment>) {
+    fn replace(&mut self, parts: &[LiveSegment], merged: Arc<IndexSegment>) {
         let (mut merged, mut first) = (LiveSegment::all_of(merged), 0);
         for part in parts {
             let now =

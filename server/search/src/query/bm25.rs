@@ -4,7 +4,7 @@ use super::columns;
 use crate::definition::TextField;
 use crate::terms::length_of_norm;
 use quire_errors::Result;
-use quire_segments::{LiveSegment, Segment};
+use quire_segments::{IndexSegment, LiveSegment};
 use std::rc::Rc;
 
 const K1: f32 = 1.2;
@@ -66,7 +66,7 @@ pub(super) struct Scorer {
 
 impl Scorer {
     /// Replaces each frequency with its score.
-    pub fn apply(&self, segment: &Segment, hits: &mut [(u32, f32)]) -> Result<()> {
+    pub fn apply(&self, segment: &IndexSegment, hits: &mut [(u32, f32)]) -> Result<()> {
         let field = &*self.field;
         if field.is_boolean || hits.is_empty() {
             hits.iter_mut().for_each(|it| it.1 = self.boost);

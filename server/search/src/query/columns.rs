@@ -1,16 +1,16 @@
 //! Per-document values, un-inverted from a segment's terms and cached with the segment.
 
-use crate::terms::{self, Kind};
+use crate::terms::{self, TermKind};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
-use quire_segments::{Segment, Term};
+use quire_segments::{IndexSegment, IndexTerm};
 use std::ops::{Bound::Unbounded, ControlFlow};
 use std::sync::Arc;
 
 pub(super) fn each_term(
-    segment: &Segment,
+    segment: &IndexSegment,
     prefix: &str,
-    mut visit: impl FnMut(&str, Term<'_>) -> Result<()>,
+    mut visit: impl FnMut(&str, IndexTerm<'_>) -> Result<()>,
 ) -> Result<()> {
     segment.scan_terms(prefix, (Unbounded, Unbounded), None, &mut |text, term| {
         checkpoint()?;
@@ -18,12 +18,12 @@ pub(super) fn each_term(
     })
 }
 
-pub(super) fn each_document(term: &Term<'_>, mut visit: impl FnMut(u32)) -> Result<()> {
+pub(super) fn each_document(term: &IndexTerm<'_>, mut visit: impl FnMut(u32)) -> Result<()> {
     term.postings(|docs, _| docs.iter().for_each(|doc| visit(*doc)))
 }
 
 /// Returns the documents that contain a term.
-pub(super) fn documents(segment: &Segment, term: &str) -> Result<Arc<Vec<u32>>> {
+pub(super) fn documents(segment: &IndexSegment, term: &str) -> Result<Arc<Vec<u32>>> {
     segment.cached(term, || {
         let mut docs = Vec::new();
         if let Some(term) = segment.term(term)? {
@@ -46,10 +46,10 @@ pub(super) struct Lengths {
     pub tokens: u64,
 }
 
-pub(super) fn lengths(segment: &Segment, field_prefix: &str) -> Result<Arc<Lengths>> {
+pub(super) fn lengths(segment: &IndexSegment, field_prefix: &str) -> Result<Arc<Lengths>> {
     segment.cached(field_prefix, || {
         let mut lengths = Lengths::default();
-        each_term(segment, &Kind::Length.prefix(field_prefix), |text, term| {
+        each_term(segment, &TermKind::Length.prefix(field_prefix), |text, term| {
             let (norm, tokens) = terms::decode_length(text).unwrap_or_default();
             lengths.norms.resize(segment.documents() as usize, 0);
             lengths.documents += u64::from(term.document_count());
@@ -62,12 +62,12 @@ pub(super) fn lengths(segment: &Segment, field_prefix: &str) -> Result<Arc<Lengt
 }
 
 /// Returns each document's greatest number or date, or NaN if it has none.
-pub(super) fn numbers(segment: &Segment, prefix: &str) -> Result<Arc<Vec<f64>>> {
+pub(super) fn numbers(segment: &IndexSegment, prefix: &str) -> Result<Arc<Vec<f64>>> {
     segment.cached(prefix, || {
         let mut numbers = vec![f64::NAN; segment.documents() as usize];
         each_term(segment, prefix, |text, term| {
             let number = terms::decode_double(text).unwrap_or(f64::NAN);
-            each_document(&term, |doc| numbers[doc as usize] = number)
+            each_document(&term, |doc| numbers[doc as usize] = number.max(numbers[doc as usize]))
         })?;
         Ok(with_size(numbers))
     })
@@ -76,8 +76,8 @@ pub(super) fn numbers(segment: &Segment, prefix: &str) -> Result<Arc<Vec<f64>>> 
 type Points = Vec<(u32, [f64; 2])>;
 
 /// Returns the points of a field in document order.
-pub(super) fn points(segment: &Segment, path: &str) -> Result<Arc<Points>> {
-    let prefix = Kind::Point.prefix(path);
+pub(super) fn points(segment: &IndexSegment, path: &str) -> Result<Arc<Points>> {
+    let prefix = TermKind::Point.prefix(path);
     segment.cached(&prefix, || {
         let mut points = Vec::new();
         each_term(segment, &prefix, |text, term| {
@@ -98,14 +98,21 @@ pub(super) struct SortColumn {
 
 impl SortColumn {
     /// An array sorts by its least element, or by its greatest in descending order.
-    pub fn of(segment: &Segment, path: &str, is_descending: bool) -> Result<Arc<SortColumn>> {
+    pub fn of(segment: &IndexSegment, path: &str, is_descending: bool) -> Result<Arc<SortColumn>> {
         segment.cached(&format!("sort {is_descending} {path}"), || {
             let mut column =
                 SortColumn { keys: Vec::new(), spans: vec![(0, 0); segment.documents() as usize] };
-            for kind in
-                [Kind::Number, Kind::Token, Kind::Uuid, Kind::ObjectId, Kind::Boolean, Kind::Date]
-            {
+            let mut memory = super::hits::Reservation::default();
+            for kind in [
+                TermKind::Number,
+                TermKind::Token,
+                TermKind::Uuid,
+                TermKind::ObjectId,
+                TermKind::Boolean,
+                TermKind::Date,
+            ] {
                 each_term(segment, &kind.prefix(path), |text, term| {
+                    memory.add(1 + text.len())?;
                     let start = column.keys.len() as u32;
                     column.keys.push(kind as u8);
                     column.keys.extend_from_slice(text.as_bytes());

@@ -6,11 +6,11 @@ use super::hits::{DocSet, Hits, Reservation, Union, join, score_of};
 use super::plan::{Boolean, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::extraction::{is_geometry, visit_values};
-use crate::terms::Kind;
+use crate::terms::TermKind;
 use quire_bson::{DocBuilder, ScratchBuffer};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
-use quire_segments::{LiveSegment, Segment, TermPattern};
+use quire_segments::{IndexSegment, LiveSegment, TermPattern};
 use std::ops::{Bound, ControlFlow};
 
 /// The peak of one Boolean node: two lists of hits and an accumulator.
@@ -41,7 +41,7 @@ impl Trace {
 pub(super) struct Evaluator<'a> {
     number: usize,
     live: &'a LiveSegment,
-    segment: &'a Segment,
+    segment: &'a IndexSegment,
     has_scopes: bool,
     rows: &'a dyn Rows,
     /// Set it to record traces.
@@ -256,7 +256,7 @@ impl<'a> Evaluator<'a> {
             }
         }
         if let Some(relative) = scope::relative(scope, path).filter(|_| query.reads_shapes()) {
-            for (doc, _) in self.matches(&Plan::Terms(vec![Kind::Shape.prefix(path)]), scope)? {
+            for (doc, _) in self.matches(&Plan::Terms(vec![TermKind::Shape.prefix(path)]), scope)? {
                 let Some(source) = scope::fetch(self.segment, scope, doc, self.rows)? else {
                     continue;
                 };

@@ -2,12 +2,12 @@
 
 use super::columns::{self, each_document, each_term};
 use super::hits::{DocSet, Hits, Reservation};
-use crate::options::{Options, Value, as_number};
-use crate::terms::Kind;
+use crate::options::{OptionValue, Options, as_number};
+use crate::terms::TermKind;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
-use quire_segments::Segment;
+use quire_segments::IndexSegment;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
@@ -18,7 +18,7 @@ const BUCKET_OVERHEAD_BYTES: usize = 64;
 pub(super) struct Facet {
     pub name: String,
     pub path: String,
-    pub kind: Kind,
+    pub kind: TermKind,
     buckets: Buckets,
 }
 
@@ -37,7 +37,7 @@ enum Buckets {
 }
 
 impl Facet {
-    pub fn parse_all(value: Value<'_>) -> Result<Vec<Facet>> {
+    pub fn parse_all(value: OptionValue<'_>) -> Result<Vec<Facet>> {
         value.ensure(
             (1..=FACETS_MAX).contains(&value.fields()?.count()),
             format_args!("must have 1 to {FACETS_MAX} facets"),
@@ -47,12 +47,12 @@ impl Facet {
 
     fn parse(options: &mut Options<'_>) -> Result<Facet> {
         let kind = match options.required("type")?.choice(&["string", "number", "date"])? {
-            "string" => Kind::Token,
-            "number" => Kind::Number,
-            _ => Kind::Date,
+            "string" => TermKind::Token,
+            "number" => TermKind::Number,
+            _ => TermKind::Date,
         };
         let buckets = match kind {
-            Kind::Token => Buckets::Strings {
+            TermKind::Token => Buckets::Strings {
                 limit: options.integer("numBuckets", 1..=BUCKETS_MAX, 10)? as usize,
                 counts: HashMap::new(),
             },
@@ -68,7 +68,7 @@ impl Facet {
 
     pub fn count(
         &mut self,
-        segment: &Segment,
+        segment: &IndexSegment,
         hits: &Hits,
         memory: &mut Reservation,
     ) -> Result<()> {
@@ -129,7 +129,7 @@ impl Facet {
     }
 }
 
-fn ranges(options: &mut Options<'_>, kind: Kind) -> Result<Buckets> {
+fn ranges(options: &mut Options<'_>, kind: TermKind) -> Result<Buckets> {
     let value = options.required("boundaries")?;
     let labels = value.raw.as_array().ok_or_else(|| value.expected("an array"))?;
     value.ensure(
@@ -137,13 +137,13 @@ fn ranges(options: &mut Options<'_>, kind: Kind) -> Result<Buckets> {
         format_args!("must have 2 to {BUCKETS_MAX} elements"),
     )?;
     let boundaries = value.list(|it| match (kind, it.raw) {
-        (Kind::Date, RawValue::DateTime(millis)) => Ok(millis as f64),
-        (Kind::Date, _) => Err(it.expected("dates")),
+        (TermKind::Date, RawValue::DateTime(millis)) => Ok(millis as f64),
+        (TermKind::Date, _) => Err(it.expected("dates")),
         _ => as_number(it.raw).ok_or_else(|| it.expected("numbers")),
     })?;
     value
         .ensure(boundaries.is_sorted_by(|a, b| a < b), "must be distinct and in ascending order")?;
-    let default = options.optional("default", Value::string)?.map(str::to_owned);
+    let default = options.optional("default", OptionValue::string)?.map(str::to_owned);
     Ok(Buckets::Ranges {
         labels: labels.into(),
         counts: vec![0; boundaries.len()],

@@ -1,7 +1,7 @@
 //! The shapes of `geoWithin` and `geoShape`, and distances for `near`.
 
 use crate::extraction::as_point;
-use crate::options::{Options, Value};
+use crate::options::{OptionValue, Options};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::Result;
 use quire_geometry::{GeoPredicate, GeoRelation, GeometryError};
@@ -20,7 +20,7 @@ pub(super) enum GeoQuery {
     Contains(DocBuf),
 }
 
-pub(super) fn point(value: Value<'_>) -> Result<[f64; 2]> {
+pub(super) fn point(value: OptionValue<'_>) -> Result<[f64; 2]> {
     as_point(value.document()?)
         .ok_or_else(|| value.error("must be a GeoJSON point with a valid longitude and latitude"))
 }
@@ -39,7 +39,7 @@ fn predicate(relation: GeoRelation, geometry: RawDoc<'_>) -> Result<GeoPredicate
     GeoPredicate::parse(relation, operand.finish().as_raw())
 }
 
-fn parse_predicate(relation: GeoRelation, geometry: Value<'_>) -> Result<GeoPredicate> {
+fn parse_predicate(relation: GeoRelation, geometry: OptionValue<'_>) -> Result<GeoPredicate> {
     geometry.lenient()?.required("type")?.string()?;
     predicate(relation, geometry.document()?)
         .map_err(|why| geometry.error(format_args!("is invalid: {why}")))

@@ -3,10 +3,11 @@
 use super::plan::Plan;
 use super::planner::{Planner, TextPath};
 use super::scope;
-use crate::definition::{Definition, Field};
+use crate::definition::{FieldMapping, SearchDefinition};
 use crate::extraction::visit_values;
 use crate::options::{INT_MAX, Options};
-use crate::terms::{Kind, truncated};
+use crate::terms::query_budget;
+use crate::terms::{TermKind, truncated};
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
@@ -17,6 +18,8 @@ use std::sync::Arc;
 use unicode_segmentation::UnicodeSegmentation;
 
 /// No further passage is added to a document's highlights beyond this size.
+/// Finding the end of a sentence can take quadratic time.
+const SENTENCE_BYTES_MAX: usize = 1024;
 const OUTPUT_BYTES_MAX: usize = 4 << 20;
 const MATCHES_PER_VALUE_MAX: usize = 50_000;
 
@@ -43,7 +46,7 @@ impl Highlighter {
         plan: &Plan,
     ) -> Result<Highlighter> {
         let mut paths = planner.text_paths(options.required("path")?)?;
-        let is_stored = |path: &TextPath, field: &Field| {
+        let is_stored = |path: &TextPath, field: &FieldMapping| {
             path.text(field).is_some_and(|it| it.is_stored) || field.autocomplete.is_some()
         };
         paths.retain(|path| {
@@ -82,7 +85,7 @@ impl Highlighter {
 
     pub fn write(
         &self,
-        definition: &Definition,
+        definition: &SearchDefinition,
         scope: &str,
         doc: RawDoc<'_>,
         meta: &mut DocBuilder,
@@ -106,7 +109,7 @@ impl Highlighter {
             });
             let (mut passages, mut length) = (Vec::new(), 0);
             for text in values {
-                passages.extend(split(text, length, self.matches(path, field, text)?));
+                passages.extend(split(text, length, self.matches(path, field, text)?)?);
                 length += text.len() + 1;
             }
             score(&mut passages, length);
@@ -124,7 +127,12 @@ impl Highlighter {
     }
 
     /// Returns disjoint ranges in ascending order.
-    fn matches(&self, path: &TextPath, field: &Field, text: &str) -> Result<Vec<Range<usize>>> {
+    fn matches(
+        &self,
+        path: &TextPath,
+        field: &FieldMapping,
+        text: &str,
+    ) -> Result<Vec<Range<usize>>> {
         let (mut ranges, mut status) = (Vec::new(), Ok(()));
         let mut test = |prefix: &str, word: &str, range: Range<usize>| {
             let is_match = self.terms.contains(&[prefix, word].concat())
@@ -143,13 +151,14 @@ impl Highlighter {
             let prefix = path.prefix();
             let _ = string
                 .analyzer
-                .tokens(text)
+                .tokens(text, &mut query_budget())
                 .into_iter()
                 .try_for_each(|it| test(&prefix, &it.text, it.offsets));
         }
         if let Some(autocomplete) = &field.autocomplete {
-            let prefix = Kind::Grams.prefix(&path.path);
-            let _ = autocomplete.grams(text, |gram, _, range| test(&prefix, gram, range));
+            let prefix = TermKind::Grams.prefix(&path.path);
+            let _ = autocomplete
+                .grams(text, &mut query_budget(), |gram, _, range| test(&prefix, gram, range));
         }
         ranges.sort_unstable_by_key(|it| it.start);
         ranges.dedup_by(|next, kept| {
@@ -164,12 +173,17 @@ impl Highlighter {
 }
 
 /// Groups matches by sentence. A match that spans sentences joins them.
-fn split(text: &str, offset: usize, matches: Vec<Range<usize>>) -> Vec<Passage<'_>> {
+fn split(text: &str, offset: usize, matches: Vec<Range<usize>>) -> Result<Vec<Passage<'_>>> {
     let (mut passages, mut rest, mut start) = (Vec::new(), &matches[..], 0);
-    let mut ends = text.split_sentence_bound_indices().map(|(at, it)| at + it.len());
+    let next_end = |&at: &usize| {
+        let window = &text[at..text.floor_char_boundary(at + SENTENCE_BYTES_MAX)];
+        Some(at + window.split_sentence_bounds().next()?.len())
+    };
+    let mut ends = std::iter::successors(next_end(&0), next_end);
     while !rest.is_empty()
         && let Some(end) = ends.next()
     {
+        checkpoint()?;
         let (inside, later) = rest.split_at(rest.partition_point(|it| it.start < end));
         if inside.last().is_some_and(|it| it.end > end) {
             continue;
@@ -185,7 +199,7 @@ fn split(text: &str, offset: usize, matches: Vec<Range<usize>>) -> Vec<Passage<'
         }
         (rest, start) = (later, end);
     }
-    passages
+    Ok(passages)
 }
 
 /// Lucene's passage score: BM25 with passages as documents, and a bonus for early passages.

@@ -13,7 +13,7 @@ pub(super) fn score_of(hits: &Hits, doc: u32) -> Option<f32> {
 
 /// A match anywhere in the index.
 #[derive(Clone, Copy)]
-pub(super) struct Hit {
+pub(super) struct SearchHit {
     pub segment: u32,
     pub doc: u32,
     pub score: f32,

@@ -1,11 +1,11 @@
 //! Nearest-neighbour search: estimates from the segments, re-scored exactly from the rows.
 
 use super::evaluator::Evaluator;
-use super::hits::{DocSet, Hit, Reservation};
+use super::hits::{DocSet, Reservation, SearchHit};
 use super::plan::{Aggregate, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::extraction::{as_vector, column_name, vector_at, vector_mismatch};
-use crate::options::{INT_MAX, Options, Value, invalid};
+use crate::options::{INT_MAX, OptionValue, Options, invalid};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use quire_vectors::{ColumnOptions, Estimate, Quantization, Vector};
@@ -29,7 +29,7 @@ pub(super) struct NeighborQuery<'a> {
 
 /// A possible result, with the range of the estimates for its vectors.
 struct Candidate {
-    hit: Hit,
+    hit: SearchHit,
     upper_bound: f32,
     estimates: Range<usize>,
 }
@@ -69,8 +69,8 @@ impl<'a> NeighborQuery<'a> {
     }
 
     fn new(
-        path: Value<'a>,
-        vector: Value<'a>,
+        path: OptionValue<'a>,
+        vector: OptionValue<'a>,
         limit: u32,
         candidates: Option<u32>,
     ) -> Result<NeighborQuery<'a>> {
@@ -89,7 +89,7 @@ impl<'a> NeighborQuery<'a> {
     }
 
     /// Returns the results, best first.
-    pub fn search(&self, index: &IndexSnapshot, rows: &dyn Rows) -> Result<Vec<Hit>> {
+    pub fn search(&self, index: &IndexSnapshot, rows: &dyn Rows) -> Result<Vec<SearchHit>> {
         let options = index.definition.field(self.scope, self.path).and_then(|it| it.vector);
         let options =
             options.ok_or_else(|| invalid(format!("{} is not indexed as vector", self.path)))?;
@@ -114,7 +114,7 @@ impl<'a> NeighborQuery<'a> {
                 roots.as_ref().and_then(|roots| scope::ancestor(roots, it.doc)).unwrap_or(it.doc)
             };
             for group in found.chunk_by(|a, b| owner(a) == owner(b)) {
-                let hit = Hit {
+                let hit = SearchHit {
                     segment: number as u32,
                     doc: owner(&group[0]),
                     score: self.combine(group.iter().map(|it| it.score)),
@@ -128,8 +128,10 @@ impl<'a> NeighborQuery<'a> {
                 estimates.extend_from_slice(group);
             }
         }
-        let key = |it: &Hit| index.segments[it.segment as usize].segment.row_key(it.doc);
-        let order = |a: &Hit, b: &Hit| b.score.total_cmp(&a.score).then_with(|| key(a).cmp(key(b)));
+        let key = |it: &SearchHit| index.segments[it.segment as usize].segment.row_key(it.doc);
+        let order = |a: &SearchHit, b: &SearchHit| {
+            b.score.total_cmp(&a.score).then_with(|| key(a).cmp(key(b)))
+        };
         let (mut hits, mut batch, mut scored) = (Vec::new(), self.limit, 0);
         // Each round re-scores the best estimates, and drops those that can no longer be results.
         while !candidates.is_empty() && (self.candidates.is_none() || scored < rescored) {
@@ -143,7 +145,7 @@ impl<'a> NeighborQuery<'a> {
                     options,
                     rows,
                 )? {
-                    hits.push(Hit { score, ..candidate.hit });
+                    hits.push(SearchHit { score, ..candidate.hit });
                     scored += 1;
                 }
             }
@@ -212,17 +214,18 @@ impl<'a> NeighborQuery<'a> {
     ) -> Result<Option<f32>> {
         let (path, mut scores) =
             (scope::relative(self.scope, self.path).unwrap_or_default(), Vec::new());
-        for estimate in estimates {
+        let docs: Vec<_> = estimates.iter().map(|it| it.doc).collect();
+        for doc in scope::fetch_siblings(
+            &index.segments[segment as usize].segment,
+            self.scope,
+            &docs,
+            rows,
+        )? {
             checkpoint()?;
-            let doc = scope::fetch(
-                &index.segments[segment as usize].segment,
-                self.scope,
-                estimate.doc,
-                rows,
-            )?;
-            scores.extend(doc.and_then(|it| {
-                self.vector.score(&vector_at(it.as_raw(), path, options)?, options.similarity)
-            }));
+            scores.extend(
+                vector_at(doc.as_raw(), path, options)
+                    .and_then(|it| self.vector.score(&it, options.similarity)),
+            );
         }
         Ok((!scores.is_empty()).then(|| self.combine(scores.into_iter())))
     }

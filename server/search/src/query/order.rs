@@ -3,9 +3,9 @@
 //! Ties are broken by row key, so a token means the same on every member and after any merge.
 
 use super::columns::SortColumn;
-use super::hits::{Hit, Hits, Reservation};
+use super::hits::{Hits, Reservation, SearchHit};
 use super::scope;
-use crate::options::{Value, as_number};
+use crate::options::{OptionValue, as_number};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
@@ -39,8 +39,8 @@ struct Key {
 impl Key {
     const RELEVANCE: Key = Key { source: Source::Score, is_descending: true };
 
-    fn parse(value: Value<'_>) -> Result<Key> {
-        let direction = |value: Value<'_>| match as_number(value.raw) {
+    fn parse(value: OptionValue<'_>) -> Result<Key> {
+        let direction = |value: OptionValue<'_>| match as_number(value.raw) {
             Some(order) if order.abs() == 1.0 => Ok(order < 0.0),
             _ => Err(value.error("must be 1 or -1")),
         };
@@ -86,7 +86,7 @@ impl Deref for Part<'_> {
     }
 }
 
-pub(super) struct Order {
+pub(super) struct HitOrder {
     keys: Vec<Key>,
     /// The key values of the result after which the page starts.
     start: Option<Vec<Vec<u8>>>,
@@ -95,9 +95,12 @@ pub(super) struct Order {
     roots: Vec<Arc<Vec<u32>>>,
 }
 
-impl Order {
+impl HitOrder {
     /// `token` is `searchAfter` or `searchBefore`; the latter reverses the order.
-    pub fn parse(sort: Option<Value<'_>>, token: Option<Value<'_>>) -> Result<Order> {
+    pub fn parse(
+        sort: Option<OptionValue<'_>>,
+        token: Option<OptionValue<'_>>,
+    ) -> Result<HitOrder> {
         let mut keys = vec![Key::RELEVANCE];
         if let Some(sort) = sort {
             sort.ensure(
@@ -119,7 +122,7 @@ impl Order {
             )?;
             keys.iter_mut().for_each(|it| it.is_descending ^= token.name == "searchBefore");
         }
-        Ok(Order { keys, start, segments: Arc::new([]), roots: Vec::new() })
+        Ok(HitOrder { keys, start, segments: Arc::new([]), roots: Vec::new() })
     }
 
     /// Loads the values to sort by.
@@ -150,7 +153,7 @@ impl Order {
         Ok(())
     }
 
-    fn part<'a>(&'a self, key: &'a Key, hit: &Hit) -> Part<'a> {
+    fn part<'a>(&'a self, key: &'a Key, hit: &SearchHit) -> Part<'a> {
         let segment = hit.segment as usize;
         let row = || {
             self.roots.get(segment).and_then(|it| scope::ancestor(it, hit.doc)).unwrap_or(hit.doc)
@@ -168,7 +171,7 @@ impl Order {
         }
     }
 
-    fn compare_to<'a>(&self, hit: &Hit, other: impl Iterator<Item = Part<'a>>) -> Ordering {
+    fn compare_to<'a>(&self, hit: &SearchHit, other: impl Iterator<Item = Part<'a>>) -> Ordering {
         for (key, other) in self.keys.iter().zip(other) {
             let ordering = self.part(key, hit)[..].cmp(&other);
             if ordering.is_ne() {
@@ -178,17 +181,17 @@ impl Order {
         Ordering::Equal
     }
 
-    fn compare(&self, a: &Hit, b: &Hit) -> Ordering {
+    fn compare(&self, a: &SearchHit, b: &SearchHit) -> Ordering {
         self.compare_to(a, self.keys.iter().map(|key| self.part(key, b)))
     }
 
-    fn is_on_page(&self, hit: &Hit) -> bool {
+    fn is_on_page(&self, hit: &SearchHit) -> bool {
         self.start.as_ref().is_none_or(|start| {
             self.compare_to(hit, start.iter().map(|it| Part::Bytes(it))).is_gt()
         })
     }
 
-    pub fn token(&self, hit: &Hit) -> String {
+    pub fn token(&self, hit: &SearchHit) -> String {
         let mut bytes = Vec::new();
         for part in self.keys.iter().map(|key| self.part(key, hit)) {
             bytes.extend((part.len() as u32).to_le_bytes());
@@ -211,20 +214,20 @@ fn decode_token(token: &str, keys: usize) -> Option<Vec<Vec<u8>>> {
 }
 
 /// Collects hits, and sorts them in growing batches as they are read.
-pub(super) struct Ranking {
-    pub order: Order,
-    hits: Vec<Hit>,
+pub(super) struct HitRanking {
+    pub order: HitOrder,
+    hits: Vec<SearchHit>,
     capacity: usize,
     /// The best hit that was discarded.
-    cutoff: Option<Hit>,
+    cutoff: Option<SearchHit>,
     sorted: usize,
     returned: usize,
 }
 
-impl Ranking {
-    pub fn new(order: Order, limit: Option<u64>) -> Ranking {
+impl HitRanking {
+    pub fn new(order: HitOrder, limit: Option<u64>) -> HitRanking {
         let capacity = limit.map_or(usize::MAX, |it| (it as usize).saturating_add(SPARE_HITS));
-        Ranking { order, hits: Vec::new(), capacity, cutoff: None, sorted: 0, returned: 0 }
+        HitRanking { order, hits: Vec::new(), capacity, cutoff: None, sorted: 0, returned: 0 }
     }
 
     pub fn collect(&mut self, segment: u32, hits: &Hits, memory: &mut Reservation) -> Result<()> {
@@ -232,8 +235,8 @@ impl Ranking {
             matches!(self.order.keys[0], Key { source: Source::Score, is_descending: true });
         let before = self.hits.capacity();
         for &(doc, score) in hits {
-            let hit = Hit { segment, doc, score };
-            let is_cut = |cutoff: &Hit| {
+            let hit = SearchHit { segment, doc, score };
+            let is_cut = |cutoff: &SearchHit| {
                 (by_relevance && score < cutoff.score) || self.order.compare(&hit, cutoff).is_gt()
             };
             if self.cutoff.as_ref().is_some_and(is_cut) || !self.order.is_on_page(&hit) {
@@ -251,10 +254,10 @@ impl Ranking {
                 self.hits.truncate(self.capacity);
             }
         }
-        memory.add((self.hits.capacity() - before) * size_of::<Hit>())
+        memory.add((self.hits.capacity() - before) * size_of::<SearchHit>())
     }
 
-    pub fn pop(&mut self) -> Option<Hit> {
+    pub fn pop(&mut self) -> Option<SearchHit> {
         if self.returned == self.sorted {
             let rest = &mut self.hits[self.sorted..];
             let batch = (self.sorted * 7).max(FIRST_BATCH).min(rest.len());

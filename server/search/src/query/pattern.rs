@@ -2,14 +2,13 @@
 
 use crate::options::invalid;
 use quire_errors::{CommandError, Result};
+use quire_query::interruption::checkpoint;
 use quire_segments::TermPattern;
 use std::str::Chars;
 
 const ANY: &str = "(?s:.)";
 const ANYTHING: &str = "(?s:.*)";
 const PATTERN_BYTES_MAX: usize = 16 * 1024;
-/// Bounds the product of a pattern's repetition counts.
-const REPETITIONS_MAX: u32 = 1_000_000;
 
 pub(super) enum Pattern {
     /// A pattern without operators needs no automaton, so it can be of any length.
@@ -25,11 +24,15 @@ fn escape(text: &str) -> String {
     text.chars().map(|it| format!("\\x{{{:x}}}", u32::from(it))).collect()
 }
 
+fn bounded(text: &str) -> Result<&str> {
+    if text.len() > PATTERN_BYTES_MAX { Err(error("it is too long")) } else { Ok(text) }
+}
+
 fn compile(regex: &str) -> Result<Pattern> {
-    if regex.len() > PATTERN_BYTES_MAX {
-        return Err(error("it is too long"));
-    }
-    TermPattern::regex(regex).map(Pattern::Automaton).map_err(error)
+    bounded(regex)?;
+    let compiled = TermPattern::regex(regex, || checkpoint().is_ok());
+    checkpoint()?;
+    compiled.map(Pattern::Automaton).map_err(error)
 }
 
 impl Pattern {
@@ -39,7 +42,8 @@ impl Pattern {
         while let Some(next) = chars.next() {
             match next {
                 '*' | '?' => {
-                    regex += &escape(&normalize(&std::mem::take(&mut literal)));
+                    regex += &escape(bounded(&normalize(&std::mem::take(&mut literal)))?);
+                    bounded(&regex)?;
                     regex += if next == '*' { ANYTHING } else { ANY };
                 }
                 '\\' => literal.push(chars.next().unwrap_or('\\')),
@@ -50,7 +54,7 @@ impl Pattern {
         if regex.is_empty() {
             Ok(Pattern::Literal(literal))
         } else {
-            compile(&(regex + &escape(&literal)))
+            compile(&(regex + &escape(bounded(&literal)?)))
         }
     }
 
@@ -58,7 +62,7 @@ impl Pattern {
         if !source.contains(|it| ".?+*|{[()\"\\#@&<~".contains(it)) {
             return Ok(Pattern::Literal(source.to_owned()));
         }
-        let (mut regex, mut chars, mut repetitions) = (String::new(), source.chars(), 1_u32);
+        let (mut regex, mut chars) = (String::new(), source.chars());
         while let Some(next) = chars.next() {
             let has_operand = !regex.is_empty() && !regex.ends_with(['(', '|']);
             match next {
@@ -70,10 +74,7 @@ impl Pattern {
                 '(' | ')' | '|' => regex.push(next),
                 '{' if has_operand => {
                     let counts = until(&mut chars, '}')?;
-                    for count in counts.split(',').rev().filter(|it| !it.is_empty()).take(1) {
-                        repetitions =
-                            repetitions.saturating_mul(count.parse::<u32>().map_err(error)?.max(1));
-                    }
+
                     regex += &format!("{{{counts}}}");
                 }
                 '"' => regex += &format!("({})", escape(until(&mut chars, '"')?)),
@@ -90,9 +91,7 @@ impl Pattern {
                 }
                 _ => regex += &character(next, &mut chars)?,
             }
-            if repetitions > REPETITIONS_MAX || regex.len() > PATTERN_BYTES_MAX {
-                return Err(error("it is too long or has too many repetitions"));
-            }
+            bounded(&regex)?;
         }
         compile(&regex)
     }

@@ -3,7 +3,7 @@
 use super::hits::{Hits, Reservation};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
-use quire_segments::{Positions, Segment};
+use quire_segments::{IndexSegment, Positions};
 
 /// The alternative terms at one position of a query.
 #[derive(Clone)]
@@ -51,7 +51,7 @@ impl Cursor {
 
 impl Phrase {
     /// Returns the documents that contain the phrase, with its frequency.
-    pub fn frequencies(&self, segment: &Segment) -> Result<Hits> {
+    pub fn frequencies(&self, segment: &IndexSegment) -> Result<Hits> {
         let mut cursors = Vec::new();
         for slot in &self.slots {
             let terms = slot.terms.iter().filter_map(|it| segment.term(it).transpose());

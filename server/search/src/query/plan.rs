@@ -1,9 +1,9 @@
 //! The executable form of an operator, with its terms analysed and weighted for one snapshot.
 
 use super::bm25::Scorer;
-use super::function::Function;
+use super::function::ScoreFunction;
 use super::geo::GeoQuery;
-use super::hits::Hit;
+use super::hits::SearchHit;
 use super::phrase::Phrase;
 use quire_segments::TermPattern;
 use std::ops::Bound;
@@ -40,9 +40,9 @@ pub(super) enum Plan {
         query: Arc<GeoQuery>,
     },
     /// The result of a vector search, which runs over all segments during planning.
-    Neighbors(Vec<Hit>),
+    Neighbors(Vec<SearchHit>),
     Boolean(Boolean),
-    Scored(Box<Plan>, Function),
+    Scored(Box<Plan>, ScoreFunction),
     /// Matches the documents that contain a matching embedded document.
     Embedded {
         scope: String,
@@ -108,7 +108,7 @@ impl Plan {
         Plan::Boolean(Boolean { must_not: vec![self], ..Boolean::default() })
     }
 
-    pub fn scored(self, function: Option<Function>) -> Plan {
+    pub fn scored(self, function: Option<ScoreFunction>) -> Plan {
         match function {
             Some(function) => Plan::Scored(Box::new(self), function),
             None => self,

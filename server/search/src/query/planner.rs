@@ -19,9 +19,9 @@ use super::hits::Reservation;
 use super::neighbors::NeighborQuery;
 use super::plan::{Aggregate, Boolean, Plan};
 use super::{IndexSnapshot, Rows, scope};
-use crate::definition::{Definition, Embedded, Field};
-use crate::options::{Options, Value, invalid};
-use crate::terms::Kind;
+use crate::definition::{Embedded, FieldMapping, SearchDefinition};
+use crate::options::{OptionValue, Options, invalid};
+use crate::terms::TermKind;
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use quire_segments::LiveSegment;
@@ -81,7 +81,7 @@ impl<'a> Planner<'a> {
         Planner { target, ..Planner::default() }
     }
 
-    pub fn definition(&self) -> Option<&'a Definition> {
+    pub fn definition(&self) -> Option<&'a SearchDefinition> {
         self.target.map(|it| &*it.index.definition)
     }
 
@@ -89,7 +89,7 @@ impl<'a> Planner<'a> {
         self.target.map(|it| &it.index.segments[..]).unwrap_or_default()
     }
 
-    pub fn field(&self, path: &str) -> Option<&'a Field> {
+    pub fn field(&self, path: &str) -> Option<&'a FieldMapping> {
         self.definition()?.field(self.scope, path)
     }
 
@@ -102,7 +102,7 @@ impl<'a> Planner<'a> {
         &self,
         path: &str,
         kind: &str,
-        test: impl FnOnce(&Field) -> bool,
+        test: impl FnOnce(&FieldMapping) -> bool,
     ) -> Result<()> {
         self.require(
             self.field(path).is_some_and(test),
@@ -150,17 +150,21 @@ impl<'a> Planner<'a> {
     }
 
     /// Compiles a document that has one operator as its only field.
-    pub fn operator(&mut self, value: Value<'a>) -> Result<Plan> {
+    pub fn operator(&mut self, value: OptionValue<'a>) -> Result<Plan> {
         self.named_operator(value.options(|it| it.exactly_one(OPERATORS))?)
     }
 
     /// Compiles an operator again without the clauses that do not affect a facet, if it has any.
-    pub fn operator_for_facet(&mut self, value: Value<'a>, facet: &str) -> Result<Option<Plan>> {
+    pub fn operator_for_facet(
+        &mut self,
+        value: OptionValue<'a>,
+        facet: &str,
+    ) -> Result<Option<Plan>> {
         (self.current_facet, self.clauses) = (self.unaffected_facets.get(facet).copied(), 0);
         self.current_facet.map(|_| self.operator(value)).transpose()
     }
 
-    pub fn named_operator(&mut self, value: Value<'a>) -> Result<Plan> {
+    pub fn named_operator(&mut self, value: OptionValue<'a>) -> Result<Plan> {
         value.options(|options| {
             let score = options
                 .optional("score", |it| ScoreOption::parse(it, value.name == "embeddedDocument"))?
@@ -168,7 +172,7 @@ impl<'a> Planner<'a> {
             let plan = self.nested(|planner| planner.unscored(options, score.aggregate))?;
             if matches!(value.name, "compound" | "equals" | "in" | "range") {
                 let facets = options
-                    .optional("doesNotAffect", |it| it.list(Value::string))?
+                    .optional("doesNotAffect", |it| it.list(OptionValue::string))?
                     .unwrap_or_default();
                 if self.current_facet.is_some_and(|it| facets.contains(&it)) {
                     return Ok(Plan::All);
@@ -219,19 +223,21 @@ impl<'a> Planner<'a> {
             }
             _ => Ok(Vec::new()),
         };
-        let (must, filter, should, must_not) =
+        let (must, filter, should, mut must_not) =
             (clauses("must")?, clauses("filter")?, clauses("should")?, clauses("mustNot")?);
         options.value.ensure(
             must.len() + filter.len() + should.len() + must_not.len() > 0,
             "requires a clause in must, mustNot, should or filter",
         )?;
+        // These clauses were removed by `doesNotAffect`.
+        must_not.retain(|it| !matches!(it, Plan::All));
         let minimum_should_match =
             options.integer("minimumShouldMatch", 0..=should.len() as u32, 0)?;
         Ok(Plan::Boolean(Boolean { must, filter, should, must_not, minimum_should_match }))
     }
 
     fn exists(&mut self, path: &str) -> Result<Plan> {
-        self.count_clause().map(|()| Plan::Terms(vec![Kind::Exists.prefix(path)]))
+        self.count_clause().map(|()| Plan::Terms(vec![TermKind::Exists.prefix(path)]))
     }
 
     fn operator_in(&mut self, scope: &'a str, options: &mut Options<'a>) -> Result<Box<Plan>> {
@@ -271,7 +277,7 @@ impl<'a> Planner<'a> {
         Ok(Plan::Ancestor { scope: path.to_owned(), plan: self.operator_in(path, options)? })
     }
 
-    fn geo(&mut self, paths: Value<'a>, query: GeoQuery) -> Result<Plan> {
+    fn geo(&mut self, paths: OptionValue<'a>, query: GeoQuery) -> Result<Plan> {
         let query = Arc::new(query);
         self.any_path(paths, |planner, path| {
             planner.require_indexed(path, "geo", |it| it.has_points)?;

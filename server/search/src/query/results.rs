@@ -2,30 +2,30 @@
 
 use super::evaluator::Trace;
 use super::highlight::Highlighter;
-use super::hits::Hit;
-use super::order::Ranking;
+use super::hits::SearchHit;
+use super::order::HitRanking;
 use super::{IndexSnapshot, Rows, scope};
 use crate::definition::StoredSource;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, doc};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 
-pub struct Results {
+pub struct SearchResults {
     pub(super) metadata: DocBuf,
-    pub(super) output: Output,
+    pub(super) output: ResultSource,
     pub(super) bytes: usize,
 }
 
-pub(super) enum Output {
+pub(super) enum ResultSource {
     Nothing,
     Metadata,
     Matches(Box<Matches>),
-    Neighbors(IndexSnapshot, std::vec::IntoIter<Hit>),
+    Neighbors(IndexSnapshot, std::vec::IntoIter<SearchHit>),
 }
 
 pub(super) struct Matches {
     pub index: IndexSnapshot,
-    pub ranking: Ranking,
+    pub ranking: HitRanking,
     pub scope: String,
     pub projection: Option<StoredSource>,
     pub highlighter: Option<Highlighter>,
@@ -34,10 +34,14 @@ pub(super) struct Matches {
     pub has_tokens: bool,
 }
 
-impl Results {
-    pub(super) fn without_index(returns_metadata: bool) -> Results {
-        let output = if returns_metadata { Output::Metadata } else { Output::Nothing };
-        Results { metadata: DocBuf::from(&doc! {"count": {"total": 0_i64}}), output, bytes: 0 }
+impl SearchResults {
+    pub(super) fn without_index(returns_metadata: bool) -> SearchResults {
+        let output = if returns_metadata { ResultSource::Metadata } else { ResultSource::Nothing };
+        SearchResults {
+            metadata: DocBuf::from(&doc! {"count": {"total": 0_i64}}),
+            output,
+            bytes: 0,
+        }
     }
 
     /// Returns `$$SEARCH_META`.
@@ -48,12 +52,12 @@ impl Results {
     /// Returns the next document and its `$meta` fields.
     pub fn next(&mut self, rows: &dyn Rows) -> Result<Option<(DocBuf, DocBuf)>> {
         match &mut self.output {
-            Output::Nothing => Ok(None),
-            Output::Metadata => {
-                self.output = Output::Nothing;
+            ResultSource::Nothing => Ok(None),
+            ResultSource::Metadata => {
+                self.output = ResultSource::Nothing;
                 Ok(Some((self.metadata(), DocBuf::new())))
             }
-            Output::Matches(matches) => {
+            ResultSource::Matches(matches) => {
                 let hits = std::iter::from_fn(|| matches.ranking.pop());
                 let Some((hit, doc)) = next_row(hits, &matches.index, &matches.scope, rows)? else {
                     return Ok(None);
@@ -64,7 +68,7 @@ impl Results {
                     meta,
                 )))
             }
-            Output::Neighbors(index, hits) => Ok(next_row(hits, index, "", rows)?
+            ResultSource::Neighbors(index, hits) => Ok(next_row(hits, index, "", rows)?
                 .map(|(hit, doc)| (doc, scores(hit, "vectorSearchScore").finish()))),
         }
     }
@@ -76,11 +80,11 @@ impl Results {
 }
 
 fn next_row(
-    hits: impl Iterator<Item = Hit>,
+    hits: impl Iterator<Item = SearchHit>,
     index: &IndexSnapshot,
     scope: &str,
     rows: &dyn Rows,
-) -> Result<Option<(Hit, DocBuf)>> {
+) -> Result<Option<(SearchHit, DocBuf)>> {
     for hit in hits {
         checkpoint()?;
         if let Some(doc) =
@@ -92,14 +96,14 @@ fn next_row(
     Ok(None)
 }
 
-fn scores(hit: Hit, name: &str) -> DocBuilder {
+fn scores(hit: SearchHit, name: &str) -> DocBuilder {
     let mut meta = DocBuilder::new();
     meta.append_f64("score", hit.score.into()).append_f64(name, hit.score.into());
     meta
 }
 
 impl Matches {
-    fn meta(&self, hit: Hit, doc: RawDoc<'_>) -> Result<DocBuf> {
+    fn meta(&self, hit: SearchHit, doc: RawDoc<'_>) -> Result<DocBuf> {
         let mut meta = scores(hit, "searchScore");
         if self.has_tokens {
             meta.append_str("searchSequenceToken", &self.ranking.order.token(&hit));

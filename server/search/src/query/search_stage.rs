@@ -5,13 +5,13 @@ use super::evaluator::Evaluator;
 use super::facet::Facet;
 use super::highlight::Highlighter;
 use super::hits::Reservation;
-use super::order::{Order, Ranking};
+use super::order::{HitOrder, HitRanking};
 use super::plan::Plan;
 use super::planner::{OPERATORS, Planner, Target};
-use super::results::{Matches, Output, Results};
+use super::results::{Matches, ResultSource, SearchResults};
 use crate::definition::{IndexType, StoredSource};
-use crate::options::{INT_MAX, Options, Value, invalid};
-use crate::terms::Kind;
+use crate::options::{INT_MAX, OptionValue, Options, invalid};
+use crate::terms::TermKind;
 use quire_bson::{DocBuilder, validate::USER_BYTES_MAX};
 use quire_errors::Result;
 
@@ -22,7 +22,7 @@ pub(super) struct SearchStage<'a> {
     plan: Plan,
     facets: Facets,
     count_type: &'static str,
-    order: Order,
+    order: HitOrder,
     scope: &'a str,
     projection: Option<StoredSource>,
     highlighter: Option<Highlighter>,
@@ -35,21 +35,21 @@ pub(super) fn check_node_preference(options: &mut Options<'_>) -> Result<()> {
 }
 
 impl<'a> SearchStage<'a> {
-    pub fn parse(value: Value<'a>, planner: &mut Planner<'a>) -> Result<SearchStage<'a>> {
+    pub fn parse(value: OptionValue<'a>, planner: &mut Planner<'a>) -> Result<SearchStage<'a>> {
         let is_search_index = planner.definition().is_some_and(|it| it.kind == IndexType::Search);
         planner.require(
             is_search_index,
             format_args!("Cannot execute {} over a vectorSearch index", value.name),
         )?;
         value.options(|options| {
-            options.optional("index", Value::nonempty_string)?;
+            options.optional("index", OptionValue::nonempty_string)?;
             options.flag("concurrent", false)?;
             options
                 .optional("tracking", |it| it.options(|it| it.required("searchTerms")?.string()))?;
             check_node_preference(options)?;
             let count_type =
                 options.optional("count", |it| it.options(count_type))?.unwrap_or("lowerBound");
-            let order = Order::parse(
+            let order = HitOrder::parse(
                 options.get("sort"),
                 options.at_most_one(&["searchAfter", "searchBefore"])?,
             )?;
@@ -82,14 +82,14 @@ impl<'a> SearchStage<'a> {
         Target { index, rows }: Target<'_>,
         demand: Demand,
         returns_metadata: bool,
-    ) -> Result<Results> {
+    ) -> Result<SearchResults> {
         if !returns_metadata && !demand.metadata {
             self.facets.clear();
         }
         let (mut retained, mut facet_memory) = (Reservation::default(), Reservation::default());
         self.order.bind(&index.segments, self.scope, &mut retained)?;
         let (mut ranking, mut traces, mut count) =
-            (Ranking::new(self.order, demand.limit), Vec::new(), 0);
+            (HitRanking::new(self.order, demand.limit), Vec::new(), 0);
         for (number, part) in index.segments.iter().enumerate() {
             let mut evaluator = Evaluator::new(index, number, rows);
             evaluator.tracing = self.has_score_details.then_some((Vec::new(), &mut retained));
@@ -119,9 +119,12 @@ impl<'a> SearchStage<'a> {
             traces,
             has_tokens: demand.tokens,
         };
-        let output =
-            if returns_metadata { Output::Metadata } else { Output::Matches(matches.into()) };
-        Ok(Results { metadata: metadata.finish(), output, bytes: retained.bytes() })
+        let output = if returns_metadata {
+            ResultSource::Metadata
+        } else {
+            ResultSource::Matches(matches.into())
+        };
+        Ok(SearchResults { metadata: metadata.finish(), output, bytes: retained.bytes() })
     }
 }
 
@@ -162,8 +165,8 @@ fn facet_collector<'a>(
     let mut facets = Vec::new();
     for facet in Facet::parse_all(options.required("facets")?)? {
         let type_name = match facet.kind {
-            Kind::Token => "token",
-            Kind::Number => "number",
+            TermKind::Token => "token",
+            TermKind::Number => "number",
             _ => "date",
         };
         planner.require_indexed(&facet.path, type_name, |it| it.has(facet.kind))?;

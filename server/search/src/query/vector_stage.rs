@@ -3,10 +3,10 @@
 use super::neighbors::NeighborQuery;
 use super::plan::{Aggregate, Plan};
 use super::planner::{Planner, Target};
-use super::results::{Output, Results};
+use super::results::{ResultSource, SearchResults};
 use super::scope;
 use super::search_stage::check_node_preference;
-use crate::options::{Options, Value, invalid};
+use crate::options::{OptionValue, Options, invalid};
 use quire_bson::{DocBuf, RawValue};
 use quire_errors::Result;
 
@@ -17,7 +17,7 @@ pub(super) struct VectorStage<'a> {
 
 impl<'a> VectorStage<'a> {
     /// Ignores unknown options, as MongoDB does.
-    pub fn parse(value: Value<'a>, planner: &mut Planner<'a>) -> Result<VectorStage<'a>> {
+    pub fn parse(value: OptionValue<'a>, planner: &mut Planner<'a>) -> Result<VectorStage<'a>> {
         let (mut options, definition) = (value.lenient()?, planner.definition());
         options.required("index")?.nonempty_string()?;
         check_node_preference(&mut options)?;
@@ -54,15 +54,15 @@ impl<'a> VectorStage<'a> {
         Ok(VectorStage { query, has_explain_options: explain.is_some() })
     }
 
-    pub fn run(self, Target { index, rows }: Target<'_>) -> Result<Results> {
+    pub fn run(self, Target { index, rows }: Target<'_>) -> Result<SearchResults> {
         if self.has_explain_options {
             return Err(invalid("explainOptions requires explain with the verbosity queryPlanner"));
         }
         let hits = self.query.search(index, rows)?;
-        Ok(Results {
+        Ok(SearchResults {
             metadata: DocBuf::new(),
             bytes: size_of_val(&hits[..]),
-            output: Output::Neighbors(index.clone(), hits.into_iter()),
+            output: ResultSource::Neighbors(index.clone(), hits.into_iter()),
         })
     }
 }

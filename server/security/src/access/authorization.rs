@@ -47,8 +47,7 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
     let login = client.login.current();
     let user = login.as_ref().map(|login| &login.name);
     let mut required = RequiredPrivileges::default();
-    let vocabulary = security.parameters.emulated_version().vocabulary();
-    let access_request = AccessRequest { request, rights: &rights, user, vocabulary };
+    let access_request = AccessRequest { request, rights: &rights, user };
     command.authorization.add_required(&access_request, &mut required)?;
     if !required.are_met_by(&rights.privileges) {
         return Err(unauthorized_error(request));

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 /// Beyond this size a journal discards its keys, so that writers never wait for its reader.
-const BYTES_MAX: usize = 32 << 20;
+const BYTES_MAX: usize = 8 << 20;
 const KEY_OVERHEAD: usize = 32;
 
 /// Records changes for as long as it exists.

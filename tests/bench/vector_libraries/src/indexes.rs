@@ -12,7 +12,7 @@ use quire_vectors::{Column, ColumnBuilder, ColumnOptions, GraphOptions, Quantiza
 
 use crate::{DIMENSIONS, Embedding, Filter, Result};
 
-pub trait Index {
+pub trait ComparedIndex {
     fn insert(&mut self, data: &[Embedding], docs: &[usize]) -> Result<()>;
     fn delete(&mut self, docs: &[usize]) -> Result<()>;
     /// A filter is valid only before the first delete, while internal ids equal documents.
@@ -57,7 +57,7 @@ impl Quire {
     }
 }
 
-impl Index for Quire {
+impl ComparedIndex for Quire {
     fn insert(&mut self, data: &[Embedding], docs: &[usize]) -> Result<()> {
         let mut builder = ColumnBuilder::new(self.options);
         (0..).zip(docs).for_each(|(id, &doc)| builder.push(id, &data[doc].floats));
@@ -102,8 +102,8 @@ impl Index for Quire {
     }
 }
 
-pub fn usearch(capacity: usize) -> Result<usearch::Index> {
-    let index = usearch::Index::new(&usearch::IndexOptions {
+pub fn usearch(capacity: usize) -> Result<usearch::ComparedIndex> {
+    let index = usearch::ComparedIndex::new(&usearch::IndexOptions {
         dimensions: DIMENSIONS,
         metric: usearch::MetricKind::L2sq,
         quantization: usearch::ScalarKind::I8,
@@ -116,7 +116,7 @@ pub fn usearch(capacity: usize) -> Result<usearch::Index> {
     Ok(index)
 }
 
-impl Index for usearch::Index {
+impl ComparedIndex for usearch::ComparedIndex {
     fn insert(&mut self, data: &[Embedding], docs: &[usize]) -> Result<()> {
         Ok(docs.iter().try_for_each(|&doc| self.add(doc as u64, &data[doc].code))?)
     }
@@ -177,7 +177,7 @@ impl QueryLabelProvider<u32> for Filter {
     }
 }
 
-impl Index for DiskAnn {
+impl ComparedIndex for DiskAnn {
     fn insert(&mut self, data: &[Embedding], docs: &[usize]) -> Result<()> {
         for doc in docs {
             self.runtime.block_on(self.index.insert(

@@ -6,7 +6,7 @@ mod indexes;
 use cpu_time::ProcessTime;
 use quire_vectors::{Quantization, Similarity, Vector};
 
-use indexes::{DiskAnn, Index, Quire};
+use indexes::{DiskAnn, ComparedIndex, Quire};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -30,18 +30,18 @@ struct Comparison<'a> {
     queries: &'a [Embedding],
     /// For each query, all documents by exact score.
     rankings: Vec<Vec<usize>>,
-    indexes: Vec<Box<dyn Index>>,
+    indexes: Vec<Box<dyn ComparedIndex>>,
 }
 
 impl Comparison<'_> {
-    fn row(&mut self, name: &str, cell: impl Fn(&mut dyn Index) -> Result<String>) -> Result<()> {
+    fn row(&mut self, name: &str, cell: impl Fn(&mut dyn ComparedIndex) -> Result<String>) -> Result<()> {
         let cells: Result<Vec<_>> =
             self.indexes.iter_mut().map(|index| cell(&mut **index)).collect();
         println!("| {name} | {} |", cells?.join(" | "));
         Ok(())
     }
 
-    fn update(&mut self, name: &str, change: impl Fn(&mut dyn Index) -> Result<()>) -> Result<()> {
+    fn update(&mut self, name: &str, change: impl Fn(&mut dyn ComparedIndex) -> Result<()>) -> Result<()> {
         self.row(name, |index| {
             let start = ProcessTime::now();
             change(index)?;
@@ -110,7 +110,7 @@ fn main() -> Result<()> {
     let embeddings =
         load(&std::env::args().nth(1).ok_or("usage: vector-libraries EMBEDDINGS_FILE")?)?;
     let (queries, data) = embeddings.split_at_checked(QUERIES).ok_or("too few embeddings")?;
-    let indexes: Vec<Box<dyn Index>> = vec![
+    let indexes: Vec<Box<dyn ComparedIndex>> = vec![
         Box::new(Quire::new(Quantization::Scalar)?),
         Box::new(indexes::usearch(data.len())?),
         Box::new(DiskAnn::new(data.len())?),

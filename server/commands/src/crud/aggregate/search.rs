@@ -5,12 +5,12 @@ use crate::search_indexes::check_enabled;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_context::Context;
 use quire_context::views::ResolvedNamespace;
-use quire_documents::{CollectionId, ReadView};
+use quire_documents::{Collection, ReadView};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::DocumentGenerator;
+use quire_execution::{DocumentGenerator, find_again};
 use quire_query::Constants;
 use quire_query::pipeline::{Endpoint, Pipeline, SEARCH_STAGES};
-use quire_search::{Demand, Results, SearchQuery, SearchService};
+use quire_search::{Demand, SearchQuery, SearchResults, SearchService};
 use std::sync::Arc;
 
 pub fn prepare(
@@ -48,19 +48,22 @@ pub fn prepare(
     if collection.time_series().is_some() {
         return Err(not_first(name));
     }
+    let query = SearchQuery::parse(name, source.options())?;
+    if crate::crud::explain::only_plans(context) {
+        return Ok(PreparedQuery::of_search(None, pipeline));
+    }
     let demand = Demand {
         limit: pipeline.input_limit(),
         metadata: state.is_metadata_used(),
         tokens: state.are_tokens_used(),
     };
     let service = context.server.search().clone();
-    let results =
-        service.search(collection.id, SearchQuery::parse(name, source.options())?, demand)?;
+    let results = service.search(collection.id, query, demand)?;
     if demand.metadata {
         let _ = state.metadata.set(results.metadata().as_raw().to_document().into());
     }
     Ok(PreparedQuery::of_search(
-        Some(Box::new(Hits { service, collection: collection.id, results })),
+        Some(Box::new(Hits { service, collection: collection.clone(), results })),
         pipeline,
     ))
 }
@@ -76,24 +79,21 @@ pub fn not_first(stage: &str) -> CommandError {
 
 struct Hits {
     service: Arc<SearchService>,
-    collection: CollectionId,
-    results: Results,
+    collection: Arc<Collection>,
+    results: SearchResults,
 }
 
 impl DocumentGenerator for Hits {
     /// Yields each hit as the pair of its document and its metadata.
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        let Collection { id, namespace, uuid, .. } = &*self.collection;
+        find_again(view.catalog(), *id, namespace, *uuid)?;
         let pair = |(doc, meta): (DocBuf, DocBuf)| {
             let mut pair = DocBuilder::new();
             pair.append_doc("doc", doc.as_raw()).append_doc("meta", meta.as_raw());
             pair.finish()
         };
-        Ok(self
-            .results
-            .next(&self.service.rows(view, self.collection))?
-            .map(pair)
-            .into_iter()
-            .collect())
+        Ok(self.results.next(&self.service.rows(view, *id))?.map(pair).into_iter().collect())
     }
 
     fn as_row(&self) -> fn(RawDoc<'_>) -> quire_query::PipelineRow<'_> {

@@ -78,7 +78,7 @@ pub fn add_pipeline_privileges(
     stages: RawDoc<'_>,
     privileges: &mut RequiredPrivileges,
 ) -> Result<()> {
-    check_stage_names(request.vocabulary, stages)?;
+    check_stage_names(stages)?;
     let first = stages.nth(0).and_then(|first| first.value().as_document()?.nth(0));
     let first = first.map_or("", |first| first.key());
     if !is_source_stage(first) {
@@ -174,7 +174,7 @@ fn add_sub_pipeline_privileges(
     stages: RawDoc<'_>,
     privileges: &mut RequiredPrivileges,
 ) -> Result<()> {
-    check_stage_names(request.vocabulary, stages)?;
+    check_stage_names(stages)?;
     for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
         add_stage_privileges(request, source, (stage.key(), stage.value()), privileges)?;
     }

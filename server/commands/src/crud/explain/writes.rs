@@ -28,7 +28,7 @@ impl TriedUpdate {
     fn read(command: RawDoc<'_>, name: &str, constants: &Arc<Constants>) -> Result<TriedUpdate> {
         if name == "update" {
             let statement = only_statement(command, "updates")?;
-            let statement = UpdateArguments::read(constants.vocabulary, statement)?;
+            let statement = UpdateArguments::read(statement)?;
             let UpdateStatement { selection, update, upsert, .. } = statement.parse(constants)?;
             return Ok(TriedUpdate { update, filter: selection.filter().clone(), upserts: upsert });
         }

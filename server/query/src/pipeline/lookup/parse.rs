@@ -59,6 +59,14 @@ pub(in crate::pipeline) fn parse(
     } else if source.source().is_none() {
         return reject("must specify 'from' unless 'pipeline' begins with a $documents stage");
     }
+    let is_hybrid = source
+        .search_source()
+        .is_some_and(|it| !crate::pipeline::SEARCH_STAGES.contains(&it.name()));
+    if is_hybrid && join.is_some() {
+        return reject(
+            "$lookup cannot combine 'localField' and 'foreignField' with a hybrid search",
+        );
+    }
     let join = join.or_else(|| equality(stages, &inner));
     let from = from.filter(|from| !from.is_empty()).map(str::to_owned);
     let lookup = LookupSpec {

@@ -118,9 +118,7 @@ fn malformed_rank_fusion_is_rejected() {
         let late = parse_error([doc! { "$limit": 1 }, doc! { "$rankFusion": spec }]);
         assert_eq!(late.code().number(), code);
     }
-    let constants = Arc::new(Constants::default());
-    let unknown = parse_by(&constants, [doc! { "$rankFusion": of(vec![sort()]) }]).unwrap_err();
-    assert_eq!(unknown.code().number(), 40324);
+    parse_by(&Arc::default(), [doc! { "$rankFusion": of(vec![sort()]) }]).unwrap();
 }
 
 #[test]

@@ -1,44 +1,44 @@
 //! Comparisons of whole values: `equals`, `in`, `range`, `near` and the filter of `$vectorSearch`.
 
 use super::Planner;
-use crate::options::{Options, Value};
+use crate::options::{OptionValue, Options};
 use crate::query::geo;
 use crate::query::plan::Plan;
-use crate::terms::{self, Kind};
+use crate::terms::{self, TermKind};
 use quire_bson::RawValue;
 use quire_errors::Result;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-fn scalar(value: Value<'_>) -> Result<(Kind, String)> {
+fn scalar(value: OptionValue<'_>) -> Result<(TermKind, String)> {
     terms::scalar(value.raw)
         .ok_or_else(|| value.expected("a boolean, objectId, number, string, date, uuid or null"))
 }
 
-fn is_inclusive(bound: Value<'_>) -> bool {
+fn is_inclusive(bound: OptionValue<'_>) -> bool {
     matches!(bound.name, "gte" | "lte" | "$gte" | "$lte")
 }
 
 impl<'a> Planner<'a> {
-    fn encode(&mut self, path: &str, value: Value<'_>) -> Result<(Kind, String)> {
+    fn encode(&mut self, path: &str, value: OptionValue<'_>) -> Result<(TermKind, String)> {
         let (kind, text) = self
             .field(path)
             .and_then(|it| it.encode(value.raw))
             .map_or_else(|| scalar(value), Ok)?;
-        if kind == Kind::Token {
+        if kind == TermKind::Token {
             // MongoDB accepts a string for a numeric field, and matches nothing.
             self.require_indexed(path, "token", |it| {
-                it.has(Kind::Token) || (it.has(Kind::Number) && it.text.is_none())
+                it.has(TermKind::Token) || (it.has(TermKind::Number) && it.text.is_none())
             })?;
         }
         self.charge(path.len() + text.len()).map(|()| (kind, text))
     }
 
-    pub(super) fn equals(&mut self, path: &str, value: Value<'_>) -> Result<Plan> {
+    pub(super) fn equals(&mut self, path: &str, value: OptionValue<'_>) -> Result<Plan> {
         self.count_clause()?;
         self.encode(path, value).map(|(kind, text)| Plan::Terms(vec![kind.term(path, &text)]))
     }
 
-    pub(super) fn one_of(&mut self, path: &str, values: Value<'_>) -> Result<Plan> {
+    pub(super) fn one_of(&mut self, path: &str, values: OptionValue<'_>) -> Result<Plan> {
         if values.raw.as_array().is_none() {
             return self.equals(path, values);
         }
@@ -46,7 +46,7 @@ impl<'a> Planner<'a> {
         let (mut terms, mut first) = (Vec::new(), None);
         for value in values.array()? {
             let (kind, text) = self.encode(path, value)?;
-            values.ensure(kind != Kind::Null, "cannot contain null")?;
+            values.ensure(kind != TermKind::Null, "cannot contain null")?;
             values.ensure(
                 *first.get_or_insert(kind) == kind,
                 "must have elements of the same type",
@@ -63,7 +63,7 @@ impl<'a> Planner<'a> {
             .or(upper)
             .ok_or_else(|| options.value.error("must contain one of [gt, gte, lt, lte]"))?;
         let kind = scalar(bound)?.0;
-        bound.ensure(kind != Kind::Boolean, "cannot be a boolean")?;
+        bound.ensure(kind != TermKind::Boolean, "cannot be a boolean")?;
         if let Some((lower, upper)) = lower.zip(upper) {
             let (low, high) = (scalar(lower)?, scalar(upper)?);
             upper.ensure(low.0 == high.0, "must have the same type as the lower bound")?;
@@ -80,17 +80,18 @@ impl<'a> Planner<'a> {
     fn between(
         &mut self,
         path: &str,
-        kind: Kind,
-        lower: Option<Value<'_>>,
-        upper: Option<Value<'_>>,
+        kind: TermKind,
+        lower: Option<OptionValue<'_>>,
+        upper: Option<OptionValue<'_>>,
     ) -> Result<Plan> {
         self.count_clause()?;
-        let mut encode = |bound: Value<'_>| -> Result<Bound<String>> {
-            bound.ensure(kind != Kind::Null, "cannot be null")?;
+        let mut encode = |bound: OptionValue<'_>| -> Result<Bound<String>> {
+            bound.ensure(kind != TermKind::Null, "cannot be null")?;
             let text = self.encode(path, bound)?.1;
             Ok(if is_inclusive(bound) { Included(text) } else { Excluded(text) })
         };
-        let end = if kind == Kind::Number { Excluded(terms::double(f64::NAN)) } else { Unbounded };
+        let end =
+            if kind == TermKind::Number { Excluded(terms::double(f64::NAN)) } else { Unbounded };
         Ok(Plan::Range {
             prefix: kind.prefix(path),
             lower: lower.map_or(Ok(Unbounded), &mut encode)?,
@@ -108,10 +109,10 @@ impl<'a> Planner<'a> {
                     Plan::NearPoint { path: path.to_owned(), origin: geo::point(origin)?, pivot }
                 }
                 RawValue::DateTime(millis) => {
-                    Plan::Near { prefix: Kind::Date.prefix(path), origin: millis as f64, pivot }
+                    Plan::Near { prefix: TermKind::Date.prefix(path), origin: millis as f64, pivot }
                 }
                 _ => Plan::Near {
-                    prefix: Kind::Number.prefix(path),
+                    prefix: TermKind::Number.prefix(path),
                     origin: origin.number()?,
                     pivot,
                 },
@@ -119,7 +120,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    pub fn match_expression(&mut self, filter: Value<'a>) -> Result<Plan> {
+    pub fn match_expression(&mut self, filter: OptionValue<'a>) -> Result<Plan> {
         let plans = self.nested(|planner| {
             filter.fields()?.map(|it| planner.match_clause(it)).collect::<Result<Vec<_>>>()
         })?;
@@ -130,7 +131,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn match_clause(&mut self, clause: Value<'a>) -> Result<Plan> {
+    fn match_clause(&mut self, clause: OptionValue<'a>) -> Result<Plan> {
         let combine: fn(Vec<Plan>) -> Plan = match clause.name {
             "$and" => Plan::all,
             "$or" => Plan::any,
@@ -151,13 +152,13 @@ impl<'a> Planner<'a> {
         clause.list(|it| self.match_expression(it)).map(combine)
     }
 
-    fn predicates(&mut self, path: &str, operators: Value<'a>) -> Result<Plan> {
+    fn predicates(&mut self, path: &str, operators: OptionValue<'a>) -> Result<Plan> {
         operators.ensure(!operators.document()?.is_empty(), "cannot be empty")?;
         self.nested(|planner| operators.fields()?.map(|it| planner.predicate(path, it)).collect())
             .map(Plan::all)
     }
 
-    fn predicate(&mut self, path: &str, operand: Value<'a>) -> Result<Plan> {
+    fn predicate(&mut self, path: &str, operand: OptionValue<'a>) -> Result<Plan> {
         match operand.name {
             "$eq" => self.equals(path, operand),
             "$ne" => self.equals(path, operand).map(Plan::negated),

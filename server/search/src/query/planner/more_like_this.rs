@@ -2,10 +2,11 @@
 
 use super::{Planner, TextPath};
 use crate::extraction::child_path;
-use crate::options::{Options, Value};
+use crate::options::{OptionValue, Options};
 use crate::query::bm25::document_frequency;
 use crate::query::plan::Plan;
-use crate::terms::{Kind, truncated};
+use crate::terms::query_budget;
+use crate::terms::{TermKind, truncated};
 use quire_bson::RawValue;
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
@@ -20,7 +21,7 @@ type Frequencies = BTreeMap<(String, String), u32>;
 impl<'a> Planner<'a> {
     pub(super) fn more_like_this(&mut self, options: &mut Options<'a>) -> Result<Plan> {
         let mut frequencies = Frequencies::new();
-        for example in options.required("like")?.list(Value::document)? {
+        for example in options.required("like")?.list(OptionValue::document)? {
             self.count_words("", RawValue::Document(example), &mut frequencies)?;
         }
         let documents: f64 =
@@ -28,7 +29,8 @@ impl<'a> Planner<'a> {
         let mut ranked = Vec::new();
         for ((path, word), count) in frequencies {
             checkpoint()?;
-            let containing = document_frequency(self.segments(), &Kind::Text.term(&path, &word))?;
+            let containing =
+                document_frequency(self.segments(), &TermKind::Text.term(&path, &word))?;
             if containing > 0 {
                 ranked.push((
                     f64::from(count) * (1.0 + ((documents + 1.0) / (containing + 1) as f64).ln()),
@@ -65,7 +67,9 @@ impl<'a> Planner<'a> {
                 let Some(field) = self.field(path).and_then(|it| it.text.as_ref()) else {
                     return Ok(());
                 };
-                for token in field.analyzer.tokens(truncated(text, CHARS_PER_VALUE_MAX)) {
+                for token in
+                    field.analyzer.tokens(truncated(text, CHARS_PER_VALUE_MAX), &mut query_budget())
+                {
                     self.charge(path.len() + token.text.len())?;
                     *counts.entry((path.to_owned(), token.text)).or_default() += 1;
                 }

@@ -1,11 +1,11 @@
 //! The `path` option: names, alternate analysers and wildcards.
 
 use super::{CLAUSES_MAX, Planner};
-use crate::definition::{Field, TextField};
-use crate::options::Value;
+use crate::definition::{FieldMapping, TextField};
+use crate::options::OptionValue;
 use crate::query::pattern::Pattern;
 use crate::query::plan::Plan;
-use crate::terms::{Kind, MULTI_SEPARATOR};
+use crate::terms::{MULTI_SEPARATOR, TermKind};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use std::collections::BTreeSet;
@@ -24,12 +24,12 @@ impl TextPath {
 
     pub fn prefix(&self) -> String {
         match &self.multi {
-            Some(multi) => Kind::Text.prefix(&format!("{}{MULTI_SEPARATOR}{multi}", self.path)),
-            None => Kind::Text.prefix(&self.path),
+            Some(multi) => TermKind::Text.prefix(&format!("{}{MULTI_SEPARATOR}{multi}", self.path)),
+            None => TermKind::Text.prefix(&self.path),
         }
     }
 
-    pub fn text<'f>(&self, field: &'f Field) -> Option<&'f TextField> {
+    pub fn text<'f>(&self, field: &'f FieldMapping) -> Option<&'f TextField> {
         self.multi.as_ref().map_or(field.text.as_ref(), |it| field.multi.get(it))
     }
 }
@@ -37,7 +37,7 @@ impl TextPath {
 impl<'a> Planner<'a> {
     pub(super) fn any_path(
         &mut self,
-        paths: Value<'_>,
+        paths: OptionValue<'_>,
         mut compile: impl FnMut(&mut Self, &str) -> Result<Plan>,
     ) -> Result<Plan> {
         paths.list(|it| compile(self, it.string()?)).map(Plan::any)
@@ -47,7 +47,7 @@ impl<'a> Planner<'a> {
         path.text(self.field(&path.path)?)
     }
 
-    pub fn text_paths(&self, value: Value<'_>) -> Result<Vec<TextPath>> {
+    pub fn text_paths(&self, value: OptionValue<'_>) -> Result<Vec<TextPath>> {
         let mut paths = Vec::new();
         value.list(|it| {
             paths.extend(self.text_path(it)?);
@@ -59,7 +59,7 @@ impl<'a> Planner<'a> {
         Ok(paths)
     }
 
-    fn text_path(&self, value: Value<'_>) -> Result<Vec<TextPath>> {
+    fn text_path(&self, value: OptionValue<'_>) -> Result<Vec<TextPath>> {
         if value.raw.as_document().is_none() {
             return Ok(vec![TextPath::plain(value.string()?)]);
         }
@@ -68,7 +68,7 @@ impl<'a> Planner<'a> {
             if name.name == "wildcard" {
                 return self.wildcard_paths(name);
             }
-            let multi = options.optional("multi", Value::string)?;
+            let multi = options.optional("multi", OptionValue::string)?;
             if let Some(multi) = multi {
                 self.require_indexed(
                     name.string()?,
@@ -84,14 +84,15 @@ impl<'a> Planner<'a> {
     }
 
     /// Finds the matching text fields through their length terms.
-    fn wildcard_paths(&self, value: Value<'_>) -> Result<Vec<TextPath>> {
+    fn wildcard_paths(&self, value: OptionValue<'_>) -> Result<Vec<TextPath>> {
         let source = super::text::query_text(value)?;
         value.ensure(
             source.contains('*') && !source.contains("**"),
             "must contain a *, and no two in a row",
         )?;
         let pattern = Pattern::wildcard(&source.replace('?', "\\?"), str::to_owned)?;
-        let prefix = String::from_iter([Kind::Length, Kind::Text].map(|it| char::from(it as u8)));
+        let prefix =
+            String::from_iter([TermKind::Length, TermKind::Text].map(|it| char::from(it as u8)));
         let mut paths = BTreeSet::new();
         for part in self.segments() {
             part.segment.scan_terms(&prefix, (Unbounded, Unbounded), None, &mut |term, _| {

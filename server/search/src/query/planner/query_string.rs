@@ -6,7 +6,7 @@ use super::text::{analyze, query_text};
 use super::weights::Fuzzy;
 use super::{Planner, TextPath};
 use crate::options::{Options, invalid};
-use crate::query::function::Function;
+use crate::query::function::ScoreFunction;
 use crate::query::plan::{Boolean, Plan};
 use crate::terms::truncated;
 use quire_errors::{CommandError, Result};
@@ -132,7 +132,8 @@ impl<'a> Planner<'a> {
             let own = input.field().map(|it| TextPath::plain(&it));
             let plan =
                 self.nested(|planner| planner.primary(input, own.as_ref().unwrap_or(path)))?;
-            let boost = input.suffix("^", None)?.map(|it| Function::Constant(it).times_relevance());
+            let boost =
+                input.suffix("^", None)?.map(|it| ScoreFunction::Constant(it).times_relevance());
             clauses.extend(plan.map(|it| (occurrence, it.scored(boost))));
             input.0 = input.0.trim_start();
             if input.0.is_empty() || input.0.starts_with(')') {
@@ -213,9 +214,9 @@ impl<'a> Planner<'a> {
         self.count_clause()?;
         self.charge(path.path.len())?;
         let Some(field) = self.text_field(path) else { return Ok(Plan::NOTHING) };
-        let bound = |text: Option<String>, is_included| match text
-            .map(|it| field.search_analyzer.normalize(&it))
-        {
+        let [lower, upper] = [lower, upper].map(|it| Some(field.search_analyzer.normalize(&it?)));
+        self.charge(lower.iter().chain(&upper).map(String::len).sum())?;
+        let bound = |text: Option<String>, is_included| match text {
             None => Bound::Unbounded,
             Some(it) if is_included => Bound::Included(it),
             Some(it) => Bound::Excluded(it),

@@ -3,19 +3,20 @@
 use super::weights::{Corpus, Fuzzy};
 use super::{CLAUSES_MAX, Planner, TextPath};
 use crate::definition::Synonyms;
-use crate::options::{INT_MAX, Options, Value, invalid};
+use crate::options::{INT_MAX, OptionValue, Options, invalid};
 use crate::query::pattern::Pattern;
 use crate::query::phrase::Slot;
 use crate::query::plan::{Boolean, Plan};
-use crate::terms::Kind;
+use crate::terms::TermKind;
+use crate::terms::query_budget;
 use quire_errors::Result;
 use std::sync::Arc;
 
 const QUERY_BYTES_MAX: usize = 1024 * 1024;
-/// An estimate: a state takes 4 KB, and an automaton has at most 1,000.
+/// A state takes 1 KB, and an automaton has at most 1,000.
 const AUTOMATON_BYTES: usize = 1024 * 1024;
 
-pub(super) fn query_text(value: Value<'_>) -> Result<&str> {
+pub(super) fn query_text(value: OptionValue<'_>) -> Result<&str> {
     let text = value.nonempty_string()?;
     value
         .ensure(
@@ -37,7 +38,14 @@ fn slots(words: impl Iterator<Item = (String, u32)>) -> Vec<Slot> {
 }
 
 pub(super) fn analyze(corpus: &Corpus<'_>, query: &str) -> Vec<Slot> {
-    slots(corpus.field.search_analyzer.tokens(query).into_iter().map(|it| (it.text, it.position)))
+    slots(
+        corpus
+            .field
+            .search_analyzer
+            .tokens(query, &mut query_budget())
+            .into_iter()
+            .map(|it| (it.text, it.position)),
+    )
 }
 
 /// A part of a query, with the word sequences that may stand for it.
@@ -125,7 +133,7 @@ impl<'a> Planner<'a> {
 
     fn synonyms(&self, options: &mut Options<'a>) -> Result<Option<Arc<Synonyms>>> {
         let Some((name, target)) =
-            options.optional("synonyms", Value::nonempty_string)?.zip(self.target)
+            options.optional("synonyms", OptionValue::nonempty_string)?.zip(self.target)
         else {
             return Ok(None);
         };
@@ -199,7 +207,7 @@ impl<'a> Planner<'a> {
         )?;
         let Some(field) = field else { return Ok(Plan::NOTHING) };
         let (grams, whole) = (
-            self.corpus(Kind::Grams.prefix(path), &field.text)?,
+            self.corpus(TermKind::Grams.prefix(path), &field.text)?,
             self.text_corpus(&TextPath::plain(path))?,
         );
         let (mut matches, mut should) = (Vec::new(), Vec::new());
@@ -246,7 +254,9 @@ impl<'a> Planner<'a> {
         };
         self.charge(path.path.len() + source.len())?;
         match pattern {
-            Pattern::Literal(text) => Ok(Plan::Terms(vec![path.prefix() + &text])),
+            Pattern::Literal(text) => {
+                self.charge(text.len()).map(|()| Plan::Terms(vec![path.prefix() + &text]))
+            }
             Pattern::Automaton(it) => self
                 .charge(AUTOMATON_BYTES)
                 .map(|()| Plan::Pattern { prefix: path.prefix(), pattern: it.into() }),

@@ -2,7 +2,7 @@
 
 use super::{Planner, TextPath};
 use crate::definition::TextField;
-use crate::options::{INT_MAX, Value};
+use crate::options::{INT_MAX, OptionValue};
 use crate::query::bm25::{Scorer, Statistics, document_frequency};
 use crate::query::phrase::{Phrase, Slot};
 use crate::query::plan::Plan;
@@ -44,7 +44,7 @@ pub(super) struct Fuzzy {
 impl Fuzzy {
     pub const DEFAULT: Fuzzy = Fuzzy { edits: 2, prefix: 0, expansions: 50 };
 
-    pub fn parse(value: Value<'_>) -> Result<Fuzzy> {
+    pub fn parse(value: OptionValue<'_>) -> Result<Fuzzy> {
         value.options(|it| {
             Ok(Fuzzy {
                 edits: it.integer("maxEdits", 1..=2, Self::DEFAULT.edits)?,
@@ -130,6 +130,7 @@ impl<'a> Planner<'a> {
             return self.words(corpus, vec![word], None);
         }
         self.count_clause()?;
+        let _automaton = crate::query::hits::Reservation::of(chars * chars * 1280)?;
         let fixed = truncated(&word, fuzzy.prefix as usize);
         let (prefix, pattern) =
             (corpus.term(fixed), TermPattern::fuzzy(&word[fixed.len()..], fuzzy.edits as u8));
