@@ -27,7 +27,7 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # The suites of tests/drivers/run in the merge gate.
 SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
-	anywhere harnesses projects readme search security scaling recovery migration differential
+	anywhere harnesses projects readme search bucket security scaling recovery migration differential
 # An optional directory of recorded MongoDB replies; see tests/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)
 LONG_SECONDS ?= 600
@@ -121,7 +121,7 @@ fmt: ## Format the code
 # ---- The long run
 
 test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
-	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search sim chaos fuzz \
+	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket evicted-suites sim chaos fuzz \
 		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -139,6 +139,9 @@ fresh-security:
 
 long-%:
 	QUIRE_LONG=1 tests/drivers/run $*
+
+evicted-suites:
+	tests/drivers/run bucket evicted_suites.py
 
 long-backup: build
 	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \
@@ -167,7 +170,7 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 MONGOD ?= $(addsuffix /mongod,$(shell tests/mongodb 7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
-ifneq ($(filter migration search,$(WORKLOAD)),)
+ifneq ($(filter migration search bucket,$(WORKLOAD)),)
 	tests/drivers/run $(WORKLOAD) benchmark.py -s
 else
 	PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \

@@ -23,14 +23,7 @@ pub struct BackupLocation {
 
 impl BackupLocation {
     pub(crate) fn new(url: String, key_file: Option<PathBuf>) -> Result<Self, InvalidConfig> {
-        let is_remote = url.contains("://") && !url.starts_with("file://");
-        if url.is_empty() || is_remote && url.contains(['@', '?']) {
-            return Err(InvalidConfig::new(
-                "Bad backup URL: expected a directory or s3://bucket/prefix, without credentials \
-                 or options; set those with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION \
-                 and AWS_ENDPOINT_URL",
-            ));
-        }
+        crate::bucket::check_url("backup", &url)?;
         Ok(BackupLocation { url, key_file })
     }
 }

@@ -9,6 +9,7 @@
 
 mod audit;
 mod backup;
+mod bucket;
 mod cluster_auth;
 mod environment;
 mod error;
@@ -36,6 +37,7 @@ mod tools;
 
 pub use audit::{AuditDestination, AuditSettings};
 pub use backup::{BackupLocation, BackupSettings};
+pub use bucket::BucketSettings;
 pub use cluster_auth::ClusterAuth;
 pub use error::InvalidConfig;
 pub use first_start::{FirstStart, FirstUser};

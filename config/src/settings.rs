@@ -9,6 +9,7 @@ use config::{Config, Map, Value, ValueKind};
 use crate::Tree;
 use crate::audit::AuditSettings;
 use crate::backup::BackupSettings;
+use crate::bucket::BucketSettings;
 use crate::cluster_auth::ClusterAuth;
 use crate::error::InvalidConfig;
 use crate::fields::SettingFields;
@@ -122,6 +123,7 @@ pub struct Storage {
     pub repair: bool,
     /// `--discardLogFrom`: the index of the first Raft log entry that a repair discards.
     pub discard_log_from: Option<u64>,
+    pub bucket: Option<BucketSettings>,
 }
 
 impl Storage {
@@ -270,7 +272,14 @@ impl Settings {
         let replica_set = replica_set(&all)?;
         Ok(Self {
             net: net(&all)?,
-            storage: storage(&all)?,
+            storage: Storage {
+                bucket: BucketSettings::read(
+                    &all,
+                    &parsed,
+                    replica_set.as_ref().map(|it| it.name.clone()),
+                )?,
+                ..storage(&all)?
+            },
             oplog: oplog(&all)?,
             request_memory_bytes: all.gigabytes("memory.requestsGB")?,
             spill_bytes: all.gigabytes("memory.spillGB")?,
@@ -553,6 +562,7 @@ fn storage(all: &SettingFields<'_>) -> Result<Storage, InvalidConfig> {
         cache_bytes: all.gigabytes("storage.wiredTiger.engineConfig.cacheSizeGB")?,
         repair: all.flag("storage.repair")? || discard_log_from.is_some(),
         discard_log_from,
+        bucket: None,
     })
 }
 

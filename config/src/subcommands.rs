@@ -32,6 +32,7 @@ pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
             ("dbpath", "PATH", "Data directory to restore into."),
             ("to", "TIME", "RFC 3339 time or cluster time to restore to. [default: the latest]"),
             KEY_FILE,
+            ("bucketUrl", "URL", "Empty bucket prefix for the restored table files."),
             ("stateHash", "", "Print a hash of the restored data."),
         ],
         example: "s3://bucket/prefix --dbpath restored --to 2026-12-24T18:29:00Z",

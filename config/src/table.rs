@@ -470,6 +470,33 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("recording.sizeMB", POSITIVE, "Maximum size of a recording, in MB.")
         .flags(&[takes("recordSizeMB")])
         .default("1024"),
+    // ---- storage.bucket
+    Setting::new(
+        "storage.bucket.url",
+        Text,
+        "Keep table files in this directory or in s3://bucket/prefix, and cache them on disk.",
+    )
+    .flags(&[takes("bucketUrl")]),
+    Setting::new(
+        "storage.bucket.cacheGB",
+        Float { min: 0.0, max: 100_000.0 },
+        "Local disk space for table files, in GB. By default, half of the disk.",
+    )
+    .flags(&[takes("bucketCacheGB")]),
+    Setting::new(
+        "storage.bucket.graceSeconds",
+        POSITIVE,
+        "Time for which the bucket keeps the objects of a removed member or an earlier process.",
+    )
+    .flags(&[takes("bucketGraceSeconds")])
+    .default("86400"),
+    Setting::new(
+        "storage.bucket.stressTest",
+        Bool,
+        "For tests: flush every second, and cache no blocks in memory.",
+    )
+    .flags(&[constant_flag("bucketStressTest", "true")])
+    .default("false"),
     // ---- backup
     Setting::new(
         "backup.url",

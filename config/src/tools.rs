@@ -29,6 +29,7 @@ pub struct RestoreSetting {
     /// The time to restore to, unparsed. By default, the latest.
     pub to: Option<String>,
     pub prints_hash: bool,
+    pub bucket_url: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,7 +141,12 @@ fn restore(args: &[String]) -> Result<Tool, InvalidConfig> {
     let mut parsed = ToolArguments::read(args, "restore")?;
     let (location, db_path) = (parsed.backup_location()?, parsed.required_path("dbpath")?);
     let (to, prints_hash) = (parsed.take("to"), parsed.take("stateHash").is_some());
-    Ok(Tool::Backup(location, BackupAction::Restore(RestoreSetting { db_path, to, prints_hash })))
+    let bucket_url = parsed.take("bucketUrl");
+    bucket_url.iter().try_for_each(|url| crate::bucket::check_url("bucket", url))?;
+    Ok(Tool::Backup(
+        location,
+        BackupAction::Restore(RestoreSetting { db_path, to, prints_hash, bucket_url }),
+    ))
 }
 
 fn backup(args: &[String]) -> Result<Tool, InvalidConfig> {

@@ -282,6 +282,9 @@ fn required_flags(setting: &Setting) -> &'static [&'static str] {
             &["--logpath", "/l"]
         }
         "replication.initiate" => &["--replSet", "rs0"],
+        key if key.starts_with("storage.bucket.") && key != "storage.bucket.url" => {
+            &["--bucketUrl", "/t"]
+        }
         key if key.starts_with("backup.") && key != "backup.url" => &["--backupUrl", "/b"],
         "security.transitionToAuth" => &["--keyFile", "/k"],
         "auditLog.destination" => &["--auditPath", "/a"],

@@ -95,7 +95,7 @@ pub struct Member {
     sender: SnapshotSender,
     receiver: SnapshotReceiver,
     outbox: MemberOutbox,
-    seeder: Option<Arc<dyn Seeder>>,
+    seeders: Vec<Arc<dyn Seeder>>,
     is_seeding: bool,
 
     // Extensions to Raft; each is described in `docs/src/design`.
@@ -189,7 +189,7 @@ impl Member {
             sender: SnapshotSender::default(),
             receiver: SnapshotReceiver::new(machine.clone(), partial),
             outbox: MemberOutbox::new(node),
-            seeder: None,
+            seeders: Vec::new(),
             is_seeding: false,
             state_recovery: StateRecovery::new(node, seed),
             term_guard: TermGuard::default(),

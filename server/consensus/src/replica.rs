@@ -318,8 +318,12 @@ impl Replica {
         self.shared.with_member(|member| member.hold_log(hold));
     }
 
-    pub fn set_seeder(&self, seeder: Arc<dyn Seeder>) {
-        self.shared.with_member(|member| member.set_seeder(seeder));
+    pub fn report_corruption(&self, reason: String) {
+        self.shared.call_and_wake(|member| member.report_corruption(reason));
+    }
+
+    pub fn add_seeder(&self, seeder: Arc<dyn Seeder>) {
+        self.shared.with_member(|member| member.add_seeder(seeder));
     }
 
     pub fn finish_seeding(&self) {

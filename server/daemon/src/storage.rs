@@ -1,6 +1,7 @@
 //! The data directory: opens the engine and the Raft log, and manages the other files in it.
 
 pub(crate) mod backup_repository;
+pub(crate) mod bucket;
 pub(crate) mod corruption;
 pub(crate) mod data_directory;
 pub(crate) mod data_store;

@@ -7,6 +7,8 @@ pub fn local_failure(error: EngineError) -> CommandError {
     let code = match error {
         EngineError::Corruption(_) => Code::DataCorruptionDetected,
         EngineError::NoSpace(_) => Code::OutOfDiskSpace,
+        // Drivers retry this code.
+        EngineError::Unavailable(_) => Code::HostUnreachable,
         EngineError::InUse(_) | EngineError::Io(_) => Code::InternalError,
     };
     CommandError::new(code, error.to_string())

@@ -55,7 +55,7 @@ pub use snapshot::{BaseChunk, BaseExport};
 pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};
 
-pub use quire_engine::{Direction, EngineError, EngineStats, cache_only};
+pub use quire_engine::{BucketStats, Direction, EngineError, EngineStats, cache_only};
 pub use quire_keys::{
     BlockSummary, FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, MeasurementKey, PathSummary, Range,
     encode_field,

@@ -278,6 +278,23 @@ impl Documents {
         Ok(())
     }
 
+    /// Runs `replace`, which returns whether it has exchanged the engine's content, and publishes the
+    /// new state.
+    pub fn replace_store(
+        &self,
+        replace: impl FnOnce() -> Result<bool, EngineError>,
+    ) -> Result<(), Fatal> {
+        let (mut counts, mut visible) = (self.counts.lock(), self.visible.write());
+        if replace().map_err(fatal)? {
+            // If loading fails, the store counts as incomplete.
+            self.publish_loaded(StoreMetadata::while_installing(), &mut counts, &mut visible);
+            let stored = StoreMetadata::load(self.engine.as_ref())
+                .map_err(|it| retryable_error(it.to_string()))?;
+            self.publish_loaded(stored, &mut counts, &mut visible);
+        }
+        Ok(())
+    }
+
     /// Reloads the state after a failed write. If that fails too, marks the store as incomplete.
     pub(crate) fn reload_after_failure(&self) {
         let mut counts = self.counts.lock();
@@ -647,7 +664,9 @@ pub(crate) fn fatal(error: EngineError) -> Fatal {
     let kind = match error {
         EngineError::NoSpace(_) => FatalKind::NoSpace,
         EngineError::Corruption(_) => FatalKind::Corruption,
-        EngineError::InUse(_) | EngineError::Io(_) => FatalKind::Retryable,
+        EngineError::InUse(_) | EngineError::Unavailable(_) | EngineError::Io(_) => {
+            FatalKind::Retryable
+        }
     };
     Fatal { reason: error.to_string(), kind }
 }

@@ -126,14 +126,18 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     if !empty {
         return Err(OpenError::Foreign);
     }
-    let mut out = BinaryWriter::default();
-    out.u32(FORMAT_VERSION);
-    let mut batch = Batch::new();
-    batch.put(meta, &key, &out.finish());
+
     // The format version needs no sync: writes become durable in order, so it reaches the disk
     // before any later write does.
-    engine.write(&batch, Durability::Unsynced)?;
+    engine.write(&empty_store(), Durability::Unsynced)?;
     Ok(())
+}
+
+pub(crate) fn empty_store() -> Batch {
+    let (mut out, mut batch) = (BinaryWriter::default(), Batch::new());
+    out.u32(FORMAT_VERSION);
+    batch.put(space(KeySpace::Meta), &Key::FormatVersion.encode(), &out.finish());
+    batch
 }
 
 fn load_catalog(reader: &dyn Read) -> Result<Catalog, OpenError> {

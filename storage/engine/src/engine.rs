@@ -179,6 +179,12 @@ pub trait Engine: Read {
     /// names the corrupt file.
     fn verify_checksums(&self) -> EngineResult<()>;
 
+    /// Atomically and durably replaces the whole store with `content`, without reading its files.
+    /// Returns false, and does nothing, if the engine does not support this.
+    fn reset(&self, _content: &Batch) -> EngineResult<bool> {
+        Ok(false)
+    }
+
     fn stats(&self) -> EngineStats;
 }
 
@@ -198,4 +204,25 @@ pub struct EngineStats {
     /// up.
     pub write_stalled: bool,
     pub background_errors: u64,
+    pub bucket: Option<BucketStats>,
+}
+
+/// Statistics of a store whose table files are in a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BucketStats {
+    /// `None` while the store is moving back to the local disk.
+    pub capacity_bytes: Option<u64>,
+    pub local_bytes: u64,
+    pub remote_bytes: u64,
+    /// The part of `local_bytes` that is not in the bucket.
+    pub pending_bytes: u64,
+    /// File reads, other than those of compactions, that the local disk has served.
+    pub hits: u64,
+    pub misses: u64,
+    pub requests: u64,
+    pub failed_requests: u64,
+    pub downloaded_bytes: u64,
+    pub uploaded_bytes: u64,
+    pub damaged_tables: u64,
+    pub is_available: bool,
 }

@@ -13,6 +13,9 @@ pub enum EngineError {
     /// Another process holds the store's lock.
     #[error("data files are locked by another process: {0}")]
     InUse(String),
+    /// The data is only in object storage, which does not respond.
+    #[error("the data is not cached, and object storage is unavailable: {0}")]
+    Unavailable(String),
     #[error("storage engine I/O error: {0}")]
     Io(String),
 }

@@ -217,6 +217,10 @@ impl<S: FaultSource> Engine for Faulty<dyn Engine, S> {
         })
     }
 
+    fn reset(&self, content: &Batch) -> EngineResult<bool> {
+        self.inner.reset(content)
+    }
+
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
         self.read()?.get_durable(space, key)
     }

@@ -1,7 +1,7 @@
 //! The ordered key-value storage engine: one object-safe trait, with RocksDB and in-memory
 //! implementations.
 //!
-//! This is the only crate that depends on RocksDB. It stores opaque bytes in a few fixed key
+//! Only this crate and its file hook use RocksDB. It stores opaque bytes in a few fixed key
 //! spaces; callers hold an `Arc<dyn Engine>`.
 
 mod batch;
@@ -23,8 +23,8 @@ pub use cold_reads::{
     CacheMiss, DiskScheduler, Prefetcher, cache_only, check_may_wait, get_each, prefetch,
 };
 pub use engine::{
-    Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange, LARGE_VALUE_BYTES, Read,
-    ScanProgressVisitor, Space,
+    BucketStats, Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange,
+    LARGE_VALUE_BYTES, Read, ScanProgressVisitor, Space,
 };
 pub use error::{EngineError, EngineResult};
 pub use faulty::{
@@ -34,5 +34,7 @@ pub use memory::MemoryEngine;
 pub use overlay::Overlay;
 #[cfg(feature = "rocks")]
 pub use power_cut::copy_power_cut;
+#[cfg(feature = "rocks")]
+pub use quire_file_hook::{TableFiles, TableRead, TableReader};
 #[cfg(feature = "rocks")]
 pub use rocks::{MemoryFileSystem, RocksEngine, RocksOptions};

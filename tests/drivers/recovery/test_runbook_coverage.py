@@ -17,6 +17,13 @@ ELSEWHERE = {
         ["drivers/migration/test_procedures.py::test_guide"],
     ),
     "The migration stopped": ["drivers/migration/test_procedures.py::test_unknown_entry_stops_the_migration"],
+    "Use a bucket": ["drivers/bucket/test_procedures.py::test_features_on_evicted_data"],
+    "Turn the bucket on or off": ["drivers/bucket/test_procedures.py::test_turn_on_and_off_member_by_member"],
+    "Add a read replica": ["drivers/bucket/test_procedures.py::test_new_member_starts_without_a_copy"],
+    "Restore into a bucket": ["drivers/bucket/test_procedures.py::test_backup_restores_into_a_new_bucket"],
+    "The bucket is unreachable": ["drivers/bucket/test_failures.py::test_outage_fails_only_cold_operations"],
+    "A table object is damaged": ["drivers/bucket/test_failures.py::test_damage_is_repaired_from_another_member"],
+    "The server rejects the bucket": ["drivers/bucket/test_failures.py::test_wrong_bucket_or_credentials_stop_the_start"],
     "Safety rules": [
         "system/operators/log_damage.rs::restored_backup_cannot_elect_stale_primary"
     ],

@@ -29,7 +29,7 @@ impl World {
         let repository = Repository::new(bucket, None).single_threaded();
         let service = BackupService::new(repository, source, options.service);
         let backup = Arc::new(NodeBackup { service, clock_millis, seeding_attempts: 0.into() });
-        running.member.set_seeder(backup.clone());
+        running.member.add_seeder(backup.clone());
         running.backup = Some(backup.clone());
         self.archive(slot, &backup, options);
     }

@@ -3,6 +3,7 @@
 //! To add a section, write its function and list it in [`SECTIONS`]. Metrics that Quire does not
 //! track are omitted rather than reported as misleading zeros.
 
+mod bucket;
 mod metrics;
 mod process;
 mod replication;
@@ -34,6 +35,7 @@ struct Section {
 const SECTIONS: &[Section] = &[
     Section { name: "asserts", append: process::asserts },
     Section { name: backup::NAME, append: backup::append },
+    Section { name: bucket::NAME, append: bucket::append },
     Section { name: "catalogStats", append: process::catalog },
     Section { name: "connections", append: process::connections },
     Section { name: "extra_info", append: process::extra_info },
@@ -77,6 +79,7 @@ fn is_included(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
     let applies = match name {
         backup::NAME => context.server.backup().is_some(),
+        bucket::NAME => bucket::stats(context).is_some(),
         replication::NAME | replication::OPLOG => set.is_some(),
         metrics::REPLICATED => set.is_none_or(|set| set.is_standalone()),
         tls::SECURITY | tls::VERSIONS => context.server.host().tls().is_some(),

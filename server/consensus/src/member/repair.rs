@@ -94,6 +94,11 @@ impl Member {
         }
     }
 
+    /// Makes the member resynchronise, as if it had found the corruption while applying an entry.
+    pub fn report_corruption(&mut self, reason: String) {
+        self.resync.reported = Some(reason);
+    }
+
     /// Stops serving requests after corrupt data was found while applying log entries.
     pub(super) fn stop_applying(
         &mut self,

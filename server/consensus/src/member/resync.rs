@@ -18,6 +18,8 @@ use std::sync::Arc;
 pub(super) struct Resync {
     /// Why this member has stopped applying the log, and the last entry of the batch that failed.
     corruption: Option<(Arc<str>, LogIndex)>,
+    /// Corruption that was found other than by applying an entry, and is not handled yet.
+    pub(super) reported: Option<String>,
     /// Ticks until this leader allows another corrupt member to resynchronise.
     pause: usize,
 }

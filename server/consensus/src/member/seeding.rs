@@ -1,4 +1,4 @@
-//! Seeding: a new member loads its data from a backup instead of from the leader.
+//! Seeding: a new member loads its data from a bucket or a backup instead of from the leader.
 //!
 //! When a leader first contacts an empty member, the member lends its state machine to a [`Seeder`]
 //! and ignores all input, as if it were down. It then continues from the state that the seeder has
@@ -18,8 +18,9 @@ pub trait Seeder: Send + Sync {
 }
 
 impl Member {
-    pub fn set_seeder(&mut self, seeder: Arc<dyn Seeder>) {
-        self.seeder = Some(seeder);
+    /// The first seeder that can start is used.
+    pub fn add_seeder(&mut self, seeder: Arc<dyn Seeder>) {
+        self.seeders.push(seeder);
     }
 
     /// Starts seeding if this is the first message from a leader and the member is empty.
@@ -27,11 +28,11 @@ impl Member {
         use ConsensusKind::{Append, Heartbeat, SnapshotOffer};
         if let Message::Consensus(message) = message
             && matches!(message.kind, Append | Heartbeat | SnapshotOffer)
-            && let Some(seeder) = self.seeder.take()
+            && let seeders = std::mem::take(&mut self.seeders)
             && self.core.last() == LogIndex::ZERO
             && self.core.leader().is_none()
             && self.receiver.can_begin()
-            && seeder.start(from, message.term)
+            && seeders.iter().any(|it| it.start(from, message.term))
         {
             self.is_seeding = true;
             self.receiver.set_partial(true);

@@ -156,6 +156,12 @@ impl Member {
 
     /// Applies committed entries, up to `MAX_BYTES_PER_CALL` and `MAX_ENTRIES_PER_CALL`.
     pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut ReadyOutcome) {
+        if let Some(reason) = self.resync.reported.take()
+            && self.has_valid_state()
+        {
+            let fatal = Fatal { reason, kind: FatalKind::Corruption };
+            return self.stop_applying(fatal, self.machine.applied().index, settled);
+        }
         let (mut bytes, mut entries) = (0_usize, 0_usize);
         while !self.halted
             && self.has_valid_state()

@@ -62,7 +62,7 @@ impl BackupTasks {
             // The seeder decides from the cached manifest.
             let _ = timeout(DESTINATION_TIMEOUT, self.archive()).await;
             let (service, replica) = (self.service.clone(), Arc::downgrade(&self.replica));
-            self.replica.set_seeder(Arc::new(BackupSeeder {
+            self.replica.add_seeder(Arc::new(BackupSeeder {
                 service,
                 replica,
                 runtime: Handle::current(),

@@ -58,6 +58,7 @@ pub(crate) fn storage_within(storage: &Storage) -> Storage {
         db_path: storage.db_path.join(LOCAL),
         cache_bytes: Some(CACHE_BYTES),
         discard_log_from: None,
+        bucket: None,
         ..storage.clone()
     }
 }

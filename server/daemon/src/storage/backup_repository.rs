@@ -7,9 +7,11 @@ use quire_backup::{BackupError, BackupKey, BackupResult, Repository, ScratchStor
 use quire_config::BackupLocation;
 use quire_config::exit::BAD_OPTIONS;
 use quire_documents::Documents;
+use quire_engine::RocksEngine;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const SCRATCH_CACHE_BYTES: u64 = 128 << 20;
 
@@ -26,14 +28,6 @@ pub(crate) fn read_key(path: &Path) -> Result<BackupKey, FatalError> {
     key.map_err(|error| {
         FatalError::new(BAD_OPTIONS, format!("cannot use the key file {}: {error}", path.display()))
     })
-}
-
-/// Opens the documents in a data directory, or in memory, without a Raft log.
-pub(crate) fn open_documents(
-    directory: Option<&Path>,
-    cache_bytes: Option<u64>,
-) -> BackupResult<Documents> {
-    Documents::open(data_store::open(directory, cache_bytes, None)?).map_err(BackupError::local)
 }
 
 struct ScratchDirectory(PathBuf);
@@ -53,8 +47,10 @@ pub(crate) fn scratch_store(parent: Option<&Path>) -> BackupResult<ScratchStore>
         })?;
     }
     let guard = Box::new(path.clone().map(ScratchDirectory));
+    let engine =
+        RocksEngine::open(data_store::options(path.as_deref(), Some(SCRATCH_CACHE_BYTES), None)?)?;
     Ok(ScratchStore {
-        documents: open_documents(path.as_deref(), Some(SCRATCH_CACHE_BYTES))?,
+        documents: Documents::open(Arc::new(engine)).map_err(BackupError::local)?,
         guard,
     })
 }

@@ -1,19 +1,23 @@
-//! Opens the RocksDB instance that holds the data, on disk or in memory.
+//! Opens the RocksDB instance that holds the data, on disk, in a bucket or in memory.
 
+use crate::storage::bucket;
+use quire_config::BucketSettings;
 use quire_engine::{
     DiskScheduler, Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOptions,
 };
+use quire_tiering::Tiering;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 
-/// Opens the store in `directory`. If `directory` is `None`, creates an empty in-memory store.
-pub(crate) fn open(
+/// Returns the options of the store in `directory`, or of an empty in-memory store.
+pub(crate) fn options(
     directory: Option<&Path>,
     cache_bytes: Option<u64>,
     disk_scheduler: Option<Arc<dyn DiskScheduler>>,
-) -> Result<Arc<dyn Engine>, EngineError> {
+) -> Result<RocksOptions, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
     // Tune these key spaces for point lookups: every write and many queries read a row or an entry
@@ -32,5 +36,25 @@ pub(crate) fn open(
     if let Some(bytes) = cache_bytes {
         options = options.with_memory(usize::try_from(bytes).unwrap_or(usize::MAX));
     }
-    Ok(Arc::new(RocksEngine::open(options)?))
+    Ok(options)
+}
+
+/// Opens a store. It uses a bucket if one is configured, or still holds some of its data.
+pub(crate) fn open(
+    options: RocksOptions,
+    settings: Option<&BucketSettings>,
+) -> io::Result<(Arc<dyn Engine>, Option<Arc<Tiering>>)> {
+    if options.memory_files.is_none() {
+        quire_tiering::finish_replacement(&options.path)?;
+        if let Some(tiering) = bucket::options(&options.path.with_file_name("."), settings)? {
+            let (url, uncached) = (
+                tiering.url.clone(),
+                RocksOptions { cache_bytes: 1, page_bytes: 0, ..options.clone() },
+            );
+            let options = if tiering.is_stress_test { uncached } else { options };
+            let failed = |error| io::Error::other(format!("cannot use the bucket {url}: {error}"));
+            return Tiering::open(tiering, options).map(|it| (it.0, Some(it.1))).map_err(failed);
+        }
+    }
+    Ok((Arc::new(RocksEngine::open(options).map_err(io::Error::other)?), None))
 }

@@ -7,8 +7,8 @@ use crate::process::exit::FatalError;
 use crate::process::random;
 use crate::runtime::disk_waits::DiskWaits;
 use crate::storage::data_directory::DataDirectory;
-use crate::storage::data_store;
 use crate::storage::failing_disk::FailingDisk;
+use crate::storage::{bucket, data_store};
 use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
 use quire_config::{Storage, StorageEngine};
 use quire_consensus::{RecoveryError, Replica, StartMode};
@@ -46,9 +46,11 @@ impl Stores {
             StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
         };
         let path = directory.as_ref().map(DataDirectory::path);
-        let data =
-            data_store::open(path, storage.cache_bytes, Some(Arc::new(DiskWaits::new(points))))
+        let failed = |error: std::io::Error| startup_error(UNCAUGHT, &error.to_string());
+        let options =
+            data_store::options(path, storage.cache_bytes, Some(Arc::new(DiskWaits::new(points))))
                 .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
+        let (data, tiering) = data_store::open(options, storage.bucket.as_ref()).map_err(failed)?;
         let data = FailingDisk::wrap_engine(data, points);
         let log = open_log(path, start_mode, points)?;
         let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
@@ -72,6 +74,7 @@ impl Stores {
         })?;
         let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
         let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
+        tiering.map_or(Ok(()), |it| bucket::start(it, &group)).map_err(failed)?;
         Ok(Stores { group, directory })
     }
 }

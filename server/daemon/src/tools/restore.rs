@@ -3,12 +3,13 @@
 use super::progress_bar::ProgressBar;
 use crate::process::exit::{self, FatalError};
 use crate::process::file_modes;
-use crate::storage::backup_repository::open_documents;
 use crate::storage::data_directory::{RESTORE_MARKER, RESTORED_MIGRATION};
+use crate::storage::{bucket, data_store, stores};
 use quire_backup::{BackupError, BackupResult, Repository, RestorePlan, RestoreTarget};
 use quire_bson::hex_text;
-use quire_config::RestoreSetting;
 use quire_config::exit::BAD_OPTIONS;
+use quire_config::{BucketSettings, RestoreSetting};
+use quire_documents::Documents;
 use quire_groups::shared_settings::{DATABASE, MIGRATION};
 use quire_log::{DiskFiles, LogStore, SEGMENT_BYTES, SegmentLog};
 use std::fs::{self, File};
@@ -41,7 +42,15 @@ fn restore(
     }
     let mut bar = ProgressBar::start()?;
     let directory = TargetDirectory::reserve(path).map_err(unusable)?;
-    let documents = open_documents(Some(path), None)?;
+    let log = SegmentLog::open(Arc::new(DiskFiles::open(&path.join("log"))?), SEGMENT_BYTES)?;
+    let settings = setting.bucket_url.clone().map(BucketSettings::new);
+    let (engine, tiering) =
+        data_store::open(data_store::options(Some(path), None, None)?, settings.as_ref())
+            .map_err(unusable)?;
+    if let Some(tiering) = tiering {
+        bucket::start_alone(&tiering, stores::node_id(&log)?).map_err(unusable)?;
+    }
+    let documents = Documents::open(engine).map_err(BackupError::local)?;
     let point = plan.run(&documents, &mut |phase, fraction| bar.update(phase, fraction))?;
     let mut report = format!("Restored the state of {point}.\n");
     if setting.prints_hash {
@@ -51,10 +60,10 @@ fn restore(
         File::create(path.join(RESTORED_MIGRATION)).map_err(unusable)?;
     }
     let applied = documents.detach_from_replica_set()?;
-    let files = Arc::new(DiskFiles::open(&path.join("log"))?);
-    SegmentLog::open(files, SEGMENT_BYTES)?.restart_after(applied.index, applied.term)?;
+    log.restart_after(applied.index, applied.term)?;
     directory.commit().map_err(unusable)?;
-    Ok(format!("{report}Start the server with: quired --dbpath {shown}\n"))
+    let flags = settings.map(|it| format!(" --bucketUrl {}", it.url)).unwrap_or_default();
+    Ok(format!("{report}Start the server with: quired --dbpath {shown}{flags}\n"))
 }
 
 /// Removes everything that the restore has created, unless it is committed. After a crash, the

@@ -10,7 +10,7 @@ use super::is_snapshot_key;
 use crate::Documents;
 use crate::engine_keys::space;
 use crate::machine::{fatal, retryable_error};
-use crate::open::{OpenError, StoreMetadata, put_applied};
+use crate::open::{OpenError, StoreMetadata, empty_store, put_applied};
 use crate::snapshot_mark::put_mark;
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange};
 use quire_keys::{Key, KeySpace};
@@ -104,6 +104,9 @@ impl Documents {
     pub(crate) fn start_install(&self) -> Result<(), Fatal> {
         let mut installation = self.installation().lock();
         *installation = None;
+        let mut empty = empty_store();
+        put_mark(&mut empty, Completeness::Partial);
+        self.replace_store(|| self.engine().reset(&empty))?;
         let mut batch = drop_everything(self.engine()).map_err(fatal)?;
         put_mark(&mut batch, Completeness::Partial);
         let begun =

@@ -84,9 +84,14 @@ pub(super) mod rocks {
         directory: TempDir,
         stores: usize,
         options: RocksOptions,
+        open: fn(&RocksOptions) -> Arc<dyn Engine>,
     }
 
     impl Disk {
+        pub(in super::super) fn evicted() -> Disk {
+            Disk { open: super::super::evicted::open, ..Disk::data() }
+        }
+
         pub(in super::super) fn data() -> Disk {
             let mut options = RocksOptions::data("", SPACE_NAMES);
             (options.point_lookup_spaces, options.hot_key_spaces) =
@@ -96,7 +101,12 @@ pub(super) mod rocks {
         }
 
         fn with(options: RocksOptions) -> Disk {
-            Disk { directory: tempfile::tempdir().unwrap(), stores: 0, options: small(options) }
+            Disk {
+                directory: tempfile::tempdir().unwrap(),
+                stores: 0,
+                options: small(options),
+                open,
+            }
         }
 
         fn new_path(&mut self) -> PathBuf {
@@ -108,12 +118,12 @@ pub(super) mod rocks {
     impl EngineFixture for Disk {
         fn open(&mut self) -> Arc<dyn Engine> {
             self.options.path = self.new_path();
-            open(&self.options)
+            (self.open)(&self.options)
         }
 
         fn reopen(&mut self, engine: Arc<dyn Engine>) -> Arc<dyn Engine> {
             drop(engine);
-            open(&self.options)
+            (self.open)(&self.options)
         }
 
         fn crash(&mut self, engine: Arc<dyn Engine>, _seed: u64) -> Option<Arc<dyn Engine>> {
@@ -121,7 +131,7 @@ pub(super) mod rocks {
             self.options.path = self.new_path();
             crate::copy_power_cut(&before, &self.options.path).unwrap();
             drop(engine);
-            Some(open(&self.options))
+            Some((self.open)(&self.options))
         }
     }
 

@@ -3,6 +3,8 @@
 
 mod batches;
 mod durability;
+#[cfg(feature = "rocks")]
+mod evicted;
 mod fixtures;
 pub(crate) mod model;
 mod reads;
@@ -65,6 +67,8 @@ macro_rules! promises {
         promises!(@engine rocks_data, fixtures::rocks::Disk::data(), $($module: $($promise),+;)+);
         #[cfg(feature = "rocks")]
         promises!(@engine rocks_in_memory, fixtures::rocks::InMemory::new(), $($module: $($promise),+;)+);
+        #[cfg(feature = "rocks")]
+        promises!(@engine rocks_evicted, fixtures::rocks::Disk::evicted(), $($module: $($promise),+;)+);
     };
     (@engine $engine:ident, $bed:expr, $($module:ident: $($promise:ident),+;)+) => {
         mod $engine {

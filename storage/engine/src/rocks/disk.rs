@@ -1,14 +1,14 @@
 //! Reads after a block cache miss: measures the disk's latency, and loads misses in parallel.
 //!
 //! A miss that the operating system's page cache serves costs less than a thread handoff, so misses
-//! are treated as waits only while recent ones were slow.
+//! are treated as waits only while recent ones were slow. With table files in object storage there
+//! is no need to guess: the local disk counts as part of the cache, and every miss is a wait.
 
-use super::Store;
 use super::errors::is_cache_miss;
-use super::read::cache_only_options;
+use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher};
-use crate::{Direction, KeyRange};
-use rocksdb::ReadOptions;
+use crate::{Direction, KeyRange, TableFiles};
+use rocksdb::{ReadOptions, ReadTier};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::thread;
@@ -39,6 +39,7 @@ const STORE_THREADS_MAX: usize = 256;
 /// Tracks the latency of cache misses. Without a scheduler, the disk never counts as slow.
 pub(super) struct DiskMonitor {
     scheduler: Option<Arc<dyn DiskScheduler>>,
+    table_files: Option<Arc<dyn TableFiles>>,
     average_micros: AtomicU64,
     opened: Instant,
     /// When the last miss ended, in microseconds since `opened`.
@@ -52,9 +53,10 @@ fn micros(duration: Duration) -> u64 {
 }
 
 impl DiskMonitor {
-    pub(super) fn new(scheduler: Option<Arc<dyn DiskScheduler>>) -> DiskMonitor {
+    pub(super) fn new(options: &RocksOptions) -> DiskMonitor {
         DiskMonitor {
-            scheduler,
+            scheduler: options.disk_scheduler.clone(),
+            table_files: options.table_files.clone(),
             average_micros: AtomicU64::new(0),
             opened: Instant::now(),
             last_miss_micros: AtomicU64::new(0),
@@ -63,12 +65,24 @@ impl DiskMonitor {
         }
     }
 
+    /// Makes a read fail instead of waiting.
+    pub(super) fn cache_only(&self, mut reads: ReadOptions) -> ReadOptions {
+        match self.table_files {
+            Some(_) => reads.set_io_timeout(1),
+            None => reads.set_read_tier(ReadTier::BlockCache),
+        }
+        reads
+    }
+
     pub(super) fn is_slow(&self) -> bool {
-        self.average_micros.load(Relaxed) >= SLOW_MICROS
+        self.table_files.is_some() || self.average_micros.load(Relaxed) >= SLOW_MICROS
     }
 
     /// Returns whether the disk is slow and reads currently miss the cache.
     pub(super) fn needs_prefetching(&self) -> bool {
+        if let Some(files) = &self.table_files {
+            return files.has_remote_data();
+        }
         let idle =
             || micros(self.opened.elapsed()).saturating_sub(self.last_miss_micros.load(Relaxed));
         self.is_slow() && (self.waiting.load(Relaxed) > 0 || idle() < micros(PREFETCH_FOR))
@@ -149,7 +163,7 @@ impl Store {
 
     fn is_cached(&self, miss: &CacheMiss) -> bool {
         !self
-            .touch(cache_only_options(ReadOptions::default()), miss, 0)
+            .touch(self.disk.cache_only(ReadOptions::default()), miss, 0)
             .is_err_and(|error| is_cache_miss(&error))
     }
 

@@ -18,10 +18,17 @@ pub(super) fn skipped_too_many(error: &Error) -> bool {
 
 /// Returns true if a cache-only read stopped because it needs the disk.
 pub(super) fn is_cache_miss(error: &Error) -> bool {
-    error.kind() == ErrorKind::Incomplete && !skipped_too_many(error)
+    matches!(error.kind(), ErrorKind::Incomplete | ErrorKind::TimedOut) && !skipped_too_many(error)
 }
 
 fn classify(kind: ErrorKind, text: String) -> EngineError {
+    // The errors of `TableFiles` start with their `io::ErrorKind`.
+    if let Some((_, cause)) = text.split_once("HostUnreachable: ") {
+        return EngineError::Unavailable(cause.to_owned());
+    }
+    if let Some((_, cause)) = text.split_once("InvalidData: ") {
+        return EngineError::Corruption(cause.to_owned());
+    }
     if text.contains("No space left on device") || text.contains("Disk quota exceeded") {
         return EngineError::NoSpace(text);
     }
@@ -85,7 +92,7 @@ mod tests {
                 EngineError::NoSpace(message) => ("NoSpace", message),
                 EngineError::Corruption(message) => ("Corruption", message),
                 EngineError::InUse(message) => ("InUse", message),
-                EngineError::Io(message) => ("Io", message),
+                EngineError::Io(message) | EngineError::Unavailable(message) => ("Io", message),
             };
             assert_eq!(name, expected, "{text}");
             assert!(message.contains(text), "the original message must be preserved: {message}");

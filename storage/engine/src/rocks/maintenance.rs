@@ -32,8 +32,10 @@ impl Store {
             Bound::Included(key) | Bound::Excluded(key) => key,
             Bound::Unbounded => END_OF_SPACE,
         };
+        let estimate =
+            || self.db.get_approximate_sizes_cf(family, &[Range::new(from, to)]).iter().sum();
         let in_files: u64 =
-            self.db.get_approximate_sizes_cf(family, &[Range::new(from, to)]).iter().sum();
+            if self.disk.needs_prefetching() { self.disk.wait(estimate) } else { estimate() };
         if in_files > 0 {
             return in_files;
         }
@@ -137,6 +139,7 @@ impl Store {
             write_stalled: whole(properties::IS_WRITE_STOPPED) > 0
                 || whole(properties::ACTUAL_DELAYED_WRITE_RATE) > 0,
             background_errors: whole(properties::BACKGROUND_ERRORS),
+            bucket: None,
         }
     }
 

@@ -84,14 +84,16 @@ impl RocksEngine {
         durable_reads.set_read_tier(ReadTier::Persisted);
         let mut unsynced_writes = WriteOptions::default();
         unsynced_writes.disable_wal(true);
+        let disk = disk::DiskMonitor::new(&options);
         let store = Store {
             db: RocksInstance::over(db, options.spaces),
-            disk: disk::DiskMonitor::new(options.disk_scheduler.clone()),
+
             options,
             cache,
             pages,
             empty: EmptyRanges::default(),
-            live_reads: read::LookupOptions::new(ReadOptions::default),
+            live_reads: read::LookupOptions::new(&disk, ReadOptions::default),
+            disk,
             durable_reads,
             unsynced_writes,
             maintenance: Mutex::new(BlobCollection::new()),

@@ -10,7 +10,6 @@
 
 use super::Store;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
-use super::read::cache_only_options;
 use super::tombstone_scan::SKIPPED_MAX;
 use crate::cold_reads::{CacheMiss, Prefetcher, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
@@ -64,7 +63,7 @@ impl Store {
             Bound::Unbounded => {}
         }
         reads.set_max_skippable_internal_keys(SKIPPED_MAX);
-        let mut entries = self.db.raw_iterator_cf_opt(family, cache_only_options(reads));
+        let mut entries = self.db.raw_iterator_cf_opt(family, self.disk.cache_only(reads));
         let mut last_key = Vec::new();
         let mut prefetched_to = 0;
         for (position, &range) in ranges.iter().enumerate() {

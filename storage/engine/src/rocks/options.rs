@@ -1,6 +1,6 @@
 //! Caller-configurable RocksDB options. Fixed settings are in `tuning`.
 
-use crate::{DiskScheduler, EngineError, EngineResult};
+use crate::{DiskScheduler, EngineError, EngineResult, TableFiles};
 use rocksdb::Env;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,6 +45,8 @@ pub struct RocksOptions {
     pub memory_files: Option<MemoryFileSystem>,
     /// Runs the reads that wait for a slow disk. If `None`, every read simply blocks its thread.
     pub disk_scheduler: Option<Arc<dyn DiskScheduler>>,
+    /// Serves the reads of table files. A read is then cold only if it needs the network.
+    pub table_files: Option<Arc<dyn TableFiles>>,
 }
 
 impl RocksOptions {
@@ -64,6 +66,7 @@ impl RocksOptions {
             background_jobs: background_jobs(),
             memory_files: None,
             disk_scheduler: None,
+            table_files: None,
         }
     }
 

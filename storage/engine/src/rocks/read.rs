@@ -5,13 +5,14 @@
 //!
 //! Every read first tries the block cache alone. `disk` decides how to wait after a miss.
 
+use super::disk::DiskMonitor;
 use super::errors::{is_cache_miss, to_engine_error};
 use super::multi_range_scan::SingleRangeScanner;
 use super::scan_cache::{PageLookup, PageLookupResult};
 use super::{RocksEngine, Store};
 use crate::cold_reads::{CacheMiss, Prefetcher, cache_only, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
-use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, ReadTier, SnapshotWithThreadMode};
+use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
 use std::sync::{Arc, OnceLock};
 
 /// Keys per `MultiGet` call: enough for RocksDB to read blocks in parallel, few enough that the
@@ -27,14 +28,9 @@ pub(super) struct LookupOptions {
 }
 
 impl LookupOptions {
-    pub(super) fn new(options: impl Fn() -> ReadOptions) -> LookupOptions {
-        LookupOptions { cache_only: cache_only_options(options()), with_disk: options() }
+    pub(super) fn new(disk: &DiskMonitor, options: impl Fn() -> ReadOptions) -> LookupOptions {
+        LookupOptions { cache_only: disk.cache_only(options()), with_disk: options() }
     }
-}
-
-pub(super) fn cache_only_options(mut reads: ReadOptions) -> ReadOptions {
-    reads.set_read_tier(ReadTier::BlockCache);
-    reads
 }
 
 struct SnapshotHandle<'a> {
@@ -68,7 +64,9 @@ impl Snapshot {
     }
 
     fn lookup_options(&self) -> &LookupOptions {
-        self.borrow_dependent().reads.get_or_init(|| LookupOptions::new(|| self.scan_options()))
+        self.borrow_dependent()
+            .reads
+            .get_or_init(|| LookupOptions::new(&self.borrow_owner().disk, || self.scan_options()))
     }
 
     /// Looks up keys in the scan cache and queries RocksDB only for the misses.

@@ -14,7 +14,7 @@ use super::Store;
 use super::empty_ranges::KeyInterval;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::multi_range_scan::remaining_range;
-use super::read::{RocksSnapshot, cache_only_options, successor};
+use super::read::{RocksSnapshot, successor};
 use crate::cold_reads::{CacheMiss, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
@@ -102,7 +102,7 @@ impl Store {
         range: KeyRange<'_>,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<(PassEnd, Option<Vec<u8>>)> {
-        let mut entries = self.iterator(cache_only_options(options()), scan, range)?;
+        let mut entries = self.iterator(self.disk.cache_only(options()), scan, range)?;
         let (mut last, mut has_loaded) = (None, false);
         loop {
             let (end, reached) = visit_all(entries, direction, visit)?;
@@ -128,7 +128,7 @@ impl Store {
             } else {
                 // Only load the data during the wait, because the visitor needs a CPU.
                 self.disk.wait(|| self.load_one(options(), &miss));
-                self.iterator(cache_only_options(options()), scan, rest)?
+                self.iterator(self.disk.cache_only(options()), scan, rest)?
             };
             has_loaded = true;
         }

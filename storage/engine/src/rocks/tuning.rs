@@ -50,8 +50,9 @@ const BOTTOMMOST_COMPRESSION_LEVEL: &str = "bottommost_compression_opts={level=1
 const TABLE_FORMAT: i32 = 6;
 const MAX_INFO_LOG_FILES: usize = 3;
 const MAX_INFO_LOG_BYTES: usize = 4 << 20;
-/// The manifest is read in full at startup, so it is rewritten when it reaches this size.
-const MANIFEST_BYTES_MAX: usize = 16 << 20;
+/// The manifest is read in full at startup and for each checkpoint in a bucket. RocksDB raises this
+/// limit for a large store.
+const MANIFEST_BYTES_MAX: usize = 1 << 20;
 /// Background jobs sync incrementally, so that one large fsync does not delay the replicated log's
 /// small ones.
 const BYTES_PER_SYNC: u64 = 1 << 20;
@@ -97,6 +98,9 @@ fn base(options: &RocksOptions) -> Options {
     let mut base = Options::default();
     if let Some(files) = &options.memory_files {
         base.set_env(&files.env);
+    }
+    if let Some(files) = &options.table_files {
+        base.set_env(&quire_file_hook::environment(files.clone()));
     }
     base.set_paranoid_checks(true);
     base.set_max_open_files(options.open_files_max);

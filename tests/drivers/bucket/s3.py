@@ -1,0 +1,91 @@
+"""A real S3 server (SeaweedFS) behind a proxy that adds latency and outages."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import urllib.request
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import pytest
+from waiting import until
+
+HERE = Path(__file__).parent
+FLAGS = """-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.config=s3.json -s3.port.iceberg=0
+    -master.telemetry=false -master.peers=none -volume.max=1000 -volume.minFreeSpace=0 -master.volumeSizeLimitMB=200
+    -filer.localSocket=filer.sock -s3.localSocket=s3.sock""".split()
+
+
+class S3Server(ExitStack):
+    """Sets the environment variables with which child processes reach it."""
+
+    def start(self) -> S3Server:
+        installed = subprocess.run([HERE / "../../conda", "seaweedfs", "seaweedfs=4.18"], stdout=subprocess.PIPE, text=True)
+        if installed.returncode:
+            subprocess.run([HERE / "../../without", "seaweedfs", "it could not be installed"], check=True)
+            pytest.skip("SeaweedFS is not installed")
+        directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quire-s3-")))
+        identity = {"name": "test", "credentials": [{"accessKey": "id", "secretKey": "secret"}], "actions": ["Admin"]}
+        (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
+        listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
+        self.ports = {f"{it}.port{kind}": self._reserve_port() for it in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+        ports = [f"-{name}={port}" for name, port in self.ports.items()]
+        self._spawn([f"{installed.stdout.strip()}/weed", *FLAGS, *ports], cwd=directory, stderr=subprocess.DEVNULL)
+        until(self._create_bucket, "SeaweedFS to start", 120)
+        self.proxy = self._spawn([sys.executable, HERE / "proxy.py", str(listener.fileno()), str(self.ports["s3.port"])], pass_fds=[listener.fileno()])
+        endpoint = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        os.environ.update(AWS_ENDPOINT_URL=endpoint, AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="secret", NO_PROXY="127.0.0.1")
+        return self
+
+    def _reserve_port(self) -> int:
+        """A bound socket that does not listen keeps the kernel from assigning its port to others."""
+        reserved = self.enter_context(socket.socket())
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        return reserved.getsockname()[1]
+
+    def _spawn(self, command: list, **options: object) -> subprocess.Popen:
+        process = self.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, **options))
+        self.callback(process.kill)
+        return process
+
+    def _create_bucket(self) -> bool:
+        with suppress(OSError), socket.create_connection(("127.0.0.1", self.ports["s3.port"])):
+            return bool(self.request("PUT", "s3://quire/created", b"yes"))
+        return False
+
+    def _http(self, service: str, path: str, method: str = "GET", content: bytes | None = None) -> bytes:
+        headers = {"Accept": "application/json", "Content-Type": "application/octet-stream"}
+        request = urllib.request.Request(f"http://127.0.0.1:{self.ports[service]}/{path}", content, headers, method=method)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
+            return reply.read()
+
+    def request(self, method: str, url: str, content: bytes | None = None) -> bytes:
+        """Accesses an object directly, without the proxy."""
+        return self._http("filer.port", f"buckets/{url.removeprefix('s3://')}", method, content)
+
+    def list(self, url: str) -> list[str]:
+        return [Path(it["FullPath"]).name for it in json.loads(self.request("GET", f"{url}/?limit=1000000"))["Entries"] or []]
+
+    def reclaim_space(self) -> None:
+        self._http("master.port", "vol/vacuum?garbageThreshold=0.5")
+
+    def new_url(self) -> str:
+        return f"s3://quire/{uuid.uuid4()}"
+
+    @contextmanager
+    def outage(self, hangs: bool) -> Iterator[None]:
+        """Requests that hang are executed after the outage."""
+        self.proxy.send_signal(signal.SIGSTOP if hangs else signal.SIGUSR1)
+        try:
+            yield
+        finally:
+            self.proxy.send_signal(signal.SIGCONT)
