@@ -36,7 +36,7 @@ mod tls;
 mod tools;
 
 pub use audit::{AuditDestination, AuditSettings};
-pub use backup::{BackupLocation, BackupSettings};
+pub use backup::{BackupLocation, BackupSettings, QueryableBackupSettings};
 pub use bucket::BucketSettings;
 pub use cluster_auth::ClusterAuth;
 pub use error::InvalidConfig;

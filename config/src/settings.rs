@@ -8,7 +8,7 @@ use config::{Config, Map, Value, ValueKind};
 
 use crate::Tree;
 use crate::audit::AuditSettings;
-use crate::backup::BackupSettings;
+use crate::backup::{BackupSettings, QueryableBackupSettings};
 use crate::bucket::BucketSettings;
 use crate::cluster_auth::ClusterAuth;
 use crate::error::InvalidConfig;
@@ -124,6 +124,8 @@ pub struct Storage {
     /// `--discardLogFrom`: the index of the first Raft log entry that a repair discards.
     pub discard_log_from: Option<u64>,
     pub bucket: Option<BucketSettings>,
+    /// If set, `Settings::backup` is `None`, so the server does not write to the backup.
+    pub queryable_backup: Option<QueryableBackupSettings>,
 }
 
 impl Storage {
@@ -277,6 +279,11 @@ impl Settings {
                     &all,
                     &parsed,
                     replica_set.as_ref().map(|it| it.name.clone()),
+                )?,
+                queryable_backup: QueryableBackupSettings::read(
+                    &all,
+                    &parsed,
+                    replica_set.is_some(),
                 )?,
                 ..storage(&all)?
             },
@@ -563,6 +570,7 @@ fn storage(all: &SettingFields<'_>) -> Result<Storage, InvalidConfig> {
         repair: all.flag("storage.repair")? || discard_log_from.is_some(),
         discard_log_from,
         bucket: None,
+        queryable_backup: None,
     })
 }
 

@@ -352,9 +352,9 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("storage.restore", Bool, "Finish a selective restore.")
         .flags(&[constant_flag("restore", "true")])
         .rejected(DISABLED_VALUES, "selective restore is not supported"),
-    Setting::new("storage.queryableBackupMode", Bool, "Serve a backup in read-only mode.")
+    Setting::new("storage.queryableBackupMode", Bool, "Serve the backup at backup.url read-only.")
         .flags(&[constant_flag("queryableBackupMode", "true")])
-        .rejected(DISABLED_VALUES, "read-only mode is not supported"),
+        .default("false"),
     Setting::new("storage.upgrade", Bool, "Upgrade the data files.")
         .flags(&[constant_flag("upgrade", "true")])
         .ignored("data files need no separate upgrade"),
@@ -506,6 +506,12 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[takes("backupUrl")]),
     Setting::new("backup.keyFile", Path, "Encrypt the backup with the key in this file.")
         .flags(&[takes("backupKeyFile")]),
+    Setting::new(
+        "backup.time",
+        Text,
+        "RFC 3339 time or cluster time that --queryableBackupMode serves. The latest by default.",
+    )
+    .flags(&[takes("backupTime")]),
     Setting::new(
         "backup.keepDays",
         Float { min: 0.0001, max: 100_000.0 },

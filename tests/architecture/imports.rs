@@ -44,7 +44,7 @@ const RESTRICTED_IMPORTERS: &[(&str, &[&str])] = &[
     ("quire-javascript", &["quired"]),
     ("quire-recordings", &["quired"]),
     ("quire-file-hook", &["quire-engine"]),
-    ("quire-engine", &["quire-documents", "quire-tiering", "quired"]),
+    ("quire-engine", &["quire-documents", "quire-backup", "quire-tiering", "quired"]),
 ];
 
 /// Pairs of a crate and the crates that it must never import. The query language does no storage

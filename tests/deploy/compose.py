@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import socket
 import subprocess
@@ -18,6 +19,7 @@ from pymongo.errors import PyMongoError
 Document = dict[str, Any]
 
 COMPOSE_FILE = Path(__file__).resolve().parents[2] / "deploy" / "docker-compose.yml"
+BUCKET_FILE = COMPOSE_FILE.with_name("docker-compose.bucket.yml")
 MEMBERS = {"quire1": 27017, "quire2": 27018, "quire3": 27019}
 SET = "rs0"
 PASSWORD = "for-these-tests"
@@ -59,7 +61,8 @@ def until(what: str, condition: Callable[[], bool], within: float = 60.0) -> flo
 class Compose:
     """The three containers, addressed by service name."""
 
-    def __init__(self) -> None:
+    def __init__(self, has_bucket: bool) -> None:
+        self.has_bucket = has_bucket
         self.project = f"quiretest{os.getpid()}"
         self.network = f"{self.project}_default"
         # Publish on ephemeral ports, because the default ones may be in use.
@@ -71,6 +74,7 @@ class Compose:
             "QUIRE_HTTP_PORT_2": "",
             "QUIRE_HTTP_PORT_3": "",
             "QUIRE_PASSWORD": PASSWORD,
+            "QUIRE_S3_SECRET": PASSWORD,
             "QUIRE_KEY": "a2V5IGZvciB0aGVzZSB0ZXN0cw==",
         }
 
@@ -92,6 +96,7 @@ class Compose:
         command = [
             *shlex.split(os.environ["QUIRE_COMPOSE"]),
             *("-p", self.project, "-f", str(COMPOSE_FILE)),
+            *(("-f", str(BUCKET_FILE)) if self.has_bucket else ()),
             *arguments,
         ]
         done = subprocess.run(
@@ -105,6 +110,11 @@ class Compose:
             raise AssertionError(f"{shlex.join(command)}: {done.returncode}\n{done.stderr}")
         self.refresh_addresses()
         return done.stdout
+
+    def pull_seaweedfs(self) -> bool:
+        """Returns whether the image is available. Offline, it must be present already."""
+        image = re.findall(r"\S+/seaweedfs:\S+", BUCKET_FILE.read_text())[0]
+        return any(run("docker", command, "-q", image, check=False) for command in ("images", "pull"))
 
     def up(self) -> None:
         self.compose("up", "-d", "--no-build")

@@ -9,9 +9,11 @@ from compose import MEMBERS, Compose
 from ledger import Ledger
 
 
-@pytest.fixture(scope="session")
-def compose() -> Iterator[Compose]:
-    compose = Compose()
+@pytest.fixture(scope="session", params=["local", "bucket"])
+def compose(request: pytest.FixtureRequest) -> Iterator[Compose]:
+    compose = Compose(has_bucket=request.param == "bucket")
+    if compose.has_bucket and not compose.pull_seaweedfs():
+        pytest.skip("cannot pull the SeaweedFS image")
     try:
         compose.up()
         try:

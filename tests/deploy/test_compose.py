@@ -1,9 +1,9 @@
-"""Tests the unmodified deploy/docker-compose.yml: members fail while PyMongo writes."""
+"""Tests the unmodified deploy/docker-compose.yml, with and without a bucket: members fail while PyMongo writes."""
 
 from __future__ import annotations
 
 import pytest
-from compose import MEMBERS, SET, Compose
+from compose import MEMBERS, SET, Compose, until
 from ledger import Ledger
 from pymongo.errors import OperationFailure
 
@@ -13,6 +13,16 @@ def test_replica_set_initiates_itself(compose: Compose) -> None:
     assert configuration["_id"] == SET
     hosts = [member["host"] for member in configuration["members"]]
     assert hosts == [f"{name}:{port}" for name, port in MEMBERS.items()]
+
+
+def test_buckets_are_used_if_configured(compose: Compose) -> None:
+    with compose.client() as client:
+        run = client.admin.command
+        assert ("bucket" in run("serverStatus")) == compose.has_bucket
+        if compose.has_bucket:
+            run("fsync")
+            until("an upload", lambda: run("serverStatus")["bucket"]["remoteBytes"] > 0)
+            until("the backup", lambda: run("serverStatus")["backup"]["state"] == "archiving")
 
 
 def test_wrong_password_is_rejected(compose: Compose) -> None:

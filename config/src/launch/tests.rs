@@ -285,6 +285,8 @@ fn required_flags(setting: &Setting) -> &'static [&'static str] {
         key if key.starts_with("storage.bucket.") && key != "storage.bucket.url" => {
             &["--bucketUrl", "/t"]
         }
+        "storage.queryableBackupMode" => &["--backupUrl", "/b"],
+        "backup.time" => &["--backupUrl", "/b", "--queryableBackupMode"],
         key if key.starts_with("backup.") && key != "backup.url" => &["--backupUrl", "/b"],
         "security.transitionToAuth" => &["--keyFile", "/k"],
         "auditLog.destination" => &["--auditPath", "/a"],

@@ -10,6 +10,7 @@ mod error;
 mod integrity;
 mod manifest;
 mod parallel;
+mod queryable;
 mod repository;
 mod restore;
 mod service;
@@ -18,6 +19,7 @@ mod verify;
 
 pub use error::{BackupError, BackupResult};
 pub use manifest::{BackupSummary, RestorableRange, Verification};
+pub use queryable::QueryableBackup;
 pub use repository::{BackupKey, Repository};
 pub use restore::{RestorePlan, RestoreProgress};
 pub use service::{

@@ -108,6 +108,9 @@ pub(crate) struct StoredChunk {
     pub(crate) object: String,
     /// The first half of the content's SHA-256 hash.
     pub(crate) hash: u128,
+    /// The key space and the first key. Absent in older backups, and if the key is long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) first_key: Option<(u8, Vec<u8>)>,
 }
 
 /// The findings of the last integrity check.

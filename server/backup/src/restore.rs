@@ -57,11 +57,19 @@ impl<'a> RestorePlan<'a> {
     /// Replaces the content of `documents`, and returns the point reached. The caller must flush.
     /// After an error the store is either marked as incomplete, or holds an earlier state.
     pub fn run(
-        mut self,
+        self,
         documents: &Documents,
         progress: &mut RestoreProgress<'_>,
     ) -> BackupResult<RestorePoint> {
         self.load_base(documents, progress)?;
+        self.replay_to_target(documents, progress)
+    }
+
+    pub(crate) fn replay_to_target(
+        mut self,
+        documents: &Documents,
+        progress: &mut RestoreProgress<'_>,
+    ) -> BackupResult<RestorePoint> {
         let end = self.timeline.head;
         let reached = self.replay(documents, end.index, progress)?;
         Ok(match self.target {
@@ -85,15 +93,19 @@ impl<'a> RestorePlan<'a> {
         loaded
     }
 
+    pub(crate) fn chunks(&self) -> BackupResult<Vec<StoredChunk>> {
+        if self.base.data_format != FORMAT_VERSION {
+            return Err(BackupError::UnsupportedFormat("data", self.base.data_format));
+        }
+        self.repository.read_list(&self.base.object)
+    }
+
     fn load_chunks(
         &self,
         documents: &Documents,
         progress: &mut RestoreProgress<'_>,
     ) -> BackupResult<()> {
-        if self.base.data_format != FORMAT_VERSION {
-            return Err(BackupError::UnsupportedFormat("data", self.base.data_format));
-        }
-        let chunks: Vec<StoredChunk> = self.repository.read_list(&self.base.object)?;
+        let chunks = self.chunks()?;
         documents.begin_install()?;
         let fetch = |(at, StoredChunk { object, .. }): (u32, &StoredChunk)| {
             let chunk = BaseChunk::decode(&self.repository.read(object)?);

@@ -236,6 +236,9 @@ impl Member {
             state_recovery::end_if_caught_up(&*self.log, &self.core);
         }
         self.sender.tick(&mut self.core);
+        for (peer, token, sequence) in self.sender.deferred() {
+            self.serve_chunk(peer, token, sequence);
+        }
         self.receiver.tick();
     }
 

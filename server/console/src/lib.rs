@@ -12,6 +12,7 @@ macro_rules! embed {
 const LIBRARIES: &[(&str, &[u8])] = embed!("vendor/dist": "/libraries.css", "/libraries.mjs");
 
 const FILES: &[(&str, &[u8])] = embed!("web":
+    "/components/bucket.js",
     "/components/chart.js",
     "/components/editor.js",
     "/components/elements.js",

@@ -8,5 +8,6 @@ pub(crate) mod data_store;
 pub(crate) mod discarded;
 pub(crate) mod failing_disk;
 pub(crate) mod oplog_size;
+pub(crate) mod queryable_backup;
 pub(crate) mod spill_files;
 pub(crate) mod stores;

@@ -68,10 +68,14 @@ fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'
     if !server.info().read_only || !command.data_use.is_write(body) {
         return Ok(());
     }
-    Err(CommandError::illegal_operation(
-        "Cannot execute a write operation in read-only mode: the data belongs to a member of a \
-         replica set; start it with --replSet",
-    ))
+    let storage = server.info().parsed.get_document("storage");
+    let reason = match storage.and_then(|storage| storage.get_bool("queryableBackupMode")) {
+        Ok(true) => "this server reads a backup; use 'quired restore' to create a writable copy",
+        _ => "the data belongs to a member of a replica set; start it with --replSet",
+    };
+    Err(CommandError::illegal_operation(format!(
+        "Cannot execute a write operation in read-only mode: {reason}"
+    )))
 }
 
 /// Returns which members may run a request. For `explain`, the explained command decides.

@@ -47,8 +47,6 @@ pub fn finish_replacement(path: &Path) -> io::Result<()> {
 pub(crate) struct StoreFiles {
     pub cache: Arc<TableCache>,
     pub registration: Mutex<Option<StoreRegistration>>,
-    /// Describes a damaged object that cannot be restored from the cache.
-    pub damage: Mutex<Option<String>>,
 }
 
 pub(crate) struct StoreRegistration {
@@ -68,11 +66,7 @@ impl TieredStore {
             (options.path.clone(), Arc::new(TableCache::load(&options.path, objects.clone())?));
         let rocks = RocksEngine::open(RocksOptions { table_files: Some(cache.clone()), ..options })
             .map_err(io::Error::other)?;
-        let files = Arc::new(StoreFiles {
-            cache,
-            registration: Mutex::default(),
-            damage: Mutex::default(),
-        });
+        let files = Arc::new(StoreFiles { cache, registration: Mutex::default() });
         Ok(TieredStore { path, rocks: Arc::new(rocks), files })
     }
 }
@@ -95,7 +89,7 @@ impl TieredEngine {
         Ok(TieredEngine { options, objects, capacity, store, replacements: AtomicU64::new(0) })
     }
 
-    fn rocks(&self) -> Arc<RocksEngine> {
+    pub fn rocks(&self) -> Arc<RocksEngine> {
         self.store.read().rocks.clone()
     }
 

@@ -61,8 +61,11 @@ impl TableObjects {
         checked
     }
 
+    /// The failure may concern one request only, so a probe decides about the circuit breaker.
     fn unavailable(&self, why: String) -> io::Error {
-        *self.outage.lock() = Some(why.clone());
+        if self.outage.lock().is_none() {
+            let _ = self.probe();
+        }
         io::Error::new(io::ErrorKind::HostUnreachable, why)
     }
 
@@ -75,8 +78,7 @@ impl TableObjects {
     ) -> io::Result<Vec<u8>> {
         let mut checksums = Vec::new();
         for part in parts(bytes) {
-            let chunks =
-                part * PART_CHUNKS..bytes.div_ceil(CHUNK_BYTES).min((part + 1) * PART_CHUNKS);
+            let chunks = chunks_of_part(bytes, part);
             let mut content = vec![0; stored_bytes(bytes, &chunks)];
             for (chunk, stored) in chunks.zip(content.chunks_mut(STORED_CHUNK_BYTES)) {
                 let (checksum, data) = stored.split_at_mut(size_of::<u32>());
@@ -87,6 +89,12 @@ impl TableObjects {
             self.bucket.put(&object.part(part), content.into())?;
         }
         Ok(checksums)
+    }
+
+    pub(crate) fn verify(&self, object: TableObject, bytes: usize) -> io::Result<()> {
+        parts(bytes).try_for_each(|part| {
+            self.download(object, bytes, chunks_of_part(bytes, part)).map(drop)
+        })
     }
 
     /// Downloads chunks of one part. Fails with `InvalidData` if the part is missing or corrupt.
@@ -121,6 +129,10 @@ impl TableObjects {
         }
         Err(corrupt(format!("the object {name} is missing or corrupt")))
     }
+}
+
+fn chunks_of_part(file_bytes: usize, part: usize) -> Range<usize> {
+    part * PART_CHUNKS..file_bytes.div_ceil(CHUNK_BYTES).min((part + 1) * PART_CHUNKS)
 }
 
 fn stored_bytes(file_bytes: usize, chunks: &Range<usize>) -> usize {

@@ -1,7 +1,9 @@
 //! Opens a store on a bucket, and seeds a new member from a checkpoint.
 
+mod repair;
 mod tasks;
 
+use crate::cache::TableCache;
 use crate::engine::{StoreFiles, StoreRegistration, TieredEngine, TieredStore};
 use crate::identity::{BucketBinding, BucketIdentity};
 use crate::liveness::{Holder, latest_report, reporting_nodes};
@@ -9,7 +11,7 @@ use crate::objects::TableObjects;
 use crate::records::random;
 use parking_lot::Mutex;
 use quire_documents::Documents;
-use quire_engine::{Engine, RocksOptions};
+use quire_engine::{Engine, RocksOptions, TableFiles};
 use quire_log::{Completeness, LogIndex, StateMachine};
 use std::collections::BTreeSet;
 use std::io;
@@ -17,6 +19,8 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub struct TieringOptions {
     pub url: String,
@@ -46,6 +50,9 @@ pub trait SetMembership: Send + Sync {
 
     /// On the leader, returns the members after a read barrier.
     fn confirm_members(&self) -> Option<BTreeSet<u64>>;
+
+    /// Returns the members that a resynchronisation could copy from.
+    fn repair_sources(&self) -> Vec<u64>;
 
     /// Asks for the store to be replaced with another member's data.
     fn report_corruption(&self, reason: &str);
@@ -82,6 +89,10 @@ impl Tiering {
                 }
                 Err(error)
                     if error.kind() == io::ErrorKind::HostUnreachable && url == options.url => {}
+                // Leaving needs no bucket if all data is cached.
+                Err(_)
+                    if options.cache_bytes.is_none()
+                        && !TableCache::load(&store.path, objects.clone())?.has_remote_data() => {}
                 checked => checked?,
             }
         } else {

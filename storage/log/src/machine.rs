@@ -56,6 +56,11 @@ pub enum Completeness {
 pub trait SnapshotExport: Send {
     fn applied(&self) -> AppliedPosition;
 
+    /// Returns false while the next chunk is being read from slow storage in the background.
+    fn is_ready(&mut self, _bytes_max: usize) -> bool {
+        true
+    }
+
     /// Returns the next chunk of about `bytes_max` bytes, or `None` at the end. An indivisible item
     /// may exceed the limit and gets its own chunk.
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, Fatal>;

@@ -9,13 +9,12 @@ import socket
 import subprocess
 import sys
 import tempfile
-import urllib.request
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
-import pytest
+from programs import Programs, conda, http
 from waiting import until
 
 HERE = Path(__file__).parent
@@ -24,38 +23,23 @@ FLAGS = """-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.c
     -filer.localSocket=filer.sock -s3.localSocket=s3.sock""".split()
 
 
-class S3Server(ExitStack):
+class S3Server(Programs):
     """Sets the environment variables with which child processes reach it."""
 
     def start(self) -> S3Server:
-        installed = subprocess.run([HERE / "../../conda", "seaweedfs", "seaweedfs=4.18"], stdout=subprocess.PIPE, text=True)
-        if installed.returncode:
-            subprocess.run([HERE / "../../without", "seaweedfs", "it could not be installed"], check=True)
-            pytest.skip("SeaweedFS is not installed")
+        weed = conda("seaweedfs", "seaweedfs=4.18") / "weed"
         directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quire-s3-")))
         identity = {"name": "test", "credentials": [{"accessKey": "id", "secretKey": "secret"}], "actions": ["Admin"]}
         (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
         listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
-        self.ports = {f"{it}.port{kind}": self._reserve_port() for it in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+        self.ports = {f"{it}.port{kind}": self.reserve_port() for it in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
         ports = [f"-{name}={port}" for name, port in self.ports.items()]
-        self._spawn([f"{installed.stdout.strip()}/weed", *FLAGS, *ports], cwd=directory, stderr=subprocess.DEVNULL)
+        self.spawn([weed, *FLAGS, *ports], cwd=directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         until(self._create_bucket, "SeaweedFS to start", 120)
-        self.proxy = self._spawn([sys.executable, HERE / "proxy.py", str(listener.fileno()), str(self.ports["s3.port"])], pass_fds=[listener.fileno()])
+        self.proxy = self.spawn([sys.executable, HERE / "proxy.py", str(listener.fileno()), str(self.ports["s3.port"])], pass_fds=[listener.fileno()])
         endpoint = f"http://127.0.0.1:{listener.getsockname()[1]}"
         os.environ.update(AWS_ENDPOINT_URL=endpoint, AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="secret", NO_PROXY="127.0.0.1")
         return self
-
-    def _reserve_port(self) -> int:
-        """A bound socket that does not listen keeps the kernel from assigning its port to others."""
-        reserved = self.enter_context(socket.socket())
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind(("127.0.0.1", 0))
-        return reserved.getsockname()[1]
-
-    def _spawn(self, command: list, **options: object) -> subprocess.Popen:
-        process = self.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, **options))
-        self.callback(process.kill)
-        return process
 
     def _create_bucket(self) -> bool:
         with suppress(OSError), socket.create_connection(("127.0.0.1", self.ports["s3.port"])):
@@ -64,9 +48,7 @@ class S3Server(ExitStack):
 
     def _http(self, service: str, path: str, method: str = "GET", content: bytes | None = None) -> bytes:
         headers = {"Accept": "application/json", "Content-Type": "application/octet-stream"}
-        request = urllib.request.Request(f"http://127.0.0.1:{self.ports[service]}/{path}", content, headers, method=method)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
-            return reply.read()
+        return http(f"http://127.0.0.1:{self.ports[service]}/{path}", content, method, **headers)
 
     def request(self, method: str, url: str, content: bytes | None = None) -> bytes:
         """Accesses an object directly, without the proxy."""

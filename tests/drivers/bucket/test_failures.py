@@ -26,7 +26,7 @@ from stores import (
 )
 
 KILLS = 500 if os.environ.get("QUIRE_LONG") else 20
-HOST_UNREACHABLE, REUPLOADED, DAMAGED = 6, 7600003, 7600004
+HOST_UNREACHABLE, REUPLOADED, DAMAGED, NO_SOURCE = 6, 7600003, 7600004, 7600008
 
 
 @pytest.mark.parametrize("hangs", [False, True])
@@ -43,8 +43,8 @@ def test_outage_fails_only_cold_operations(s3, url, hangs):
                     cold()
                 assert error.value.code == HOST_UNREACHABLE
             assert error.value.has_error_label("RetryableWriteError") and not status(client)["available"]
-            # These flushes start compactions, which fail.
-            for n in range(10):
+            # These flushes start compactions, which fail. RocksDB would stop writes after 36.
+            for n in range(50):
                 assert items.find_one_and_update({"_id": 1}, {"$inc": {"n": 1}})["n"] == n
                 client.shop.new.insert_one({})
                 client.admin.command("fsync")
@@ -75,6 +75,27 @@ def test_damage_is_repaired_from_another_member(s3, url, tmp_path, role, damage)
         assert_nothing_missing_or_leaked(s3, url, cluster.members)
 
 
+def test_members_keep_their_data_if_all_are_damaged(s3, url, tmp_path):
+    with Cluster(tmp_path).start(2, *flags(url)) as cluster:
+        fill(cluster.direct(cluster.primary()))
+        assert_equal_states(cluster)
+        for client in map(cluster.direct, cluster.members):
+            client.shop.command("compact", "items", force=True)
+            settle(client)
+        names = [f"{url}/tables/{it}" for member in cluster.members for it in needed_objects(member, 4 << 20) if it.endswith(".0")]
+        saved = {name: s3.request("GET", name) for name in names}
+        with s3.outage(hangs=True):
+            for name in names:
+                s3.request("DELETE", name)
+        for member in cluster.members:
+            member.wait_for_log(NO_SOURCE, 120)
+        with s3.outage(hangs=True):
+            for name, content in saved.items():
+                s3.request("PUT", name, content)
+        eventually(lambda: not any(status(cluster.direct(it))["damagedTables"] for it in cluster.members), "recovery")
+        assert_equal_states(cluster)
+
+
 def test_missing_object_is_restored_from_the_cache(s3, url):
     with Quired(*flags(url, 100)[:-1]) as server, server.client() as client:
         fill(client)
@@ -83,6 +104,11 @@ def test_missing_object_is_restored_from_the_cache(s3, url):
         server.wait_for_log(REUPLOADED, 120)
         settle(client)
         assert_nothing_missing_or_leaked(s3, url, [server])
+        server.stop()
+        s3.request("DELETE", f"{url}?recursive=true")
+        server.flags = []
+        server.start().wait_for_log(7600002, 120)
+        assert_filled(client)
 
 
 def test_wrong_bucket_or_credentials_stop_the_start(s3, url, tmp_path, monkeypatch):

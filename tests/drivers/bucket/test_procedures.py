@@ -1,7 +1,9 @@
 """The procedures of the object storage guide, and other features on evicted data."""
 
 import os
+import re
 import subprocess
+from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -22,6 +24,12 @@ from stores import (
 )
 
 SEEDED, LEFT = 7600006, 7600002
+
+
+def latest_report(s3, url) -> bytes:
+    with suppress(OSError, ValueError):
+        return s3.request("GET", f"{url}/reports/{max(s3.list(f'{url}/reports'))}")
+    return b""
 
 
 def test_features_on_evicted_data(s3, url):
@@ -59,11 +67,15 @@ def test_new_member_starts_without_a_copy(s3, url, tmp_path):
     with Cluster(tmp_path).start(1, *options) as cluster, cluster.client() as client:
         fill(client)
         settle(client)
+        eventually(lambda: re.search(rb'"bytes":\d{8}', latest_report(s3, url)), "a checkpoint with the data")
         first, new = cluster.primary(), cluster.server(*options)
-        cluster.add(new)
-        new.wait_for_log(SEEDED)
+        cluster.reconfigure(lambda old: [*old, {"_id": 1, "host": new.address, "votes": 0, "priority": 0}])
+        new.wait_for_log(SEEDED, 120)
+        eventually(cluster.direct(new).shop.items.find_one, "the new member")
         counters = status(cluster.direct(new))
         assert counters["downloadedBytes"] + counters["uploadedBytes"] < counters["remoteBytes"] / 4
+        cluster.members.append(new)
+        cluster.reconfigure(lambda old: [it | {"votes": 1} for it in old])
         eventually(lambda: not needed_objects(new) & needed_objects(first), "the voter's own objects")
         new.kill()
         new.start()

@@ -27,10 +27,12 @@ mod primary;
 mod random;
 mod recovery;
 mod restores;
+mod tiering;
 mod transfers;
 mod world;
 
 pub use planted::Planted;
+pub use tiering::run_tiering_alone;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -62,6 +64,9 @@ pub struct RunStats {
     pub backup_gaps: u64,
     /// Number of members that loaded their data from the backup.
     pub seedings: u64,
+    /// Number of stores that adopted the table objects of a leader.
+    pub adoptions: u64,
+    pub collected_objects: u64,
 }
 
 impl RunStats {
@@ -85,6 +90,8 @@ impl RunStats {
             (&mut self.restores, other.restores),
             (&mut self.backup_gaps, other.backup_gaps),
             (&mut self.seedings, other.seedings),
+            (&mut self.adoptions, other.adoptions),
+            (&mut self.collected_objects, other.collected_objects),
         ] {
             *sum = sum.saturating_add(one);
         }

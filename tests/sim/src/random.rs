@@ -3,6 +3,7 @@
 //! Independent consumers fork their own stream, so that an extra draw in one does not shift the
 //! others.
 
+#[derive(Default)]
 pub struct RunRandom(u64);
 
 impl RunRandom {

@@ -56,6 +56,8 @@ impl World {
         }
         self.log_event(|_| "all members converged".to_owned());
         self.final_checks();
+        let verdict = self.tiering.check_no_leaks(&self.nodes);
+        self.checks.lock().note(verdict);
         if self.options.backup.is_some() {
             self.check_backup_heals();
         }

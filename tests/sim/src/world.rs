@@ -10,6 +10,7 @@ use crate::node::{NodeStartOptions, RunNode};
 use crate::options::{ELECTION_TIMEOUT, MILLI, Micros, RunOptions};
 use crate::planted::{MessageRewriter, Planted};
 use crate::random::RunRandom;
+use crate::tiering::TieringModel;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,6 +38,7 @@ pub struct World {
     pub nodes: Vec<RunNode>,
     pub network: RunNetwork,
     pub bucket: RunBucket,
+    pub tiering: TieringModel,
     pub clients: Vec<RunClient>,
     pub sessions: u32,
     pub appends: u64,
@@ -70,6 +72,7 @@ impl World {
             nodes: (0..slots).map(RunNode::new).collect(),
             network: RunNetwork::reliable(),
             bucket: RunBucket::default(),
+            tiering: TieringModel::new(seed, planted),
             clients: Vec::new(),
             sessions: 0,
             appends: 0,
@@ -108,7 +111,7 @@ impl World {
     }
 
     pub fn violation(&self) -> Option<String> {
-        self.checks.lock().violation().map(str::to_owned)
+        self.checks.lock().violation().map(str::to_owned).or_else(|| self.tiering.violation())
     }
 
     pub fn fail(&self, what: String) {
@@ -121,7 +124,10 @@ impl World {
 
     pub fn stats(&self) -> RunStats {
         let checks = self.checks.lock();
+        let (adoptions, collected_objects) = self.tiering.counts();
         RunStats {
+            adoptions,
+            collected_objects,
             snapshots: checks.snapshots,
             restores: checks.restores,
             backup_gaps: self.bucket.gaps.len() as u64,
@@ -195,6 +201,7 @@ impl World {
             let ((when, _), event) = next.remove_entry();
             self.now = when;
             self.stats.events += 1;
+            self.tiering.advance(when, &self.nodes);
             self.handle_event(event);
             if done(self) {
                 return true;

@@ -2,7 +2,9 @@
 
 #![allow(clippy::print_stdout)]
 
-use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks, run_without_backup};
+use quire_sim::{
+    Planted, RunOutcome, RunStats, run, run_on_slow_disks, run_tiering_alone, run_without_backup,
+};
 
 /// Seeds that run on every change. `make sim` tries fresh ones.
 const SEEDS: std::ops::Range<u64> = 1..33;
@@ -37,9 +39,10 @@ fn invariants_hold_under_fault_injection() {
     } = sum;
     let writes = [forced, lost_by_force, acknowledged, reads, write_conflicts, expired_sessions];
     let transactions = [sum.transactions, sum.split_transactions];
-    let backups = [sum.restores, sum.backup_gaps, sum.seedings];
+    let buckets =
+        [sum.restores, sum.backup_gaps, sum.seedings, sum.adoptions, sum.collected_objects];
     let happened = [elections, crashes, wipes, damages, snapshots, memberships];
-    let mut happened = happened.iter().chain(&writes).chain(&transactions).chain(&backups);
+    let mut happened = happened.iter().chain(&writes).chain(&transactions).chain(&buckets);
     assert!(happened.all(|times| *times >= 3), "{sum:?}");
 }
 
@@ -72,6 +75,39 @@ fn same_seed_produces_same_trace() {
         assert_eq!((first.trace, first.stats), (again.trace, again.stats), "seed {seed}");
     }
     assert_ne!(run(3, None, false).trace, run(4, None, false).trace);
+}
+
+#[test]
+fn tiering_explore() {
+    let n = |k| std::env::var(k).map_or(0, |it| it.parse::<u64>().unwrap());
+    for seed in n("FROM")..n("TO") {
+        if let Err(e) = run_tiering_alone(seed, None) {
+            println!("{seed} {e}");
+        }
+    }
+}
+
+#[test]
+fn tiering_survives_membership_churn() {
+    for seed in 0..200 {
+        assert_eq!(run_tiering_alone(seed, None), Ok(()), "seed {seed}");
+    }
+}
+
+#[test]
+fn detects_tiering_bugs() {
+    for (planted, word) in [
+        (Planted::AdoptBeforeRegistering, "needs it"),
+        (Planted::ReportDuringUpload, "needs it"),
+        (Planted::ListHoldersFirst, "needs it"),
+        (Planted::NeverExpireHolders, "leaked"),
+        (Planted::KeepSupersededHolder, "leaked"),
+    ] {
+        let found =
+            (0..2_000).find_map(|seed| Some((seed, run_tiering_alone(seed, Some(planted)).err()?)));
+        println!("{planted:?}: {found:?}");
+        assert!(found.is_some_and(|it| it.1.contains(word)), "{planted:?}");
+    }
 }
 
 fn assert_detected(planted: Planted, words: &[&str]) {
@@ -123,4 +159,5 @@ found! {
     detects_unrepeatable_read: SeeNewest by "unrepeatable";
     detects_early_acknowledgement: AnswerEarly by "lost", "did not see";
     detects_stale_read: ReadAtOnce by "did not see", "never existed";
+    detects_stale_tiering_membership: CollectWithoutBarrier by "needs it";
 }

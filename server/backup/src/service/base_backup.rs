@@ -6,13 +6,16 @@ use crate::parallel::for_each_ordered;
 use crate::repository::{BASES, CHUNKS, to_json};
 use crate::{BackupError, BackupResult, RestorePoint};
 use parking_lot::Mutex;
-use quire_documents::FORMAT_VERSION;
+use quire_documents::{BaseChunk, FORMAT_VERSION};
 use ring::digest::{SHA256, digest};
 use std::collections::BTreeMap;
 
 /// A growing log causes a base backup only beyond this size and this interval.
 const LOG_BYTES_MIN: u64 = 256 << 20;
 const INTERVAL_MILLIS_MIN: i64 = 15 * 60_000;
+
+/// Keeps the list of chunks small, since an index key can be as large as a document.
+const FIRST_KEY_BYTES_MAX: usize = 256;
 
 /// Object names by the hash of their content.
 pub(super) type ChunkNames = BTreeMap<u128, String>;
@@ -55,7 +58,10 @@ impl BackupService {
                     object
                 }
             };
-            Ok((StoredChunk { object, hash }, content.len() as u64))
+            let first_key = BaseChunk::first_key(&content)
+                .filter(|(_, key)| key.len() <= FIRST_KEY_BYTES_MAX)
+                .map(|(space, key)| (space.0, key.to_vec()));
+            Ok((StoredChunk { object, hash, first_key }, content.len() as u64))
         };
         // This can take hours, during which the manifest must stay small.
         let (mut chunks, mut bytes, keep_merging) = (Vec::new(), 0, || self.merge_segments(token));

@@ -119,7 +119,7 @@ impl TestMember {
         self.documents.apply(entries).expect("an apply");
     }
 
-    fn commit(&self, effect: impl FnOnce(Timestamp) -> Effect) {
+    pub fn commit(&self, effect: impl FnOnce(Timestamp) -> Effect) {
         let wall_millis = self.destination.advance(10);
         let index = self.log.last_index().next();
         let timestamp =

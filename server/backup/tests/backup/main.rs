@@ -3,4 +3,5 @@
 mod damage;
 mod fixture;
 mod ownership;
+mod queryable;
 mod restores;

@@ -40,7 +40,7 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
     let timeout = args.optional_count("fsyncLockAcquisitionTimeoutMillis")?;
     let timeout = timeout.map_or(DEFAULT_LOCK_TIMEOUT, Duration::from_millis);
     if !lock {
-        make_durable(context)?;
+        make_durable(context).await?;
         return Ok(Reply::with(|b| {
             b.append_i32("numFiles", 1);
         }));
@@ -54,7 +54,7 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
     if let Either::Second(()) = race(caught_up, context.server.host().sleep(timeout)).await {
         return Err(CommandError::new(Code::LockTimeout, "Fsync lock timed out"));
     }
-    make_durable(context)?;
+    make_durable(context).await?;
     let count = guard.keep();
     tracing::warn!(
         target: "COMMAND",
@@ -103,8 +103,10 @@ fn release(server: &Server) -> Option<u32> {
     left.into_iter().next().flatten()
 }
 
-fn make_durable(context: &Context<'_>) -> Result<()> {
-    let durable = context.server.groups().all().try_for_each(|group| group.replica().checkpoint());
+async fn make_durable(context: &Context<'_>) -> Result<()> {
+    let server = context.server.clone();
+    let flush = move || server.groups().all().try_for_each(|group| group.replica().checkpoint());
+    let durable = crate::dedicated_thread::run_on_thread("fsync", flush).await?;
     durable.map_err(|fatal| {
         CommandError::new(Code::OperationFailed, format!("fsync failed: {}", fatal.reason))
     })

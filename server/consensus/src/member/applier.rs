@@ -49,7 +49,7 @@ struct Backlog {
     uncompacted: u64,
 }
 
-/// The state of the prefetch for the next batch. A batch is prefetched at most once, so that it is
+/// The state of the prefetch for the next batch. Each attempt is prefetched only once, so that it is
 /// applied even if the cache does not keep its data.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Prefetch {
@@ -162,6 +162,7 @@ impl Applier {
     /// Schedules a retry of a failed batch. The batch is empty if reading the log failed.
     pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
         self.backlog.failed = step;
+        self.backlog.prefetch = Prefetch::NotStarted;
         if let Some(times) = self.failures.failed() {
             tracing::error!(
                 target: "STORAGE",

@@ -165,6 +165,9 @@ impl Member {
         let is_open = token != 0
             || (self.has_valid_state()
                 && self.sender.begin(peer, to_arbiter, &*self.machine, self.seed));
+        if is_open && self.sender.defer(peer, token, sequence) {
+            return;
+        }
         let chunk = if is_open { self.sender.chunk(peer, token, sequence) } else { None };
         self.outbox.push(peer, chunk.unwrap_or(Message::SnapshotRejected { token }));
     }

@@ -30,6 +30,8 @@ struct Transfer {
     token: u64,
     export: Box<dyn SnapshotExport>,
     sent: Option<(u64, bool, Vec<u8>)>,
+    /// The requested chunk that is still being read.
+    deferred: Option<u64>,
     idle_ticks: u32,
 }
 
@@ -62,8 +64,25 @@ impl SnapshotSender {
         );
         self.transfers_started += 1;
         let token = self.transfers_started.wrapping_add(seed | 1).max(1);
-        self.transfers.insert(peer, Transfer { token, export, sent: None, idle_ticks: 0 });
+        self.transfers
+            .insert(peer, Transfer { token, export, sent: None, deferred: None, idle_ticks: 0 });
         true
+    }
+
+    /// Returns true if a request would wait for slow storage. It is then repeated on the next tick.
+    pub(super) fn defer(&mut self, peer: u64, token: u64, sequence: u64) -> bool {
+        let found = self.transfers.get_mut(&peer).filter(|it| token == 0 || it.token == token);
+        let Some(transfer) = found else { return false };
+        transfer.deferred = (!transfer.export.is_ready(CHUNK_BYTES)).then_some(sequence);
+        transfer.deferred.is_some()
+    }
+
+    /// Returns the peer, token and sequence number of each deferred request.
+    pub(super) fn deferred(&self) -> Vec<(u64, u64, u64)> {
+        self.transfers
+            .iter()
+            .filter_map(|(peer, it)| Some((*peer, it.token, it.deferred?)))
+            .collect()
     }
 
     /// Returns the requested snapshot chunk if it is the next one or a retransmission of the last

@@ -1,5 +1,6 @@
 // Health, charts and members.
 import { html, useState } from "/libraries.mjs";
+import { Bucket, useBucketStatus } from "../components/bucket.js";
 import { Chart, elections } from "../components/chart.js";
 import { Loaded, Stat, Tabs } from "../components/elements.js";
 import { Members, isHealthy, lastSamples, useHistory, useMembers } from "../components/members.js";
@@ -19,10 +20,12 @@ const CHARTS = [
 ];
 
 /** Returns the tone, a word and an explanation. */
-function health(server, members, now, backup) {
+function health(server, members, now, backup, bucket) {
   const down = members.data?.filter((it) => !isHealthy(it)).length;
   if (server.isUnreachable) return ["bad", "Unreachable", "This server does not reply"];
   if (!server.ismaster && !server.primary) return ["bad", "No primary", "Writes are unavailable"];
+  if (bucket?.damagedTables) return ["bad", "Damaged", "Objects in the bucket are missing or corrupt"];
+  if (bucket && !bucket.available) return ["bad", "Bucket outage", "Only cached data is available"];
   if (!members.data) return ["", "Unknown", "The members' states are not available"];
   if (down) return ["warn", "Degraded", `${counted(down, "member")} unavailable`];
   if (now.lagSeconds > LAG_SECONDS_MAX) return ["warn", "Lagging", `A member is ${now.lagSeconds} s behind`];
@@ -33,10 +36,10 @@ function health(server, members, now, backup) {
 
 export function Overview({ server }) {
   const [period, setPeriod] = useState("5 min");
-  const [members, history, backup] = [useMembers(server), useHistory(), useBackupStatus()];
+  const [members, history, backup, bucket] = [useMembers(server), useHistory(), useBackupStatus(), useBucketStatus()];
   const samples = lastSamples(history.data ?? [], PERIOD_MINUTES[period] * 60_000);
   const now = samples.at(-1) ?? {};
-  const [tone, word, explanation] = health(server, members, now, backup.data);
+  const [tone, word, explanation] = health(server, members, now, backup.data, bucket.data);
   const content = () => html`
     <div class="stats">
       <${Stat} label="Health" tone=${tone} note=${explanation}>${word}<//>
@@ -45,6 +48,7 @@ export function Overview({ server }) {
       <${Stat} label="On disk" note="${bytes(now.diskFreeBytes)} free">${bytes(now.dataBytes + now.logBytes || 0)}<//>
       <${Stat} label="Elections" note="In the last ${period}">${elections(samples).length}<//>
     </div>
+    ${bucket.data && html`<${Bucket} status=${bucket.data} />`}
     <div class="columns">${CHARTS.map((chart) => html`<${Chart} ...${chart} samples=${samples} />`)}</div>
     <${Members} request=${members} />`;
   return html`

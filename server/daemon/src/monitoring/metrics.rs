@@ -1,6 +1,7 @@
 //! The content of the admin port: readiness, the console and Prometheus metrics.
 
 mod backup;
+mod bucket;
 mod process;
 mod replica_set;
 mod text;
@@ -241,6 +242,9 @@ impl Metrics {
             "1 while the storage engine is stalling writes, otherwise 0.",
             u8::from(stats.write_stalled),
         );
+        if let Some(stats) = &stats.bucket {
+            bucket::write_metrics(page, stats);
+        }
         if let Some(disk) = self.server.host().disk() {
             page.gauge("quire_disk_free_bytes", "Free space on the data disk.", disk.free);
             page.gauge("quire_disk_total_bytes", "Total size of the data disk.", disk.total);

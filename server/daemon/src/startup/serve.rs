@@ -29,6 +29,7 @@ use crate::runtime::compute_threads::ComputeThreads;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::startup::host::ProcessHost;
 use crate::startup::{first_start, repair};
+use crate::storage::data_directory::SEARCH_INDEXES;
 use crate::storage::spill_files::SpillDirectory;
 use crate::storage::stores::{self, Stores};
 use crate::storage::{backup_repository, corruption, oplog_size};
@@ -149,7 +150,7 @@ async fn run(
         audit_log,
         own_group,
         backup,
-        search_directory: stores.directory.as_ref().map(|it| it.path().join("search")),
+        search_directory: stores.directory.as_ref().map(|it| it.path().join(SEARCH_INDEXES)),
         ..parts
     }));
     let _ = serving.set(server.clone());
@@ -171,12 +172,12 @@ async fn run(
     if let Some(admin) = admin {
         serve_admin(admin, console.clone(), &server, &shutdown, &logging);
     }
-    let data = settings.storage.on_disk();
-    first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
-    background::spawn(
-        &shutdown,
-        keep_migrating(server.clone(), shutdown.clone(), data.map(Into::into)),
-    );
+    if settings.storage.queryable_backup.is_none() {
+        let data = settings.storage.on_disk();
+        first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
+        let migration = keep_migrating(server.clone(), shutdown.clone(), data.map(Into::into));
+        background::spawn(&shutdown, migration);
+    }
     let port = listeners.port;
     let acceptor = Acceptor {
         server: server.clone(),
@@ -253,6 +254,9 @@ fn open_stores(
         StartMode::Standalone
     };
     let storage = &settings.storage;
+    if let Some(backup) = &storage.queryable_backup {
+        return Ok((Stores::open_backup(storage, backup, clock)?, None));
+    }
     let stores = Stores::open(storage, start_mode, clock, points.as_ref(), |log, machine| {
         let machine = match &points {
             Some(points) => Arc::new(FailPointStateMachine::new(machine, points.clone())),

@@ -72,6 +72,10 @@ impl SetMembership for Restoring {
         None
     }
 
+    fn repair_sources(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     fn report_corruption(&self, _: &str) {}
 }
 
@@ -102,13 +106,19 @@ impl SetMembership for BucketMember {
         Some(self.replica.upgrade()?.view().membership.members().collect())
     }
 
-    /// Without another voter to copy from, the member keeps serving its remaining data.
-    fn report_corruption(&self, reason: &str) {
-        let Some(replica) = self.replica.upgrade() else { return };
-        let view = replica.view();
-        if view.leader.is_some() && view.membership.voters.iter().any(|it| *it != view.node) {
-            replica.report_corruption(reason.to_owned());
+    fn repair_sources(&self) -> Vec<u64> {
+        let Some(view) = self.replica.upgrade().map(|it| it.view()) else { return Vec::new() };
+        match view.leader {
+            // Any other voter may become the leader.
+            Some(own) if own == view.node => {
+                view.membership.voters.iter().copied().filter(|it| *it != own).collect()
+            }
+            leader => Vec::from_iter(leader),
         }
+    }
+
+    fn report_corruption(&self, reason: &str) {
+        self.replica.upgrade().inspect(|it| it.report_corruption(reason.to_owned()));
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::process::exit::FatalError;
 use quire_config::exit::UNCAUGHT;
-use std::fs::{File, OpenOptions, TryLockError};
-use std::io::Write;
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// The lock file, which contains the server's process id. MongoDB's tools and packages expect this
@@ -15,6 +15,11 @@ pub(crate) const RESTORE_MARKER: &str = "restore.incomplete";
 
 /// Exists if the restored data contains a migration that has not been stopped yet.
 pub(crate) const RESTORED_MIGRATION: &str = "restored-migration";
+
+/// Holds the temporary store of `--queryableBackupMode`.
+pub(crate) const QUERYABLE_BACKUP: &str = "queryable-backup";
+
+pub(crate) const SEARCH_INDEXES: &str = "search";
 
 /// Files that only mongod creates: WiredTiger's files and the storage engine metadata.
 const MONGOD_FILES: [&str; 5] =
@@ -83,7 +88,7 @@ impl DataDirectory {
         Ok(directory)
     }
 
-    fn write_process_id(&mut self) -> std::io::Result<()> {
+    fn write_process_id(&mut self) -> io::Result<()> {
         self.lock.set_len(0)?;
         writeln!(self.lock, "{}", std::process::id())
     }
@@ -98,6 +103,16 @@ impl Drop for DataDirectory {
     fn drop(&mut self) {
         let _ = self.lock.set_len(0);
     }
+}
+
+/// Lists a directory, ignoring the entry that the root of a new file system has.
+pub(crate) fn contents(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    paths
+        .filter(|path: &io::Result<PathBuf>| {
+            !path.as_ref().is_ok_and(|it| it.ends_with("lost+found"))
+        })
+        .collect()
 }
 
 fn startup_error(message: String) -> FatalError {

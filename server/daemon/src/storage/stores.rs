@@ -6,13 +6,14 @@
 use crate::process::exit::FatalError;
 use crate::process::random;
 use crate::runtime::disk_waits::DiskWaits;
-use crate::storage::data_directory::DataDirectory;
+use crate::storage::data_directory::{DataDirectory, QUERYABLE_BACKUP};
 use crate::storage::failing_disk::FailingDisk;
-use crate::storage::{bucket, data_store};
+use crate::storage::{bucket, data_store, queryable_backup};
 use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
-use quire_config::{Storage, StorageEngine};
-use quire_consensus::{RecoveryError, Replica, StartMode};
+use quire_config::{QueryableBackupSettings, Storage, StorageEngine};
+use quire_consensus::{RecoveryError, Replica, ReplicaContext, ReplicaOptions, StartMode};
 use quire_documents::{Documents, OpenError};
+use quire_engine::Engine;
 use quire_execution::wait::Signal;
 use quire_execution::{Clock, NotifyingStateMachine, Sequencer};
 use quire_failpoints::FailPoints;
@@ -41,6 +42,11 @@ impl Stores {
         points: Option<&Arc<FailPoints>>,
         start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
     ) -> Result<Stores, FatalError> {
+        if storage.on_disk().is_some_and(|path| path.join(QUERYABLE_BACKUP).exists()) {
+            let message = "the data directory holds the temporary files of --queryableBackupMode. \
+                           Specify that option, or empty the directory";
+            return Err(startup_error(UNCAUGHT, message));
+        }
         let directory = match storage.engine {
             StorageEngine::WiredTiger => Some(DataDirectory::acquire(&storage.db_path)?),
             StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
@@ -53,30 +59,54 @@ impl Stores {
         let (data, tiering) = data_store::open(options, storage.bucket.as_ref()).map_err(failed)?;
         let data = FailingDisk::wrap_engine(data, points);
         let log = open_log(path, start_mode, points)?;
-        let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
-        let applied = Arc::new(Signal::default());
-        let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
-        let history = machine.history().clone();
-        let replica = start(log, machine).map_err(|error| match &error {
-            RecoveryError::Log(error) => log_failure(error),
-            RecoveryError::Missing { .. } => startup_error(
-                UNCAUGHT,
-                &format!(
-                    "{error}. Nothing was changed. Restore a backup, or delete the file \
-                     'log.acknowledged' in the data directory to start without the missing \
-                     entries"
-                ),
-            ),
-            RecoveryError::Apply(fatal) if fatal.kind == FatalKind::Corruption => {
-                startup_error(UNCAUGHT, &format!("{error}. {}", crate::storage::corruption::ADVICE))
-            }
-            _ => startup_error(UNCAUGHT, &error.to_string()),
-        })?;
-        let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
-        let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
+        let group = start_group(data, log, clock, start)?;
         tiering.map_or(Ok(()), |it| bucket::start(it, &group)).map_err(failed)?;
         Ok(Stores { group, directory })
     }
+
+    /// Opens a backup. The replica has no configuration, so it never leads or accepts a write.
+    pub(crate) fn open_backup(
+        storage: &Storage,
+        backup: &QueryableBackupSettings,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Stores, FatalError> {
+        let log = open_log(None, StartMode::Standalone, None)?;
+        let (directory, data) = queryable_backup::open(storage, backup, log.as_ref())?;
+        let group = start_group(data, log, clock, |log, machine| {
+            let options = ReplicaOptions { node: node_id(&*log)?, ..ReplicaOptions::default() };
+            Replica::join(log, machine, options, ReplicaContext::default())
+        })?;
+        Ok(Stores { group, directory: Some(directory) })
+    }
+}
+
+fn start_group(
+    data: Arc<dyn Engine>,
+    log: Arc<dyn LogStore>,
+    clock: Arc<dyn Clock>,
+    start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
+) -> Result<RaftGroup, FatalError> {
+    let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
+    let applied = Arc::new(Signal::default());
+    let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
+    let history = machine.history().clone();
+    let replica = start(log, machine).map_err(|error| match &error {
+        RecoveryError::Log(error) => log_failure(error),
+        RecoveryError::Missing { .. } => startup_error(
+            UNCAUGHT,
+            &format!(
+                "{error}. Nothing was changed. Restore a backup, or delete the file \
+                 'log.acknowledged' in the data directory to start without the missing \
+                 entries"
+            ),
+        ),
+        RecoveryError::Apply(fatal) if fatal.kind == FatalKind::Corruption => {
+            startup_error(UNCAUGHT, &format!("{error}. {}", crate::storage::corruption::ADVICE))
+        }
+        _ => startup_error(UNCAUGHT, &error.to_string()),
+    })?;
+    let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
+    Ok(RaftGroup { documents, sequencer: Arc::new(sequencer), history })
 }
 
 /// Returns the data directory's Raft node id, generating and persisting a random one on first use.

@@ -3,7 +3,7 @@
 use super::progress_bar::ProgressBar;
 use crate::process::exit::{self, FatalError};
 use crate::process::file_modes;
-use crate::storage::data_directory::{RESTORE_MARKER, RESTORED_MIGRATION};
+use crate::storage::data_directory::{RESTORE_MARKER, RESTORED_MIGRATION, contents};
 use crate::storage::{bucket, data_store, stores};
 use quire_backup::{BackupError, BackupResult, Repository, RestorePlan, RestoreTarget};
 use quire_bson::hex_text;
@@ -14,7 +14,7 @@ use quire_groups::shared_settings::{DATABASE, MIGRATION};
 use quire_log::{DiskFiles, LogStore, SEGMENT_BYTES, SegmentLog};
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 pub(super) fn run(repository: &Repository, setting: &RestoreSetting) -> Result<(), FatalError> {
@@ -107,14 +107,4 @@ impl Drop for TargetDirectory<'_> {
         let _ = entries.iter().try_for_each(remove);
         let _ = self.created.iter().try_for_each(fs::remove_dir);
     }
-}
-
-/// Lists a directory, ignoring the entry that the root of a new file system has.
-fn contents(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
-    paths
-        .filter(|path: &io::Result<PathBuf>| {
-            !path.as_ref().is_ok_and(|it| it.ends_with("lost+found"))
-        })
-        .collect()
 }

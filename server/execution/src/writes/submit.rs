@@ -75,6 +75,7 @@ pub fn ends_command(error: &CommandError) -> bool {
     matches!(
         error.code(),
         Code::InternalError
+            | Code::HostUnreachable
             | Code::MaxTimeMSExpired
             | Code::ShutdownInProgress
             | Code::PrimarySteppedDown

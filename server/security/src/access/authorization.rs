@@ -76,6 +76,11 @@ pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc
     if version >= documents.server_data_version() {
         return Ok(Some(before));
     }
+    // During a resynchronisation the users are missing, but have not been dropped.
+    let is_resynchronising = || documents.completeness() == Completeness::Partial;
+    if is_resynchronising() {
+        return Ok(Some(before));
+    }
     let (version, rights) = current_rights(security, &user.name, user.granted.as_deref())?;
     let is_still_valid = |now: &Arc<AccessRights>| {
         let is_same = match before.is_expected {
@@ -89,6 +94,7 @@ pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc
             *user.rights.lock() = (version, now.clone());
             Ok(Some(now))
         }
+        None if is_resynchronising() => Ok(Some(before)),
         None => {
             tracing::info!(
                 target: "ACCESS",

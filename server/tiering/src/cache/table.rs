@@ -188,9 +188,7 @@ impl CachedTable {
             Err(_) if self.object() != Some(object) => {
                 return self.read_in_part(file, offset, buffer, kind);
             }
-            downloaded => downloaded.inspect_err(|it| {
-                _ = self.is_damaged.fetch_or(it.kind() == io::ErrorKind::InvalidData, SeqCst)
-            })?,
+            downloaded => downloaded.inspect_err(|it| self.note_damage(it))?,
         };
         buffer.copy_from_slice(&data[offset - chunks.start * CHUNK_BYTES..][..buffer.len()]);
         if uses_cache {
@@ -199,6 +197,10 @@ impl CachedTable {
             let _ = self.fill(file, chunks, &data);
         }
         Ok(())
+    }
+
+    fn note_damage(&self, error: &io::Error) {
+        self.is_damaged.fetch_or(error.kind() == io::ErrorKind::InvalidData, SeqCst);
     }
 
     /// Context readahead: recently read chunks on one side of a miss indicate a scan, so twice as many
@@ -280,6 +282,7 @@ impl CachedTable {
         let checksums = match self.object() {
             None => self.objects.upload(file, self.bytes, object)?,
             Some(old) => {
+                self.objects.verify(old, self.bytes).inspect_err(|it| self.note_damage(it))?;
                 parts(self.bytes)
                     .try_for_each(|it| self.objects.bucket.copy(&old.part(it), &object.part(it)))?;
                 let Some(content) = if_exists(fs::read(&stub))? else { return Ok(()) };
@@ -316,7 +319,7 @@ impl CachedTable {
             )));
         }
         file.sync_all()?;
-        fs::remove_file(stub_path(&self.path))?;
+        if_exists(fs::remove_file(stub_path(&self.path)))?;
         *self.object.write() = None;
         self.is_damaged.store(false, SeqCst);
         sync_parent(&self.path)

@@ -1,19 +1,18 @@
 //! The background tasks. Each has its own thread, because a request can hang during an outage.
 
-use super::{SetMembership, SetView, Tiering};
-use crate::engine::StoreFiles;
+use super::{RETRY_DELAY, SetMembership, SetView, Tiering};
+
 use crate::identity::BINDING_FILE;
-use crate::liveness::{HolderReport, TABLES, collect_garbage, reporting_nodes};
-use crate::objects::parts;
+use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
+
 use quire_engine::Engine;
-use std::collections::HashSet;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
 const TICK: Duration = Duration::from_millis(200);
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The interval between the listings of an audit or a garbage collection, unless the grace period is short.
 const LISTING_INTERVAL: Duration = Duration::from_secs(600);
@@ -28,11 +27,12 @@ impl Tiering {
     /// Starts the tasks, which end when the store is closed.
     pub fn start(self: &Arc<Self>, set: &Arc<dyn SetMembership>) -> io::Result<()> {
         set.view().map_or(Ok(()), |view| self.bind(&view))?;
-        let tasks: [(&str, Task); 5] = [
+        let tasks: [(&str, Task); 6] = [
             ("bucket-transfer", Tiering::transfer),
             ("bucket-evict", Tiering::evict),
             ("bucket-probe", Tiering::probe),
             ("bucket-audit", Tiering::audit),
+            ("bucket-repair", Tiering::repair),
             ("bucket-collect", Tiering::collect),
         ];
         for (name, task) in tasks {
@@ -58,7 +58,7 @@ impl Tiering {
         }
     }
 
-    fn listing_interval(&self) -> Duration {
+    pub(super) fn listing_interval(&self) -> Duration {
         LISTING_INTERVAL.min(self.options.grace / 2)
     }
 
@@ -68,12 +68,7 @@ impl Tiering {
             *self.donors.lock() = donors;
             return Ok(RETRY_DELAY);
         };
-        let files = self.files()?;
-        if let Some(reason) = repair(&files)?
-            && Arc::ptr_eq(&files, &self.files()?)
-        {
-            set.report_corruption(&reason);
-        }
+
         if self.options.cache_bytes.is_none() {
             return self.leave(&view).map(|()| TICK);
         }
@@ -118,7 +113,14 @@ impl Tiering {
             .iter()
             .filter(|it| it.object().is_some())
             .try_for_each(|it| it.detach())?;
-        self.register(view)?.holder.publish(&*self.objects.bucket, HolderReport::default())?;
+        // A bucket that was lost has nothing to release.
+        if let Err(error) = self
+            .register(view)
+            .and_then(|mut it| it.holder.publish(&*self.objects.bucket, HolderReport::default()))
+            && error.kind() == io::ErrorKind::HostUnreachable
+        {
+            return Err(error);
+        }
         let binding = self.options.data_directory.join(BINDING_FILE);
         std::fs::remove_file(&binding)?;
         self.has_left.store(true, SeqCst);
@@ -142,29 +144,10 @@ impl Tiering {
 
     fn probe(&self, _: &dyn SetMembership) -> io::Result<Duration> {
         let is_open = self.objects.outage.lock().is_some();
+        let can_compact =
+            !is_open && !self.files()?.cache.tables().iter().any(|it| it.is_damaged.load(SeqCst));
+        self.engine()?.rocks().allow_write_stalls(can_compact).map_err(io::Error::other)?;
         if is_open { self.objects.probe().map(|()| TICK) } else { Ok(TICK) }
-    }
-
-    /// Finds missing objects before a read needs them.
-    fn audit(&self, _: &dyn SetMembership) -> io::Result<Duration> {
-        let (files, bucket) = (self.files()?, &*self.objects.bucket);
-        let expected = Vec::from_iter(
-            files.cache.tables().into_iter().filter_map(|it| Some((it.object()?, it))),
-        );
-        let listed: HashSet<_> = bucket.list(TABLES)?.into_iter().collect();
-        self.objects.probe()?;
-        for (object, table) in expected {
-            if table.object() == Some(object)
-                && !parts(table.bytes).all(|it| listed.contains(&object.part(it)))
-            {
-                table.is_damaged.store(true, SeqCst);
-            }
-        }
-        let mut registration = files.registration.lock();
-        if !registration.as_ref().map_or(Ok(true), |it| it.holder.is_current(bucket))? {
-            *registration = None;
-        }
-        Ok(self.listing_interval())
     }
 
     fn collect(&self, set: &dyn SetMembership) -> io::Result<Duration> {
@@ -176,32 +159,4 @@ impl Tiering {
         let is_done = collect_garbage(&*self.objects.bucket, expiry, || set.confirm_members())?;
         Ok(self.listing_interval() / if is_done { 1 } else { 4 })
     }
-}
-
-/// Detaches the tables whose objects are damaged, so that they are uploaded again. Returns the
-/// reason if the cache lacks some of the damaged data.
-fn repair(files: &StoreFiles) -> io::Result<Option<String>> {
-    let mut damage = files.damage.lock();
-    let mut damaged = files
-        .cache
-        .tables()
-        .into_iter()
-        .filter(|it| it.is_damaged.load(SeqCst) && it.object().is_some())
-        .peekable();
-    damage.take_if(|_| damaged.peek().is_none());
-    while damage.is_none()
-        && let Some(table) = damaged.next()
-    {
-        match table.detach() {
-            Ok(()) => {
-                tracing::warn!(target: "STORAGE", id = 7_600_003, "An object in the bucket is damaged; uploading it again from the cache")
-            }
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                tracing::error!(target: "STORAGE", id = 7_600_004, error = %error, "An object in the bucket is damaged, and its data is not cached");
-                *damage = Some(error.to_string());
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(damage.clone())
 }

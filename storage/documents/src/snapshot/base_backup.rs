@@ -11,7 +11,7 @@ use crate::machine::{fatal, retryable_error};
 use crate::open::{put_applied, read_applied};
 use crate::snapshot_mark::read_mark;
 use crate::{Documents, ReadView};
-use quire_engine::{Batch, Direction, Durability, EngineError, KeyRange, Read};
+use quire_engine::{Batch, Direction, Durability, EngineError, KeyRange, Read, Space};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, StateMachine, Term};
 use std::ops::{Bound, ControlFlow};
@@ -83,6 +83,16 @@ impl BaseChunk {
             batch.put(space(key_space), key, value);
         }
         Ok(BaseChunk(batch))
+    }
+
+    /// Returns the first key of an encoded chunk. All its keys are in the same space.
+    pub fn first_key(encoded: &[u8]) -> Option<(Space, &[u8])> {
+        pairs(encoded).next()?.ok().map(|(key_space, key, _)| (space(key_space), key))
+    }
+
+    /// Returns the content as puts, in key order.
+    pub fn batch(&self) -> &Batch {
+        &self.0
     }
 }
 

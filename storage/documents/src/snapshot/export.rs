@@ -16,6 +16,9 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, SnapshotExport};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+
+const READAHEAD_CHUNKS: usize = 16;
 
 impl Documents {
     pub(crate) fn start_export(&self) -> Result<SnapshotExporter, Fatal> {
@@ -30,7 +33,16 @@ impl Documents {
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
         let (cursor, totals) = (ExportCursor::default(), Totals::default());
-        Ok(SnapshotExporter { reader, applied, cursor, number: 0, totals, ended: false })
+        Ok(SnapshotExporter {
+            reader,
+            applied,
+            cursor,
+            number: 0,
+            totals,
+            ended: false,
+            background: None,
+            received: None,
+        })
     }
 }
 
@@ -98,7 +110,12 @@ pub(crate) struct SnapshotExporter {
     number: u64,
     totals: Totals,
     ended: bool,
+    /// Set once a thread has taken over the export, because the storage is slow.
+    background: Option<Receiver<ChunkResult>>,
+    received: Option<ChunkResult>,
 }
+
+type ChunkResult = Result<Option<Vec<u8>>, Fatal>;
 
 /// The position at which the next chunk starts.
 #[derive(Clone, Default)]
@@ -172,7 +189,33 @@ impl SnapshotExport for SnapshotExporter {
         self.applied
     }
 
-    fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, Fatal> {
+    fn is_ready(&mut self, bytes_max: usize) -> bool {
+        if self.background.is_none() && self.reader.prefetcher().is_some() {
+            let (reader, cursor) = (self.reader.clone(), self.cursor.clone());
+            let mut own =
+                SnapshotExporter { reader, cursor, background: None, received: None, ..*self };
+            let (chunks, receiver) = sync_channel(READAHEAD_CHUNKS);
+            let read = move || while chunks.send(own.next_chunk(bytes_max)).is_ok() {};
+            self.background = std::thread::Builder::new()
+                .name("snapshot-read".to_owned())
+                .spawn(read)
+                .ok()
+                .map(|_| receiver);
+        }
+        match self.background.as_ref().filter(|_| self.received.is_none()).map(Receiver::try_recv) {
+            Some(Err(TryRecvError::Empty)) => return false,
+            Some(chunk) => self.received = chunk.ok(),
+            None => {}
+        }
+        true
+    }
+
+    fn next_chunk(&mut self, bytes_max: usize) -> ChunkResult {
+        if let Some(chunks) = &self.background {
+            let chunk = self.received.take().or_else(|| chunks.recv().ok());
+            return chunk
+                .ok_or_else(|| retryable_error("the snapshot's reader has stopped".to_owned()))?;
+        }
         if self.ended {
             return Ok(None);
         }

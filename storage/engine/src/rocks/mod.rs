@@ -22,6 +22,7 @@ mod scan_cache;
 mod tests;
 mod tombstone_scan;
 mod tuning;
+mod write_stalls;
 
 pub use options::{MemoryFileSystem, RocksOptions};
 
@@ -39,6 +40,7 @@ use rocksdb::{
     WriteBatch, WriteOptions,
 };
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// Upper bound on RocksDB's overhead per write batch record: a tag, the column family id and two
 /// lengths.
@@ -61,6 +63,7 @@ struct Store {
     live_reads: read::LookupOptions,
     durable_reads: ReadOptions,
     unsynced_writes: WriteOptions,
+    may_stall: AtomicBool,
     /// Serialises manual compactions, verifications and changes to blob garbage collection.
     maintenance: Mutex<BlobCollection>,
 }
@@ -88,6 +91,7 @@ impl RocksEngine {
         let store = Store {
             db: RocksInstance::over(db, options.spaces),
 
+            may_stall: AtomicBool::new(options.table_files.is_none()),
             options,
             cache,
             pages,

@@ -3,7 +3,7 @@
 //! Every column family needs explicit options, because RocksDB's defaults have no Bloom filter and
 //! only a 32 MiB cache.
 
-use super::{RocksOptions, blob_files};
+use super::{RocksOptions, blob_files, write_stalls};
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, InfoLogger, LogLevel, Options, WriteBufferManager,
 };
@@ -146,6 +146,11 @@ pub(super) fn space(
         "{PREPOPULATE_BLOCK_CACHE};{BOTTOMMOST_COMPACTION_DELAY};{MEMTABLE_RANGE_DELETION_LIMIT}"
     );
     space = space.get_options_from_string(named)?;
+    if options.table_files.is_some() {
+        space = space.get_options_from_string(
+            write_stalls::SUSPENDED.map(|(name, value)| format!("{name}={value}")).join(";"),
+        )?;
+    }
     if options.hot_key_spaces.contains(&name) {
         space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;
     }

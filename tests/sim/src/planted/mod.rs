@@ -1,7 +1,7 @@
 //! Deliberately planted bugs, which verify that the simulator's invariant checks detect them.
 //!
-//! The server has no switches for these bugs. Each is emulated by a wrapper around a Raft member or
-//! the concurrency control code.
+//! The server has no switches for these bugs. Each is emulated by a wrapper around a Raft member, the
+//! concurrency control code or the liveness protocol of tiered storage.
 
 mod files;
 mod log;
@@ -74,6 +74,17 @@ pub enum Planted {
     AnswerEarly,
     /// Any member serves reads, without a read barrier.
     ReadAtOnce,
+    /// A seeding member reads the leader's report before it registers as a holder.
+    AdoptBeforeRegistering,
+    /// Any voter collects garbage with its own view of the membership, without a read barrier.
+    CollectWithoutBarrier,
+    /// A holder publishes a report while an upload is in flight.
+    ReportDuringUpload,
+    /// The garbage collector lists the holders before the tables and reports.
+    ListHoldersFirst,
+    NeverExpireHolders,
+    /// A holder that is no longer current does not register again.
+    KeepSupersededHolder,
 }
 
 impl Planted {

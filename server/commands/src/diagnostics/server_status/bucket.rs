@@ -24,7 +24,9 @@ pub(super) fn append(b: &mut DocBuilder, context: &Context<'_>) {
         ("uploadedBytes", stats.uploaded_bytes),
         ("damagedTables", stats.damaged_tables),
     ];
-    for (name, count) in stats.capacity_bytes.map(|it| ("capacityBytes", it)).into_iter().chain(counts) {
+    for (name, count) in
+        stats.capacity_bytes.map(|it| ("capacityBytes", it)).into_iter().chain(counts)
+    {
         b.append_i64(name, count.cast_signed());
     }
     b.append_bool("available", stats.is_available);
