@@ -88,12 +88,20 @@ fn read_report(bucket: &dyn Bucket, name: &str) -> io::Result<Option<HolderRepor
 /// Returns a member's newest report. A holder may adopt its tables if it registered before this call,
 /// and has not yet tried to publish a report.
 pub fn latest_report(bucket: &dyn Bucket, node: u64) -> io::Result<Option<HolderReport>> {
-    let newest = list(bucket, REPORTS)?.into_iter().rfind(|it| it.0.node == node);
+    // The tables of an expired holder may be gone, even if its report is not.
+    let (reports, registered) = (list(bucket, REPORTS)?, holders_in(bucket, HOLDERS, node)?);
+    let newest =
+        reports.into_iter().rfind(|it| it.0.node == node).filter(|it| registered.contains(&it.0));
     newest.map_or(Ok(None), |(.., name)| read_report(bucket, &name))
 }
 
 pub(crate) fn reporting_nodes(bucket: &dyn Bucket) -> io::Result<BTreeSet<u64>> {
     Ok(list(bucket, REPORTS)?.into_iter().map(|it| it.0.node).collect())
+}
+
+/// Returns a member's holders that have objects in a directory.
+fn holders_in(bucket: &dyn Bucket, directory: &str, node: u64) -> io::Result<BTreeSet<HolderId>> {
+    Ok(list(bucket, directory)?.into_iter().map(|it| it.0).filter(|it| it.node == node).collect())
 }
 
 pub struct Holder {
@@ -104,10 +112,11 @@ pub struct Holder {
 impl Holder {
     /// Suspends garbage collection until the new holder publishes a report or withdraws.
     pub fn register(bucket: &dyn Bucket, node: u64, nonce: u64, millis: i64) -> io::Result<Holder> {
-        let previous = list(bucket, HOLDERS)?.into_iter().rfind(|it| it.0.node == node);
+        // A report can outlive its registration, through a delayed put or an incomplete deletion.
+        let previous = &holders_in(bucket, HOLDERS, node)? | &holders_in(bucket, REPORTS, node)?;
         let id = HolderId {
             node,
-            generation: previous.map_or(0, |it| it.0.generation.saturating_add(1)),
+            generation: previous.last().map_or(0, |it| it.generation.saturating_add(1)),
             nonce,
         };
         bucket.put(
@@ -124,10 +133,10 @@ impl Holder {
 
     /// Returns false if the holder has expired or is not its member's newest. It must then register again.
     pub fn is_current(&self, bucket: &dyn Bucket) -> io::Result<bool> {
-        Ok(list(bucket, HOLDERS)?
-            .iter()
-            .rfind(|it| it.0.node == self.id.node)
-            .is_some_and(|it| it.0 == self.id))
+        let registered = holders_in(bucket, HOLDERS, self.id.node)?;
+        let known = &registered | &holders_in(bucket, REPORTS, self.id.node)?;
+        Ok(registered.contains(&self.id)
+            && known.iter().all(|it| *it == self.id || it.generation < self.id.generation))
     }
 
     /// Names an upload. It must be finished or abandoned before the next report.
@@ -162,14 +171,19 @@ pub fn collect_garbage(
         (list(bucket, TABLES)?, list(bucket, REPORTS)?, list(bucket, HOLDERS)?);
     let Some(members) = confirm_members() else { return Ok(false) };
     let newest: BTreeMap<_, _> = reports.iter().map(|(holder, _, name)| (*holder, name)).collect();
-    let reported: BTreeMap<_, _> = newest.keys().map(|it| (it.node, it.generation)).collect();
+    // Only a registered holder supersedes others. Generations restart after all holders of a removed
+    // member have expired, so a leftover object can have a higher one than the current holder.
+    let reported = holders.iter().filter(|it| newest.contains_key(&it.0));
+    let reported: BTreeMap<_, _> = reported.map(|it| (it.0.node, it.0.generation)).collect();
     let is_newest = |holder: &HolderId| {
         reported.get(&holder.node).is_none_or(|last| {
             holder.generation > *last || holder.generation == *last && newest.contains_key(holder)
         })
     };
     // A member keeps its objects even if its registration was lost.
-    let known: BTreeSet<_> = holders.iter().chain(&reports).chain(&tables).map(|it| it.0).collect();
+    let unreported = tables.iter().filter(|it| !reported.contains_key(&it.0.node));
+    let known: BTreeSet<_> =
+        holders.iter().chain(&reports).chain(unreported).map(|it| it.0).collect();
     let (mut needed, mut live) = (BTreeSet::new(), BTreeMap::new());
     for holder in known {
         let (registration, report) = (name(HOLDERS, holder, 0), newest.get(&holder));

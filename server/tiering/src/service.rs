@@ -44,7 +44,7 @@ pub struct SetView {
     pub is_voter: bool,
 }
 
-pub trait SetMembership: Send + Sync {
+pub trait SetControl: Send + Sync {
     /// Returns `None` until this server has joined a replica set.
     fn view(&self) -> Option<SetView>;
 

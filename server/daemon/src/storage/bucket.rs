@@ -7,7 +7,7 @@ use quire_documents::Documents;
 use quire_execution::Clock;
 use quire_groups::RaftGroup;
 use quire_log::Term;
-use quire_tiering::{SetMembership, SetView, Tiering, TieringOptions};
+use quire_tiering::{SetControl, SetView, Tiering, TieringOptions};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -63,7 +63,7 @@ pub(crate) fn start_alone(tiering: &Arc<Tiering>, node: u64) -> io::Result<()> {
 
 struct Restoring(u64);
 
-impl SetMembership for Restoring {
+impl SetControl for Restoring {
     fn view(&self) -> Option<SetView> {
         Some(SetView { node: self.0, members: [self.0].into(), ..SetView::default() })
     }
@@ -86,7 +86,7 @@ struct BucketMember {
     runtime: Handle,
 }
 
-impl SetMembership for BucketMember {
+impl SetControl for BucketMember {
     fn view(&self) -> Option<SetView> {
         let view = self.replica.upgrade()?.view();
         // During an initial sync, the leader is the only known member.

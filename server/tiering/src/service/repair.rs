@@ -1,6 +1,6 @@
 //! Finds damaged objects, and repairs them from the cache or from another member.
 
-use super::{RETRY_DELAY, SetMembership, Tiering};
+use super::{RETRY_DELAY, SetControl, Tiering};
 use crate::engine::StoreFiles;
 use crate::liveness::{TABLES, latest_report};
 use crate::objects::parts;
@@ -16,7 +16,7 @@ fn is_damage(error: &io::Error) -> bool {
 
 impl Tiering {
     /// Finds missing objects before a read needs them.
-    pub(super) fn audit(&self, _: &dyn SetMembership) -> io::Result<Duration> {
+    pub(super) fn audit(&self, _: &dyn SetControl) -> io::Result<Duration> {
         let (files, bucket) = (self.files()?, &*self.objects.bucket);
         let expected = Vec::from_iter(
             files.cache.tables().into_iter().filter_map(|it| Some((it.object()?, it))),
@@ -39,7 +39,7 @@ impl Tiering {
 
     /// A resynchronisation first discards this member's data, so it needs a source that is intact.
     /// Without one, the member keeps serving what it has.
-    pub(super) fn repair(&self, set: &dyn SetMembership) -> io::Result<Duration> {
+    pub(super) fn repair(&self, set: &dyn SetControl) -> io::Result<Duration> {
         let files = self.files()?;
         let Some(reason) = repair_from_cache(&files)? else { return Ok(RETRY_DELAY) };
         tracing::error!(target: "STORAGE", id = 7_600_004, reason, "An object in the bucket is damaged, and its data is not cached");

@@ -1,6 +1,6 @@
 //! The background tasks. Each has its own thread, because a request can hang during an outage.
 
-use super::{RETRY_DELAY, SetMembership, SetView, Tiering};
+use super::{RETRY_DELAY, SetControl, SetView, Tiering};
 
 use crate::identity::BINDING_FILE;
 use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
@@ -21,11 +21,11 @@ const LISTING_INTERVAL: Duration = Duration::from_secs(600);
 const REPORT_DELAY_PER_TABLE: Duration = Duration::from_millis(2);
 
 /// Returns the time until its next run.
-type Task = fn(&Tiering, &dyn SetMembership) -> io::Result<Duration>;
+type Task = fn(&Tiering, &dyn SetControl) -> io::Result<Duration>;
 
 impl Tiering {
     /// Starts the tasks, which end when the store is closed.
-    pub fn start(self: &Arc<Self>, set: &Arc<dyn SetMembership>) -> io::Result<()> {
+    pub fn start(self: &Arc<Self>, set: &Arc<dyn SetControl>) -> io::Result<()> {
         set.view().map_or(Ok(()), |view| self.bind(&view))?;
         let tasks: [(&str, Task); 6] = [
             ("bucket-transfer", Tiering::transfer),
@@ -44,7 +44,7 @@ impl Tiering {
         Ok(())
     }
 
-    fn repeat(&self, name: &str, task: Task, set: &dyn SetMembership) {
+    fn repeat(&self, name: &str, task: Task, set: &dyn SetControl) {
         let mut failures = 0_u64;
         while self.engine.strong_count() > 0 && !self.has_left.load(SeqCst) {
             let outcome = task(self, set);
@@ -62,7 +62,7 @@ impl Tiering {
         LISTING_INTERVAL.min(self.options.grace / 2)
     }
 
-    fn transfer(&self, set: &dyn SetMembership) -> io::Result<Duration> {
+    fn transfer(&self, set: &dyn SetControl) -> io::Result<Duration> {
         let Some(view) = set.view() else {
             let donors = reporting_nodes(&*self.objects.bucket)?;
             *self.donors.lock() = donors;
@@ -129,7 +129,7 @@ impl Tiering {
         Ok(())
     }
 
-    fn evict(&self, _: &dyn SetMembership) -> io::Result<Duration> {
+    fn evict(&self, _: &dyn SetControl) -> io::Result<Duration> {
         let capacity = self.options.cache_bytes.filter(|_| self.objects.outage.lock().is_none());
         if let Some(capacity) = capacity {
             self.files()?.cache.evict(capacity as usize)?;
@@ -142,7 +142,7 @@ impl Tiering {
         }
     }
 
-    fn probe(&self, _: &dyn SetMembership) -> io::Result<Duration> {
+    fn probe(&self, _: &dyn SetControl) -> io::Result<Duration> {
         let is_open = self.objects.outage.lock().is_some();
         let can_compact =
             !is_open && !self.files()?.cache.tables().iter().any(|it| it.is_damaged.load(SeqCst));
@@ -150,7 +150,7 @@ impl Tiering {
         if is_open { self.objects.probe().map(|()| TICK) } else { Ok(TICK) }
     }
 
-    fn collect(&self, set: &dyn SetMembership) -> io::Result<Duration> {
+    fn collect(&self, set: &dyn SetControl) -> io::Result<Duration> {
         if self.objects.id.get().is_none() || set.confirm_members().is_none() {
             return Ok(RETRY_DELAY);
         }
