@@ -19,6 +19,7 @@ endif
 
 # The release binary. Set QUIRE_BIN to test another one.
 QUIRED := $(or $(QUIRE_BIN),$(CARGO_TARGET_DIR)/release/quired)
+BINARIES = "$(QUIRED)" $(ALSO_FOR:%="$(CARGO_TARGET_DIR)/%-unknown-linux-gnu/release/quired")
 
 DATA ?= ./data
 # The console's port. A server on another client port picks a free one, so that several can run at once.
@@ -27,7 +28,7 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # The suites of tests/drivers/run in the merge gate.
 SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
-	anywhere harnesses projects readme search bucket security scaling recovery migration differential
+	anywhere harnesses projects readme search bucket security scaling recovery migration release differential
 # An optional directory of recorded MongoDB replies; see tests/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)
 LONG_SECONDS ?= 600
@@ -65,8 +66,13 @@ uninstall: ## Remove the installed quired
 	rm -f "$(PREFIX)/bin/quired"
 
 packages: prepare-packages build ## Build all packages into ~/.cache/quire/packages (ALSO_FOR=aarch64)
-	$(ALSO_FOR:%=deploy/cross % &&) deploy/packages/build "$(QUIRED)" \
-		$(ALSO_FOR:%="$(CARGO_TARGET_DIR)/%-unknown-linux-gnu/release/quired") "$(PACKAGES)"
+	$(ALSO_FOR:%=deploy/cross % &&) deploy/packages/build $(BINARIES) "$(PACKAGES)"
+
+release: clean-checkout prepare-packages build docs ## Build a complete release into ~/.cache/quire/releases (ALSO_FOR=aarch64)
+	$(ALSO_FOR:%=deploy/cross % &&) deploy/release "$(QUIRE_CACHE)/docs" "$(QUIRE_CACHE)/releases" $(BINARIES)
+
+clean-checkout:
+	@[ -z "$$(git status --porcelain)" ] || { echo "A release needs a checkout without uncommitted changes." >&2; exit 1; }
 
 image: ## Build the Docker image `quire` from source, in a container
 	DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag quire \
@@ -102,6 +108,9 @@ test-drivers: prepare-test build
 suite-%: ## Run one suite of tests/drivers/run against the last release build, e.g. suite-python
 	tests/drivers/run $*
 
+next-format: rocksdb
+	cargo build --locked --workspace --test golden --example next_format
+
 test-secured-node:
 	QUIRE_SECURED=yes tests/drivers/run node
 
@@ -121,7 +130,7 @@ fmt: ## Format the code
 # ---- The long run
 
 test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
-	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket evicted-suites sim chaos fuzz \
+	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket long-release evicted-suites sim chaos fuzz \
 		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -173,9 +182,10 @@ bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_AR
 ifneq ($(filter migration search bucket,$(WORKLOAD)),)
 	tests/drivers/run $(WORKLOAD) benchmark.py -s
 else
-	PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \
+	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \
-		$(MONGOD:%=--mongod %) $(WORKLOAD:%=--workload '%') $(BENCH_ARGS)
+		$(MONGOD:%=--mongod %) $(WORKLOAD:%=--workload '%') $(BENCH_ARGS) | tee "$(QUIRE_CACHE)/benchmark.md"
+	$(if $(WORKLOAD)$(BENCH_ARGS),,$(if $(MONGOD),tests/bench/chart "$(QUIRE_CACHE)/benchmark.md" >"$(QUIRE_CACHE)/benchmark.svg"))
 endif
 
 bench-compare: build ## Benchmark against another revision (REV=main~10)

@@ -153,10 +153,11 @@ fn crate_dependencies_follow_order() {
                 && listed(RESTRICTED_IMPORTERS, import).is_none_or(|only| only.contains(&&**name))
                 && listed(FORBIDDEN_IMPORTS, name).is_none_or(|never| !never.contains(&&**import));
             // Tests may import from their own layer and lower ones. `server` tests may also import
-            // the helpers in `tests`.
+            // the helpers in `tests`. The engine's conformance suite also runs on a bucket.
             let allowed_in_tests = target.layer == *layer
                 || below.contains(&&*target.layer)
-                || layer == "server" && target.layer == "tests";
+                || layer == "server" && target.layer == "tests"
+ || name == "quire-engine" && matches!(&**import, "quire-bucket" | "quire-tiering");
             if !(allowed || *for_tests && allowed_in_tests) {
                 forbidden.push(format!("{name} may not import {import}"));
             }

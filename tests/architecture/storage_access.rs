@@ -54,6 +54,8 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "diagnostics/server_status/metrics.rs",
             "test_commands/quire_expire.rs",
             "test_commands/sleep.rs",
+            // This file changes no namespace, and requires a cluster privilege.
+            "administration/finalize_upgrade.rs",
             // This file writes an internal collection that tracks restored time series buckets. The
             // privilege to write those buckets has already been checked.
             "crud/restored_buckets/records.rs",

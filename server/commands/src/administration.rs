@@ -2,6 +2,7 @@
 
 mod cluster_parameters;
 mod feature_version;
+mod finalize_upgrade;
 mod fsync;
 mod kill_op;
 mod log_application_message;
@@ -24,6 +25,7 @@ pub const COMMANDS: &[&Command] = &[
     &cluster_parameters::GET,
     &cluster_parameters::SET,
     &feature_version::COMMAND,
+    &finalize_upgrade::COMMAND,
     &fsync::FSYNC,
     &fsync::UNLOCK,
     &kill_op::COMMAND,

@@ -297,6 +297,10 @@ impl Member {
         if !self.term_guard.admits(&message, self.core.term(), &mut self.outbox) {
             return;
         }
+        // An acknowledgement would count towards a majority that cannot serve the entry.
+        if !message.entries.iter().all(|entry| self.machine.supports(entry)) {
+            return;
+        }
         if message.kind == ConsensusKind::SnapshotOffer {
             return self.snapshot_offered(&message);
         }

@@ -66,6 +66,10 @@ impl StateMachine for FailPointStateMachine {
         self.machine.skip_entries(entries)
     }
 
+    fn supports(&self, entry: &Entry) -> bool {
+        self.machine.supports(entry)
+    }
+
     fn has_no_data(&self) -> bool {
         self.machine.has_no_data()
     }

@@ -87,6 +87,10 @@ impl StateMachine for NotifyingStateMachine {
         Ok(())
     }
 
+    fn supports(&self, entry: &Entry) -> bool {
+        self.documents.supports(entry)
+    }
+
     fn has_no_data(&self) -> bool {
         self.documents.has_no_data()
     }

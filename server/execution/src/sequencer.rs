@@ -306,10 +306,12 @@ impl Sequencer {
         if self.disk_space() < DiskSpaceLevel::Plenty && !frees_space() {
             return Err(BatchRejection::Error(disk_full()));
         }
-        let bytes = effects.encode();
+        let format = self.documents.format_version();
+        let bytes = effects.encode_as(format);
         let payload = payload_of(effects, bytes.clone());
         let submitted = if !parts.is_empty() {
-            let parts = parts.iter().map(|(time, part)| (*time, payload_of(part, part.encode())));
+            let parts =
+                parts.iter().map(|(time, part)| (*time, payload_of(part, part.encode_as(format))));
             self.replica.propose_in_parts(*epoch, parts.collect(), (*timestamp, payload))
         } else {
             match pace {

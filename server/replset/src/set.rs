@@ -18,6 +18,7 @@ mod reporting;
 mod single_node;
 mod stats;
 mod step_down;
+mod upgrade;
 mod wait;
 
 pub use initiate::Initiated;

@@ -54,6 +54,10 @@ pub struct Effects {
 }
 
 impl Effects {
+    pub(crate) fn raised_format(&self) -> Option<crate::FormatVersion> {
+        if let [Effect::RaiseFormat(version)] = self.effects[..] { Some(version) } else { None }
+    }
+
     /// Returns the session and transaction number, if this entry commits a transaction.
     pub fn commits(&self) -> Option<(&SessionKey, i64)> {
         match self.effects.last()? {
@@ -254,6 +258,8 @@ pub enum Effect {
     DropSnapshot {
         name: Arc<str>,
     },
+    /// Finalises an upgrade. Its own entry already has the new version.
+    RaiseFormat(crate::FormatVersion),
     /// A no-op, used to obtain a log position to wait for or to record a note in the oplog.
     Noop {
         note: DocBuf,
@@ -286,6 +292,7 @@ impl Effect {
             | Effect::RemoveSession { .. }
             | Effect::CreateSnapshot { .. }
             | Effect::DropSnapshot { .. }
+            | Effect::RaiseFormat(_)
             | Effect::Noop { .. } => None,
         }
     }
@@ -378,6 +385,7 @@ impl Effect {
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::RemoveSession { .. }
+            | Effect::RaiseFormat(_)
             | Effect::Noop { .. } => false,
         }
     }

@@ -13,6 +13,7 @@ mod column_blocks;
 mod counts;
 mod effect;
 mod engine_keys;
+mod format_version;
 mod ids;
 mod index;
 mod layers;
@@ -39,6 +40,7 @@ pub use effect::{
     IndexEntryBatch, MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow,
     has_same_id, id_document,
 };
+pub use format_version::FormatVersion;
 pub use ids::{CollectionId, IndexId};
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{Documents, JournalContent, RowJournal, StoredBytes, UncommittedState};

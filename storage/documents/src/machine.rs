@@ -33,7 +33,7 @@ use crate::layers::{KeyLayer, LayeredReader, route_to_layers};
 use crate::open::{OpenError, StoreMetadata, StoreState, check_format, decode_applied};
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use crate::snapshot::SnapshotInstallState;
-use crate::{CollectionId, EngineStats, ReadView, SessionHeader, SessionKey};
+use crate::{CollectionId, EngineStats, FormatVersion, ReadView, SessionHeader, SessionKey};
 use journal::{ChangedKeys, RowJournals};
 use parking_lot::{Mutex, RwLock};
 use proposed::ProposedEffects;
@@ -240,6 +240,10 @@ impl Documents {
     /// Returns the total time spent applying log entries since startup.
     pub fn apply_time(&self) -> Duration {
         *self.apply_time.lock()
+    }
+
+    pub fn format_version(&self) -> FormatVersion {
+        self.store_state.read().format
     }
 
     pub fn engine_stats(&self) -> EngineStats {
@@ -465,6 +469,10 @@ impl Documents {
             is_isolated = content.changes_snapshots();
             step.set_isolated(is_isolated);
             after.advance_to(entry, mode);
+            if let Some(raised) = content.raised_format().filter(|it| *it > after.format) {
+                after.format = raised;
+                step.set_format(raised);
+            }
             step.set_origin(EntryOrigin { term: entry.term, wall_millis: content.wall_millis });
             step.apply_entry(entry, content, &mut after.staged).map_err(|error| {
                 let Fatal { reason, kind } = fatal(error);
@@ -613,6 +621,10 @@ impl StateMachine for Documents {
 
     fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {
         self.advance(entries, ApplyMode::Skip)
+    }
+
+    fn supports(&self, entry: &Entry) -> bool {
+        FormatVersion::of_newer_entry(entry).is_none()
     }
 
     fn has_no_data(&self) -> bool {

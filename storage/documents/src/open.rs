@@ -1,13 +1,13 @@
 //! Opening a store: checks its format version and loads its metadata. A store of a newer format is
 //! left untouched.
 
-use crate::CollectionId;
 use crate::catalog::{Catalog, Collection, NamedSnapshot, NextIds};
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::snapshot_mark::read_mark;
 use crate::staged::StagedEntries;
+use crate::{CollectionId, FormatVersion};
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Completeness, LogIndex, Term, Timestamp};
@@ -15,15 +15,14 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The version of the on-disk format, stored under the store's first key. Versions below 4 were
-/// never released.
-pub const FORMAT_VERSION: u32 = 4;
+/// The version with which a store is created, under its first key. Lower ones were never released.
+pub const FORMAT_VERSION: u32 = FormatVersion::FIRST.0 as u32;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(
         "the data directory has format version {found}, but this server supports up to \
-         {FORMAT_VERSION}; open it with the Quire version that wrote it"
+         {}; open it with the Quire version that wrote it", FormatVersion::newest().0
     )]
     Newer { found: u32 },
     #[error(
@@ -54,6 +53,7 @@ pub(crate) struct StoreMetadata {
 /// data is complete.
 #[derive(Clone, Default)]
 pub(crate) struct StoreState {
+    pub(crate) format: FormatVersion,
     pub(crate) applied: AppliedPosition,
     pub(crate) completeness: Completeness,
     /// True if this member skipped the writes in some log entries, as an arbiter does, so that its
@@ -86,12 +86,24 @@ impl StoreMetadata {
         reader: &dyn Read,
         completeness: Completeness,
     ) -> Result<StoreMetadata, OpenError> {
+        let format = match reader
+            .get(space(KeySpace::Meta), &Key::FinalisedFormat.encode())?
+            .as_deref()
+        {
+            None => FormatVersion::FIRST,
+            Some(&[found]) if FormatVersion(found) <= FormatVersion::newest() => {
+                FormatVersion(found)
+            }
+            Some(&[found]) => return Err(OpenError::Newer { found: found.into() }),
+            Some(_) => return Err(corrupt("finalised format version", MalformedRecord::Number)),
+        };
         let configuration = reader.get(space(KeySpace::Meta), &Key::Configuration.encode())?;
         let no_data = reader.get(space(KeySpace::Meta), &Key::NoData.encode())?.is_some();
         Ok(StoreMetadata {
             catalog: load_catalog(reader)?,
             counts: load_counts(reader)?,
             store_state: StoreState {
+                format,
                 applied: read_applied(reader)?,
                 completeness,
                 no_data,

@@ -71,6 +71,7 @@ const INSTALL_PROGRESS: u8 = 0x04;
 const NO_DATA: u8 = 0x05;
 const STAGED_ENTRY: u8 = 0x06;
 const NAMED_SNAPSHOT: u8 = 0x07;
+const FINALISED_FORMAT: u8 = 0x08;
 const COLLECTION: u8 = 0x10;
 const COUNTS: u8 = 0x11;
 
@@ -86,6 +87,8 @@ pub enum Key<'a> {
     InstallProgress,
     /// Marks the store as incomplete: the data changes of some log entries were skipped.
     NoData,
+    /// The replicated format version. Absent until the first upgrade is finalised.
+    FinalisedFormat,
     /// A log entry of a large transaction, stored unapplied until the transaction ends.
     StagedEntry {
         index: u64,
@@ -127,6 +130,7 @@ impl<'a> Key<'a> {
             | Key::Configuration
             | Key::InstallProgress
             | Key::NoData
+            | Key::FinalisedFormat
             | Key::StagedEntry { .. }
             | Key::NamedSnapshot { .. }
             | Key::Collection { .. }
@@ -151,6 +155,7 @@ impl<'a> Key<'a> {
             Key::Configuration => out.push(CONFIGURATION),
             Key::InstallProgress => out.push(INSTALL_PROGRESS),
             Key::NoData => out.push(NO_DATA),
+            Key::FinalisedFormat => out.push(FINALISED_FORMAT),
             Key::StagedEntry { index } => {
                 out.push(STAGED_ENTRY);
                 out.extend_from_slice(&index.to_be_bytes());
@@ -246,6 +251,7 @@ fn decode_meta(bytes: &[u8]) -> Option<Key<'_>> {
         CONFIGURATION if rest.is_empty() => Some(Key::Configuration),
         INSTALL_PROGRESS if rest.is_empty() => Some(Key::InstallProgress),
         NO_DATA if rest.is_empty() => Some(Key::NoData),
+        FINALISED_FORMAT if rest.is_empty() => Some(Key::FinalisedFormat),
         STAGED_ENTRY => {
             let index = rest.try_into().ok().map(u64::from_be_bytes)?;
             Some(Key::StagedEntry { index })
@@ -271,6 +277,7 @@ mod tests {
             (Key::Configuration, 0, &[0x03]),
             (Key::InstallProgress, 0, &[0x04]),
             (Key::NoData, 0, &[0x05]),
+            (Key::FinalisedFormat, 0, &[0x08]),
             (Key::StagedEntry { index: 0x0102 }, 0, &[0x06, 0, 0, 0, 0, 0, 0, 1, 2]),
             (Key::NamedSnapshot { name: b"new" }, 0, b"\x07new"),
             (Key::Collection { collection: 0x0102 }, 0, &[0x10, 0, 0, 1, 2]),

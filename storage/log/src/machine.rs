@@ -112,6 +112,11 @@ pub trait StateMachine: Send + Sync {
         Err(Fatal::retryable("this state machine cannot skip the data changes in log entries"))
     }
 
+    /// Returns false for an entry in the format of a newer release.
+    fn supports(&self, _entry: &Entry) -> bool {
+        true
+    }
+
     /// Returns true if data changes in the log were skipped, as on an arbiter, so that only the log
     /// position and configuration are valid. Only installing a full snapshot restores the data.
     fn has_no_data(&self) -> bool {

@@ -15,6 +15,8 @@ from quired import Quired
 
 ROOT = Path(__file__).parents[3]
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/src/getting-started/*.md")), *sorted(ROOT.glob("docs/src/testing/*.md"))]
+# Its snippets build on each other, so the search suite runs them.
+PAGES.remove(ROOT / "docs/src/getting-started/search.md")
 # `console` blocks are transcripts, and `javascript` blocks are catalogues of alternatives.
 SNIPPET = re.compile(r"^```(sh|python|js)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 SNIPPETS = [snippet for page in PAGES for snippet in SNIPPET.findall(page.read_text())]

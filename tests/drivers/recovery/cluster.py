@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pymongo
+from certificates import Certificates
 from pymongo import MongoClient, WriteConcern
 from pymongo.errors import PyMongoError
 from quired import Quired
@@ -46,18 +47,23 @@ def quire(*flags: str, directory: str | None = None) -> Quired:
 class Cluster:
     """`members` are the servers that the configuration should have."""
 
-    def __init__(self, directory: Path, make: Callable[..., Quired] = quire) -> None:
+    def __init__(self, directory: Path, make: Callable[..., Quired] = quire, certificates: Certificates | None = None) -> None:
         self.make = make
         self.key_file = directory / "keyfile"
         self.key_file.write_text(KEY)
         self.key_file.chmod(0o600)
         self.members: list[Quired] = []
-        self.login: dict[str, Any] = dict(ROOT)
+        self.tls = {"tlsCAFile": str(certificates.authority)} if certificates else {}
+        self.certificates = certificates
+        self.login: dict[str, Any] = ROOT | self.tls
         self._servers: list[Quired] = []
         self._clients: dict[str, Client] = {}
 
     def server(self, *flags: str, directory: str | None = None) -> Quired:
         """Starts a server at a new address."""
+        if self.certificates:
+            files = (f"--tlsCertificateKeyFile={self.certificates.server}", f"--tlsCAFile={self.certificates.authority}")
+            flags = (*flags, *files, "--tlsMode=requireTLS", "--tlsAllowConnectionsWithoutCertificates")
         server = self.make(
             "--replSet", NAME, "--keyFile", str(self.key_file), *flags, directory=directory
         )
@@ -67,7 +73,7 @@ class Cluster:
     def initiate(self, members: list[Quired]) -> Cluster:
         self.members = members
         hosts = [{"_id": n, "host": member.address} for n, member in enumerate(members)]
-        with MongoClient(members[0].address, directConnection=True) as first:
+        with MongoClient(members[0].address, directConnection=True, **self.tls) as first:
             first.admin.command("replSetInitiate", {"_id": NAME, "members": hosts})
             eventually(lambda: first.admin.command("hello")["isWritablePrimary"], "a primary")
             first.admin.command(

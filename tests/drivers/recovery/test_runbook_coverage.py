@@ -58,7 +58,13 @@ ELSEWHERE = {
         "../server/backup/tests/backup/damage.rs::server_recovers_from_damage_to_any_object",
         "../server/backup/tests/backup/damage.rs::spare_replaces_a_lost_manifest",
     ],
-    "Upgrade": ["system/format_versions.rs::newer_data_format_fails_startup"],
+    "Upgrade the members": ["drivers/release/test_upgrade.py::test_rolling_upgrade_and_rollback"],
+    "Finalise an upgrade": ["drivers/release/test_upgrade.py::test_old_release_acknowledges_nothing_after_finalising"],
+    "Compatibility policy": ["drivers/release/test_upgrade.py::test_data_directory_of_a_release"],
+    "Install the chart": ["drivers/release/test_helm.py::test_api_server_accepts_install_and_upgrade"],
+    "Restart or upgrade the pods": ["drivers/release/test_helm.py::test_pods_form_a_set_and_restart_without_errors"],
+    "Collect metrics": ["drivers/release/test_monitoring.py::test_queries_and_alerts"],
+    "A member is overloaded": ["drivers/release/test_monitoring.py::test_every_alert_links_to_a_runbook_section"],
     "Corrupt files": [
         "system/corruption.rs::corrupt_sst_is_reported_by_name"
     ],

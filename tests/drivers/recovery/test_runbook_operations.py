@@ -118,7 +118,7 @@ def test_primary_is_stopped_and_killed(cluster: Cluster) -> None:
     primary.start()
 
 
-@executes("Upgrade")
+@executes("Upgrade the members")
 def test_rolling_restart(cluster: Cluster) -> None:
     for member in cluster.secondaries():
         restart(cluster, member)

@@ -1,6 +1,6 @@
 //! `setFeatureCompatibilityVersion`.
 //!
-//! Quire has a single data format, so the command accepts only the version of MongoDB that the
+//! Quire has its own format version, so the command accepts only the version of MongoDB that the
 //! server emulates. It exists because upgrade scripts run it as their last step.
 
 use quire_bson::RawValue;

@@ -40,6 +40,7 @@ const SECTIONS: &[Section] = &[
     Section { name: "connections", append: process::connections },
     Section { name: "extra_info", append: process::extra_info },
     Section { name: "featureCompatibilityVersion", append: process::feature_version },
+    Section { name: "formatVersion", append: process::format_version },
     Section { name: "globalLock", append: process::global_lock },
     Section { name: "locks", append: |_, _| () },
     Section { name: "logicalSessionRecordCache", append: process::sessions },

@@ -2,6 +2,7 @@
 
 mod backup;
 mod bucket;
+mod collections;
 mod process;
 mod replica_set;
 mod text;
@@ -61,6 +62,8 @@ impl AdminSource for Metrics {
         let mut page = MetricsPage { out };
         process::write_metrics(&mut page, &self.server);
         self.operations(&mut page);
+        self.transactions(&mut page);
+        collections::write_metrics(&mut page, &self.server);
         self.connections(&mut page);
         self.storage(&mut page);
         self.log(&mut page);
@@ -130,12 +133,32 @@ impl Metrics {
         }
         let slow = counters.slow_operations();
         page.counter("quire_slow_operations_total", "Operations slower than `slowms`.", slow);
+        page.gauge(
+            "quire_change_streams_open",
+            "Open change streams.",
+            self.server.changes().open_streams(),
+        );
         let cursors = self.server.cursors().counts();
         page.gauge("quire_cursors_open", "Open cursors.", cursors.open);
         page.counter(
             "quire_cursors_timed_out_total",
             "Cursors closed after an idle timeout.",
             cursors.timed_out,
+        );
+    }
+
+    fn transactions(&self, page: &mut MetricsPage<'_>) {
+        let stats = &self.server.transactions().checkouts().transactions;
+        page.gauge("quire_transactions_open", "Open transactions.", read(&stats.open));
+        page.counter(
+            "quire_transactions_committed_total",
+            "Committed transactions.",
+            read(&stats.committed),
+        );
+        page.counter(
+            "quire_transactions_started_total",
+            "Started transactions.",
+            read(&stats.started),
         );
     }
 
@@ -219,7 +242,7 @@ impl Metrics {
         let stats = self.server.groups().replicated().documents.engine_stats();
         page.gauge(
             "quire_storage_disk_bytes",
-            "Size of the storage engine's live files.",
+            "Size of the storage engine's live files, including those in a bucket.",
             stats.disk_bytes,
         );
         page.gauge(

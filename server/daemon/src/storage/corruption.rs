@@ -1,7 +1,7 @@
-//! Stops a server that cannot apply its log and has no other member to resynchronise from.
+//! Stops a server that cannot apply its log: it is too old, or has no member to resynchronise from.
 
 use crate::process::exit::FatalError;
-use quire_config::exit::ABRUPT;
+use quire_config::exit::{ABRUPT, NEED_DOWNGRADE};
 use quire_context::Server;
 use std::time::Duration;
 
@@ -16,6 +16,13 @@ pub(crate) const ADVICE: &str = "The entry was not skipped. Restore a backup, or
 pub(crate) async fn unrecoverable(server: &Server, has_peer_links: bool) -> FatalError {
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
+        if let Some(version) = server.replica_set().and_then(|set| set.unsupported_format()) {
+            let message = format!(
+                "the replica set uses format version {}; install the release of its other members",
+                version.0
+            );
+            return FatalError::new(NEED_DOWNGRADE, message);
+        }
         let replicas = server.groups().all().map(|group| group.replica());
         let mut isolated = replicas.filter(|replica| !has_peer_links || replica.is_alone());
         if let Some(reason) = isolated.find_map(|replica| replica.view().corruption) {

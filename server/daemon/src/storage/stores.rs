@@ -12,7 +12,7 @@ use crate::storage::{bucket, data_store, queryable_backup};
 use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
 use quire_config::{QueryableBackupSettings, Storage, StorageEngine};
 use quire_consensus::{RecoveryError, Replica, ReplicaContext, ReplicaOptions, StartMode};
-use quire_documents::{Documents, OpenError};
+use quire_documents::{Documents, FormatVersion, OpenError};
 use quire_engine::Engine;
 use quire_execution::wait::Signal;
 use quire_execution::{Clock, NotifyingStateMachine, Sequencer};
@@ -87,6 +87,7 @@ fn start_group(
     start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
 ) -> Result<RaftGroup, FatalError> {
     let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
+    check_unapplied_entries(&*log, &documents).map_err(|e| open_failure(&e))?;
     let applied = Arc::new(Signal::default());
     let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
     let history = machine.history().clone();
@@ -107,6 +108,21 @@ fn start_group(
     })?;
     let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
     Ok(RaftGroup { documents, sequencer: Arc::new(sequencer), history })
+}
+
+/// Fails if a newer release has logged entries that this one cannot apply. Recovery reports read errors.
+fn check_unapplied_entries(log: &dyn LogStore, documents: &Documents) -> Result<(), OpenError> {
+    let mut next = documents.applied().index.next().max(log.first_index());
+    while next <= log.last_index()
+        && let Ok(entries) = log.read(next.0..=log.last_index().0, 4 << 20)
+        && let Some(last) = entries.last()
+    {
+        if let Some(version) = entries.iter().find_map(FormatVersion::of_newer_entry) {
+            return Err(OpenError::Newer { found: version.0.into() });
+        }
+        next = last.index.next();
+    }
+    Ok(())
 }
 
 /// Returns the data directory's Raft node id, generating and persisting a random one on first use.

@@ -16,6 +16,7 @@ impl Reverse<'_> {
         let effect = &content.effects[position];
         let namespace = match effect {
             Effect::SetSearchIndexes { .. }
+            | Effect::RaiseFormat(_)
             | Effect::CreateSnapshot { .. }
             | Effect::DropSnapshot { .. } => return Ok(()),
             Effect::ForkCollection(fork) => &fork.namespace,

@@ -158,6 +158,10 @@ impl ChangeFeed {
         }
     }
 
+    pub fn open_streams(&self) -> usize {
+        self.watchers.count()
+    }
+
     pub(super) fn watch(&self, scope: &StreamScope) -> WatchRegistration {
         WatchRegistration::begin(&self.watchers, scope)
     }

@@ -96,6 +96,10 @@ impl Watchers {
         Watchers { state: Mutex::default(), opened: Signal::default(), processors }
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.state.lock().scopes.values().map(|it| it.streams).sum()
+    }
+
     pub(super) async fn first(&self) {
         loop {
             let generation = self.opened.generation();

@@ -194,6 +194,7 @@ fn operation<'a>(
         Effect::RemoveSession { session, .. } => Operation::SessionRemoved(session),
         Effect::Noop { note } => Operation::Note(note.clone()),
         Effect::IndexEntries { .. } => note("index build in progress"),
+        Effect::RaiseFormat(_) => note("upgrade finalised"),
         Effect::SetSearchIndexes { .. } => note("search indexes changed"),
         Effect::IndexReady { .. } => note("index build complete"),
         command => commands::of(content, command, image).unwrap_or_else(unknown),

@@ -7,6 +7,7 @@
 use super::{PeerGossip, PeerNotice, ReplicaSet};
 use crate::{BoundConfig, MemberId, MemberState, OpTime, RaftId};
 use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawValue, Timestamp, doc};
+use quire_documents::FormatVersion;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,6 +21,8 @@ pub(super) struct Gossip {
     pub(super) config_term: i64,
     pub(super) applied: OpTime,
     pub(super) applied_index: i64,
+    /// The format version of the sender's data, and the newest one that its release supports.
+    pub(super) formats: (FormatVersion, FormatVersion),
     pub(super) frozen: bool,
     pub(super) elected_millis: i64,
     /// Whether the sender requests the receiver's state in reply.
@@ -39,6 +42,8 @@ impl Gossip {
             "ts": self.applied.ts,
             "t": self.applied.t,
             "i": self.applied_index,
+            "format": i32::from(self.formats.0.0),
+            "newest": i32::from(self.formats.1.0),
             "frozen": self.frozen,
             "elected": self.elected_millis,
             "asks": self.wants_reply,
@@ -57,6 +62,7 @@ impl Gossip {
             Some(RawValue::Int32(n)) => Some(i64::from(n)),
             _ => None,
         };
+        let format = |name| u8::try_from(long(name)?).ok().map(FormatVersion);
         let flag = |name: &str| doc.get(name).and_then(RawValue::as_bool);
         let Some(RawValue::Timestamp { time, increment }) = doc.get("ts") else { return None };
         let ts = Timestamp { time, increment };
@@ -68,6 +74,7 @@ impl Gossip {
             config_term: long("ct")?,
             applied: OpTime { ts, t: long("t")? },
             applied_index: long("i")?,
+            formats: (format("format")?, format("newest")?),
             frozen: flag("frozen")?,
             elected_millis: long("elected")?,
             wants_reply: flag("asks")?,
@@ -100,6 +107,7 @@ impl ReplicaSet {
     fn gossip_of(&self, wants_reply: bool) -> Option<Gossip> {
         let parts = self.parts.get()?;
         let applied = parts.replica.applied();
+        let formats = (parts.sequencer.documents().format_version(), FormatVersion::newest());
         let inner = self.inner.lock();
         let local_status = inner.local_status(self.startup.node);
         let config = local_status.bound_config.as_ref().map(|detail| &detail.config);
@@ -111,6 +119,7 @@ impl ReplicaSet {
             config_term: config.map_or(-1, |config| config.term),
             applied: super::cluster_time::op_time(applied),
             applied_index: i64::try_from(applied.index.0).unwrap_or(i64::MAX),
+            formats,
             frozen: self.is_ineligible(&inner),
             elected_millis: inner.elected.map_or(0, |elected| elected.at_millis),
             wants_reply,
@@ -235,6 +244,7 @@ mod tests {
             config_term: 5,
             applied: OpTime::new(6, 7, 8),
             applied_index: 9,
+            formats: (super::FormatVersion(4), super::FormatVersion(5)),
             frozen: true,
             elected_millis: 10,
             wants_reply: false,

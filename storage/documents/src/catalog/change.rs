@@ -150,7 +150,7 @@ Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collec
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::RemoveSession { .. }
-            | Effect::Noop { .. } => Ok(()),
+            | Effect::RaiseFormat(_) | Effect::Noop { .. } => Ok(()),
         }
     }
 

@@ -1,14 +1,14 @@
 //! Decoding of the document and catalog changes in a log entry. Input may come from a peer, so it
 //! is fully validated.
 
-use super::encode::{VERSION, tag};
+use super::encode::tag;
 use super::{
     Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch, MalformedRecord, PriorRow,
     SharedDoc, TransactionPart, UpdatedRow,
 };
 use crate::codec::BinaryReader;
 use crate::session::{SessionKey, read_statements};
-use crate::{IndexId, IndexSpec, Layout, NextIds, check_database};
+use crate::{FormatVersion, IndexId, IndexSpec, Layout, NextIds, check_database};
 use quire_bson::DocBuf;
 use quire_log::Bytes;
 use std::sync::Arc;
@@ -17,17 +17,12 @@ impl Effects {
     /// Returns [`Effects::wall_millis`] without decoding the rest or verifying the checksum.
     pub fn wall_millis_of(bytes: &[u8]) -> Result<i64, MalformedRecord> {
         let mut input = BinaryReader::new(bytes);
-        match input.u8()? {
-            VERSION => input.i64(),
-            other => Err(MalformedRecord::Format(other)),
-        }
+        check_version(input.u8()?)?;
+        input.i64()
     }
 
     pub fn decode(bytes: &Bytes) -> Result<Effects, MalformedRecord> {
-        let version = *bytes.first().ok_or(MalformedRecord::Truncated)?;
-        if version != VERSION {
-            return Err(MalformedRecord::Format(version));
-        }
+        check_version(*bytes.first().ok_or(MalformedRecord::Truncated)?)?;
         let mut input = BinaryReader::with_checksum(bytes)?;
         input.u8()?;
         let wall_millis = input.i64()?;
@@ -38,6 +33,13 @@ impl Effects {
         let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
         Ok(Effects { wall_millis, names, effects })
+    }
+}
+
+fn check_version(byte: u8) -> Result<(), MalformedRecord> {
+    match FormatVersion::from_byte(byte) {
+        Some(version) if version <= FormatVersion::newest() => Ok(()),
+        other => Err(MalformedRecord::Format(other.map_or(byte, |it| it.0))),
     }
 }
 
@@ -80,6 +82,13 @@ fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, Malform
         }),
         tag::CREATE_SNAPSHOT | tag::FORK_COLLECTION | tag::DROP_SNAPSHOT => {
             read_snapshot_effect(tag, input)
+        }
+        tag::RAISE_FORMAT => {
+            let (wanted, own) =
+                (input.u32()?, payload.first().and_then(|it| FormatVersion::from_byte(*it)));
+            own.filter(|it| u32::from(it.0) == wanted)
+                .map(Effect::RaiseFormat)
+                .ok_or(MalformedRecord::Number)
         }
         tag::NOOP => Ok(Effect::Noop { note: input.doc()? }),
         unknown => Err(MalformedRecord::Tag(unknown)),

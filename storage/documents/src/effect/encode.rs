@@ -18,16 +18,13 @@
 //! The checksum lets followers skip validating documents that the leader has already validated.
 
 use super::{Effect, Effects, ForkedCollection, PriorRow, TransactionPart, UpdatedRow};
+use crate::FormatVersion;
 use crate::codec::BinaryWriter;
 use crate::session::{SessionKey, Statements, write_statements};
 use crate::{CollectionId, IndexId};
 use quire_bson::RawDoc;
 use quire_keys::SESSION_BYTES;
 use quire_log::{Bytes, Timestamp};
-
-/// The current format version. Any format change needs a new number that differs from all earlier
-/// ones in at least two bits.
-pub(super) const VERSION: u8 = 8;
 
 /// The type tag of each kind of logged change. A number is never reused.
 pub(super) mod tag {
@@ -57,14 +54,19 @@ pub(super) mod tag {
     pub(in crate::effect) const DROP_SNAPSHOT: u8 = 25;
     pub(in crate::effect) const INDEX_ENTRIES: u8 = 26;
     pub(in crate::effect) const SET_SEARCH_INDEXES: u8 = 27;
+    pub(in crate::effect) const RAISE_FORMAT: u8 = 28;
 }
 
 impl Effects {
     pub fn encode(&self) -> Bytes {
+        self.encode_as(FormatVersion::FIRST)
+    }
+
+    pub fn encode_as(&self, version: FormatVersion) -> Bytes {
         let bytes: usize = self.effects.iter().map(Effect::encoded_bytes).sum();
         let bytes = bytes.saturating_add(self.names.encoded_bytes());
         let mut out = BinaryWriter::with_capacity(32_usize.saturating_add(bytes));
-        out.u8(VERSION);
+        out.u8(self.raised_format().unwrap_or(version).to_byte());
         out.i64(self.wall_millis);
         self.names.write(&mut out);
         out.len(self.effects.len());
@@ -129,6 +131,7 @@ impl Effect {
             Effect::PublishParts { .. }
             | Effect::DropCollection { .. }
             | Effect::IndexReady { .. }
+            | Effect::RaiseFormat(_)
             | Effect::DropIndex { .. } => 0,
         };
         FIXED + more
@@ -249,6 +252,10 @@ fn write(out: &mut BinaryWriter, effect: &Effect) {
         Effect::DropSnapshot { name } => {
             out.u8(tag::DROP_SNAPSHOT);
             out.text(name);
+        }
+        Effect::RaiseFormat(version) => {
+            out.u8(tag::RAISE_FORMAT);
+            out.u32(version.0.into());
         }
         Effect::Noop { note } => {
             out.u8(tag::NOOP);

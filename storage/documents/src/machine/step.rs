@@ -107,6 +107,10 @@ impl<'a> Step<'a> {
         self.skips_effects = true;
     }
 
+    pub(super) fn set_format(&mut self, version: crate::FormatVersion) {
+        self.batch.put(space(KeySpace::Meta), &Key::FinalisedFormat.encode(), &[version.0]);
+    }
+
     pub(super) fn set_configuration(&mut self, payload: Option<Arc<[u8]>>) {
         self.configuration = payload;
     }
@@ -150,6 +154,8 @@ impl<'a> Step<'a> {
             Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
+            // The caller stores the version, because it must never decrease.
+            Effect::RaiseFormat(_) => Ok(()),
             // These effects write nothing here. `apply_entry` handles `StagePart` and
             // `PublishParts`.
             Effect::StagePart(_)

@@ -200,3 +200,11 @@ pub(super) fn memory(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i32("virtual", mebibytes(memory.virtual_size));
     b.append_bool("supported", true);
 }
+
+pub(super) fn format_version(b: &mut DocBuilder, context: &Context<'_>) {
+    b.append_i32(
+        "current",
+        context.server.groups().replicated().documents.format_version().0.into(),
+    );
+    b.append_i32("newest", quire_documents::FormatVersion::newest().0.into());
+}

@@ -1,0 +1,49 @@
+# 1 or 3. It takes effect at installation; later changes also need rs.add() or rs.remove().
+members: 3
+replicaSetName: rs0
+clusterDomain: cluster.local
+
+image:
+  repository: quired
+  tag: "" # By default, the chart's appVersion.
+  pullSecrets: []
+
+# The storage cache gets 40 % of the memory limit, and requests get 20 %. The limit must be in Mi or Gi.
+resources:
+  requests:
+    cpu: "1"
+  limits:
+    memory: 4Gi
+
+storage:
+  size: 20Gi
+  className: ""
+
+auth:
+  # A Secret with `password` (for the user root) and `key` (the content of the members' key file). By default, one is
+  # generated. Tools that only render the chart, such as Argo CD, need an existing one.
+  secretName: ""
+
+tls:
+  # A Secret with `tls-combined.pem` (certificate and private key) and `ca.crt`. Setting it makes TLS mandatory.
+  secretName: ""
+
+backup:
+  url: ""
+  keepDays: 7
+  keySecretName: "" # A Secret with `key`, to encrypt the backup.
+
+bucket:
+  url: ""
+  cacheGB: "" # By default, half of the volume.
+
+# A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally AWS_REGION and AWS_ENDPOINT_URL.
+s3SecretName: ""
+serviceAccountName: ""
+
+# Members never share a node, unless this is false. They prefer different zones.
+requireSeparateNodes: true
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+extraArgs: []
