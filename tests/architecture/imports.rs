@@ -157,7 +157,7 @@ fn crate_dependencies_follow_order() {
             let allowed_in_tests = target.layer == *layer
                 || below.contains(&&*target.layer)
                 || layer == "server" && target.layer == "tests"
- || name == "quire-engine" && matches!(&**import, "quire-bucket" | "quire-tiering");
+                || name == "quire-engine" && matches!(&**import, "quire-bucket" | "quire-tiering");
             if !(allowed || *for_tests && allowed_in_tests) {
                 forbidden.push(format!("{name} may not import {import}"));
             }

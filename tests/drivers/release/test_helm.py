@@ -60,10 +60,10 @@ def test_pods_form_a_set_and_restart_without_errors(tmp_path, certificates, monk
                 return all(http(f"{it['scheme']}://127.0.0.1:{port}{it['path']}") for it in probes for _, port in ports)
 
         eventually(are_ready, "the probes")
-        tls = {"tlsCAFile": str(certificates.authority)} if "requireTLS" in arguments else {}
+        tls = {"tls": "true", "tlsCAFile": str(certificates.authority)} if "requireTLS" in arguments else {}
         client = running.enter_context(MongoClient([it.address for it in pods], username="root", password=secret["password"], **tls))
         eventually(client.list_database_names, "the root user")
-        with strict_writers(client, 8) as wait_for_writes:
+        with strict_writers(8, pods, secret["password"], **tls) as wait_for_writes:
             for pod in reversed(pods) if len(pods) > 1 else []:
                 assert pod.stop() == 0
                 pod.start()

@@ -39,7 +39,7 @@ def test_rolling_upgrade_and_rollback(tmp_path):
     flags = [*TEST_COMMANDS, f"--backupUrl={backup}", f"--bucketUrl={tmp_path}/bucket"]
     with Cluster(tmp_path).start(3, *flags) as cluster, cluster.client() as client:
         first = format_of(client)
-        with strict_writers(client, 64) as wait_for_writes:
+        with strict_writers(64, cluster.members, ROOT["password"]) as wait_for_writes:
             for program in (NEW, OLD, NEW):
                 for member in [cluster.primary(), *cluster.secondaries()]:
                     restart(member, program)

@@ -52,7 +52,7 @@ struct State {
     members: BTreeSet<u64>,
     objects: BTreeMap<String, Bytes>,
     /// Writes that timed out, and when they take effect.
-    delayed: Vec<(Micros, requests::Write)>,
+    delayed: Vec<(Micros, requests::BucketWrite)>,
     /// The objects that a collector has decided to delete. The deletion can arrive at any time.
     condemned: BTreeSet<String>,
     /// When a holder of each node last expired while the node was not a member.

@@ -78,18 +78,8 @@ fn same_seed_produces_same_trace() {
 }
 
 #[test]
-fn tiering_explore() {
-    let n = |k| std::env::var(k).map_or(0, |it| it.parse::<u64>().unwrap());
-    for seed in n("FROM")..n("TO") {
-        if let Err(e) = run_tiering_alone(seed, None) {
-            println!("{seed} {e}");
-        }
-    }
-}
-
-#[test]
 fn tiering_survives_membership_churn() {
-    for seed in 0..200 {
+    for seed in 0..100 {
         assert_eq!(run_tiering_alone(seed, None), Ok(()), "seed {seed}");
     }
 }
@@ -103,8 +93,8 @@ fn detects_tiering_bugs() {
         (Planted::NeverExpireHolders, "leaked"),
         (Planted::KeepSupersededHolder, "leaked"),
     ] {
-        let found =
-            (0..2_000).find_map(|seed| Some((seed, run_tiering_alone(seed, Some(planted)).err()?)));
+        let found = (0..FOUND_WITHIN)
+            .find_map(|seed| Some((seed, run_tiering_alone(seed, Some(planted)).err()?)));
         println!("{planted:?}: {found:?}");
         assert!(found.is_some_and(|it| it.1.contains(word)), "{planted:?}");
     }

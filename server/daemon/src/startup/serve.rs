@@ -62,6 +62,10 @@ use std::time::{Duration, Instant, SystemTime};
 /// How long a primary waits for another member to take over during shutdown.
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a former primary keeps serving during shutdown. Drivers retry a write that a secondary
+/// rejects, but not always one whose connection or handshake fails.
+const HANDOVER_DRAIN: Duration = Duration::from_secs(1);
+
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
@@ -371,12 +375,17 @@ async fn shut_down(
     replication: Option<&Replication>,
 ) -> Result<(), FatalError> {
     if let Some(replication) = replication {
+        let replica = server.groups().replicated().replica();
+        let hands_over = replica.is_writable() && !replica.is_alone();
         // Step down while clients are still connected, so that they learn of the new primary
         // immediately.
         replication
             .set
             .step_down_for_shutdown(shutdown.grace_period().min(STEP_DOWN_TIMEOUT))
             .await;
+        if hands_over {
+            tokio::time::sleep(shutdown.grace_period().min(HANDOVER_DRAIN)).await;
+        }
     }
     let since = Instant::now();
     server.topology().shut_down(shutdown.grace_period());

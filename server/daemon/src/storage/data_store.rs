@@ -10,6 +10,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+type OpenStore = (Arc<dyn Engine>, Option<Arc<Tiering>>);
+
 const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 
 /// Returns the options of the store in `directory`, or of an empty in-memory store.
@@ -43,7 +45,7 @@ pub(crate) fn options(
 pub(crate) fn open(
     options: RocksOptions,
     settings: Option<&BucketSettings>,
-) -> io::Result<(Arc<dyn Engine>, Option<Arc<Tiering>>)> {
+) -> io::Result<OpenStore> {
     if options.memory_files.is_none() {
         quire_tiering::finish_replacement(&options.path)?;
         if let Some(tiering) = bucket::options(&options.path.with_file_name("."), settings)? {

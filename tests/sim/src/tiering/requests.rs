@@ -12,14 +12,14 @@ use std::task::Poll;
 use std::{future, io, mem, slice};
 
 /// An object's name and new content. `None` deletes the object.
-pub(super) type Write = (String, Option<Bytes>);
+pub(super) type BucketWrite = (String, Option<Bytes>);
 
 enum Request {
     /// Reads the objects whose names have this prefix.
     Read(String),
     Barrier,
     /// Must be a function's last request. It is not replayed, because `publish` mutates its holder.
-    Write(Vec<Write>),
+    BucketWrite(Vec<BucketWrite>),
 }
 
 #[derive(Default)]
@@ -62,12 +62,13 @@ impl Bucket for ReplayBucket<'_> {
     }
 
     fn put(&self, name: &str, content: Bytes) -> BucketResult<()> {
-        let _ = self.request(Request::Write(vec![(name.into(), Some(content))]));
+        let _ = self.request(Request::BucketWrite(vec![(name.into(), Some(content))]));
         Ok(())
     }
 
     fn delete(&self, names: &[String]) -> BucketResult<()> {
-        let _ = self.request(Request::Write(names.iter().map(|it| (it.clone(), None)).collect()));
+        let _ =
+            self.request(Request::BucketWrite(names.iter().map(|it| (it.clone(), None)).collect()));
         Ok(())
     }
 
@@ -113,7 +114,7 @@ impl Process {
             let (state, mut reply) = (&mut *self.state.borrow_mut(), Reply::default());
             match request {
                 None => return outcome,
-                Some(Request::Write(writes)) => {
+                Some(Request::BucketWrite(writes)) => {
                     true_members.inspect(|members| state.condemn(&writes, members));
                     return state.write(writes).and(outcome);
                 }
@@ -140,7 +141,7 @@ impl State {
     }
 
     /// Records a collector's decision. `members` is the true membership at its read barrier.
-    fn condemn(&mut self, deletions: &[Write], members: &BTreeSet<u64>) {
+    fn condemn(&mut self, deletions: &[BucketWrite], members: &BTreeSet<u64>) {
         for node in self.stores.keys().filter(|it| !members.contains(it)) {
             let prefix = format!("holders/{node:016x}");
             if deletions.iter().any(|it| it.0.starts_with(&prefix)) {
@@ -152,7 +153,7 @@ impl State {
     }
 
     /// If the request fails, each of its writes is independently applied, delayed or lost.
-    fn write(&mut self, writes: Vec<Write>) -> Option<()> {
+    fn write(&mut self, writes: Vec<BucketWrite>) -> Option<()> {
         let fails = self.random.chance(4 * self.fault_rate);
         for write in writes {
             match if fails { self.random.below(3) } else { 0 } {
