@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn encoding_matches_documented_layout() {
         let part = [&[7; SESSION_BYTES][..], &[0, 0, 1, 2]].concat();
-        let cases: [(Key<'_>, u8, &[u8]); 14] = [
+        let cases: [(Key<'_>, u8, &[u8]); 15] = [
             (Key::FormatVersion, 0, &[0x00]),
             (Key::Applied, 0, &[0x01]),
             (Key::Counters, 0, &[0x02]),

@@ -7,7 +7,6 @@
 use crate::FAMILIES;
 use quire_access::{AccessRights, RequiredPrivileges, RoleName, resolve};
 use quire_bson::{Document, doc};
-use quire_query::Vocabulary;
 use quire_request::command::{AccessRequest, Audience, Authorization, CommandProperties};
 use quire_rig::request;
 
@@ -70,9 +69,7 @@ fn suffices(role: &RoleName, command: &CommandProperties) -> bool {
     let granted = resolve(std::slice::from_ref(role), &mut |_| Ok(None)).unwrap();
     let rights = AccessRights::of(granted.privileges);
     let request = request("db", typical_request(command.name), &[]);
-    let vocabulary = Vocabulary::default();
-    let access_request =
-        AccessRequest { request: &request, rights: &rights, user: None, vocabulary };
+    let access_request = AccessRequest { request: &request, rights: &rights, user: None };
     let mut required = RequiredPrivileges::default();
     command.authorization.add_required(&access_request, &mut required).expect(command.name);
     required.are_met_by(&rights.privileges)

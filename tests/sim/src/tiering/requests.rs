@@ -19,7 +19,7 @@ enum Request {
     Read(String),
     Barrier,
     /// Must be a function's last request. It is not replayed, because `publish` mutates its holder.
-    BucketWrite(Vec<BucketWrite>),
+    Write(Vec<BucketWrite>),
 }
 
 #[derive(Default)]
@@ -62,13 +62,12 @@ impl Bucket for ReplayBucket<'_> {
     }
 
     fn put(&self, name: &str, content: Bytes) -> BucketResult<()> {
-        let _ = self.request(Request::BucketWrite(vec![(name.into(), Some(content))]));
+        let _ = self.request(Request::Write(vec![(name.into(), Some(content))]));
         Ok(())
     }
 
     fn delete(&self, names: &[String]) -> BucketResult<()> {
-        let _ =
-            self.request(Request::BucketWrite(names.iter().map(|it| (it.clone(), None)).collect()));
+        let _ = self.request(Request::Write(names.iter().map(|it| (it.clone(), None)).collect()));
         Ok(())
     }
 
@@ -114,7 +113,7 @@ impl Process {
             let (state, mut reply) = (&mut *self.state.borrow_mut(), Reply::default());
             match request {
                 None => return outcome,
-                Some(Request::BucketWrite(writes)) => {
+                Some(Request::Write(writes)) => {
                     true_members.inspect(|members| state.condemn(&writes, members));
                     return state.write(writes).and(outcome);
                 }
