@@ -72,7 +72,7 @@ release: clean-checkout prepare-packages build docs ## Build a complete release 
 	$(ALSO_FOR:%=deploy/cross % &&) deploy/release "$(QUIRE_CACHE)/docs" "$(QUIRE_CACHE)/releases" $(BINARIES)
 
 clean-checkout:
-	@[ -z "$$(git status --porcelain)" ] || { echo "A release needs a checkout without uncommitted changes." >&2; exit 1; }
+	@[ -z "$(QUIRE_BIN)$$(git status --porcelain)" ] || { echo "A release needs a checkout without uncommitted changes, and no QUIRE_BIN." >&2; exit 1; }
 
 image: ## Build the Docker image `quire` from source, in a container
 	DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag quire \

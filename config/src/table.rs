@@ -357,7 +357,7 @@ pub const SETTINGS: &[Setting] = &[
         .default("false"),
     Setting::new("storage.upgrade", Bool, "Upgrade the data files.")
         .flags(&[constant_flag("upgrade", "true")])
-        .ignored("data files need no separate upgrade"),
+        .ignored("use the command quireFinalizeUpgrade"),
     tuning(
         "storage.wiredTiger.engineConfig.journalCompressor",
         Choice(&["none", "snappy", "zlib", "zstd"]),

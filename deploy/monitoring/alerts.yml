@@ -73,6 +73,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that writes are not backed up."
           runbook_url: "{{ $externalLabels.quire_docs }}/operations/backup.html#verify-and-monitor-the-backup"
+      - alert: QuireBackupGap
+        expr: delta(quire_backup_gaps[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of {{ $labels.job }} has a new period that cannot be restored."
+          runbook_url: "{{ $externalLabels.quire_docs }}/operations/backup.html#the-destination-is-unreachable-or-full"
       - alert: QuireBackupDamaged
         expr: quire_backup_damaged_objects > 0 or quire_backup_verification_failed == 1
         for: 1m

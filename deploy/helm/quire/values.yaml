@@ -1,10 +1,10 @@
-# 1 or 3. It takes effect at installation; later changes also need rs.add() or rs.remove().
+# 1 or 3. It takes effect at installation; later, run rs.add() after scaling up, or rs.remove() before scaling down.
 members: 3
 replicaSetName: rs0
 clusterDomain: cluster.local
 
 image:
-  repository: quired
+  repository: quired # No image is published; push your own.
   tag: "" # By default, the chart's appVersion.
   pullSecrets: []
 

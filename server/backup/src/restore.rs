@@ -3,7 +3,7 @@
 use crate::manifest::{BaseBackup, LogSegment, Manifest, StoredChunk, Timeline};
 use crate::parallel::for_each_ordered;
 use crate::{BackupError, BackupResult, Repository, RestorePoint, RestoreTarget};
-use quire_documents::{BaseChunk, Documents, FORMAT_VERSION};
+use quire_documents::{BaseChunk, Documents, FORMAT_VERSION, FormatVersion};
 use quire_log::{Entry, LogIndex, StateMachine, decode_entries};
 
 /// Limits the memory for decoded entries.
@@ -94,7 +94,7 @@ impl<'a> RestorePlan<'a> {
     }
 
     pub(crate) fn chunks(&self) -> BackupResult<Vec<StoredChunk>> {
-        if self.base.data_format != FORMAT_VERSION {
+        if !(FORMAT_VERSION..=FormatVersion::newest().0.into()).contains(&self.base.data_format) {
             return Err(BackupError::UnsupportedFormat("data", self.base.data_format));
         }
         self.repository.read_list(&self.base.object)

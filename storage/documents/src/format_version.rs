@@ -41,9 +41,14 @@ impl FormatVersion {
             .filter(|it| it.to_byte() == byte && *it >= FormatVersion::FIRST)
     }
 
+    pub(crate) fn of_entry(entry: &Entry) -> Option<FormatVersion> {
+        FormatVersion::from_byte(
+            *entry.payload.first().filter(|_| entry.kind == EntryKind::Effects)?,
+        )
+    }
+
     /// Returns the version of an entry that only a newer release can apply.
     pub fn of_newer_entry(entry: &Entry) -> Option<FormatVersion> {
-        let byte = entry.payload.first().filter(|_| entry.kind == EntryKind::Effects)?;
-        FormatVersion::from_byte(*byte).filter(|it| *it > FormatVersion::newest())
+        FormatVersion::of_entry(entry).filter(|it| *it > FormatVersion::newest())
     }
 }

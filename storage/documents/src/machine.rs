@@ -469,7 +469,7 @@ impl Documents {
             is_isolated = content.changes_snapshots();
             step.set_isolated(is_isolated);
             after.advance_to(entry, mode);
-            if let Some(raised) = content.raised_format().filter(|it| *it > after.format) {
+            if let Some(raised) = FormatVersion::of_entry(entry).filter(|it| *it > after.format) {
                 after.format = raised;
                 step.set_format(raised);
             }

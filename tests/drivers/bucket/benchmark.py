@@ -18,9 +18,11 @@ COUNT = int(GB * 2**30 / PAYLOAD) // 10_000 * 10_000
 MEMORY = ("--wiredTigerCacheSizeGB", "0.25", "--oplogSize", "500")
 
 
-def load(items, ids: range) -> None:
+def load(s3, items, ids: range) -> None:
     for first in ids[::1000]:
         items.insert_many({"_id": n, "payload": os.urandom(PAYLOAD)} for n in range(first, first + 1000))
+        if first % 250_000 == 0:
+            s3.reclaim_space()
 
 
 def latencies(operation) -> list[float]:
@@ -52,21 +54,25 @@ def add_reader(cluster: Cluster, flags: list[str]) -> None:
     new.kill()
 
 
-def test_benchmark(url, tmp_path):
-    flags = [*MEMORY, "--bucketUrl", url, "--bucketCacheGB", str(GB / 10)]
+def test_benchmark(s3, url, tmp_path):
+    flags = [*MEMORY, "--bucketUrl", url, "--bucketCacheGB", str(GB / 10), "--bucketGraceSeconds", "30"]
     with Cluster(tmp_path).start(1, *flags) as tiered, Cluster(tmp_path).start(1, *MEMORY) as local:
         server, client = tiered.primary(), tiered.client()
         items, baseline = client.shop.items, local.client().shop.items
-        load(baseline, range(COUNT // 10))
+        load(s3, baseline, range(COUNT // 10))
         for ids in (range(COUNT // 10), range(COUNT // 10, COUNT)):
-            load(items, ids)
-            print(f"\nOn disk after loading: {disk_bytes(server) >> 20} MiB")
+            before = cpu_seconds(server)
+            load(s3, items, ids)
+            print(f"\nOn disk after loading: {disk_bytes(server) >> 20} MiB; {(cpu_seconds(server) - before) / len(ids) * 1e6:.0f} µs of CPU per document")
             settle(client)
             time.sleep(2)
             print(f"On disk after the uploads: {disk_bytes(server) >> 20} MiB; {status(client)}")
             add_reader(tiered, flags)
+        before, misses = cpu_seconds(server), status(client)["misses"]
         cold = latencies(lambda: list(items.find({"_id": {"$in": random.sample(range(COUNT), 100)}})))
         print(f"$in of 100 cold ids: {statistics.median(cold):.0f} ms")
+        misses = status(client)["misses"] - misses
+        print(f"{misses / len(cold) / 100:.2f} downloads per id, {(cpu_seconds(server) - before) / misses * 1e6:.0f} µs of CPU each")
         list(items.find({"_id": {"$lt": HOT}}))
         readers = multiprocessing.Process(target=read_cold, args=(server.address, tiered.login))
         readers.start()

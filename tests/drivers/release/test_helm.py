@@ -9,7 +9,7 @@ from contextlib import ExitStack, suppress
 
 import pytest
 import yaml
-from cluster import eventually
+from cluster import Cluster, eventually
 from programs import REPOSITORY, Programs, conda, http
 from pymongo import MongoClient
 from quired import Quired
@@ -98,3 +98,15 @@ def test_api_server_accepts_install_and_upgrade(tmp_path, certificates, monkeypa
         helm("uninstall", "shop", *cluster)
         assert api("/shop/secrets/shop-auth")["data"] == generated
         assert not re.search("PodSecurity|unknown field", capfd.readouterr().err)
+
+
+def test_restarted_member_is_not_ready_without_a_primary(tmp_path):
+    with Programs() as programs, Cluster(tmp_path).start(2) as cluster:
+        cluster.admin("fsync")
+        port, member = programs.reserve_port(), cluster.members[0]
+        for it in cluster.members:
+            it.kill()
+        member.start(f"--httpPort={port}")
+        eventually(lambda: cluster.hello(member)["secondary"], "the state SECONDARY")
+        with pytest.raises(OSError, match="503"):
+            http(f"http://127.0.0.1:{port}/readyz")

@@ -9,7 +9,7 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
-from cluster import ROOT, Cluster, eventually
+from cluster import ROOT, SYSTEM, Cluster, eventually
 from pymongo.errors import OperationFailure
 from quired import Quired
 from stores import TEST_COMMANDS, assert_equal_states
@@ -70,6 +70,13 @@ def test_old_release_acknowledges_nothing_after_finalising(tmp_path):
         server = cluster.primary()
         restart(server, NEW)
         eventually(lambda: finalise(client), "finalising")
+        arbiter = cluster.server()
+        restart(arbiter, NEW)
+        client.admin.command("setDefaultRWConcern", defaultWriteConcern={"w": 1})
+        cluster.reconfigure(lambda members: [*members, {"_id": 2, "host": arbiter.address, "arbiterOnly": True}])
+        with arbiter.client(directConnection=True, **SYSTEM) as direct:
+            eventually(lambda: format_of(direct) == format_of(client), "the arbiter's format version")
+        eventually(lambda: cluster.reconfigure(lambda members: members[:1]) or True, "the arbiter's removal")
         old = cluster.server()
         cluster.reconfigure(lambda members: [*members, {"_id": 1, "host": old.address}])
         assert old.wait(120) == NEED_DOWNGRADE

@@ -10,7 +10,7 @@ spec:
   replicas: {{ .Values.members }}
   # The replica set is initiated only when all members run. Updates still restart one at a time.
   podManagementPolicy: Parallel
-  # Lets a restarted member catch up, and clients find it, before the next one stops.
+  # Lets clients find a restarted member before the next one stops.
   minReadySeconds: 15
   selector:
     matchLabels: {{ include "quire.labels" . }}

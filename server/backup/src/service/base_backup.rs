@@ -6,7 +6,7 @@ use crate::parallel::for_each_ordered;
 use crate::repository::{BASES, CHUNKS, to_json};
 use crate::{BackupError, BackupResult, RestorePoint};
 use parking_lot::Mutex;
-use quire_documents::{BaseChunk, FORMAT_VERSION};
+use quire_documents::BaseChunk;
 use ring::digest::{SHA256, digest};
 use std::collections::BTreeMap;
 
@@ -40,6 +40,8 @@ impl BackupService {
         uploaded: &mut ChunkNames,
     ) -> BackupResult<RestorePoint> {
         let (token, previous) = (manifest.writer.token, self.reusable_chunks(manifest)?);
+        // Read first: if an upgrade is finalised in between, loading the chunks detects that.
+        let data_format = self.source.documents.format_version().0.into();
         let mut export = self.source.documents.export_base(self.options.chunk_bytes)?;
         let position = ArchivedPosition::new(export.applied, self.now());
         let uploaded = Mutex::new(uploaded);
@@ -73,7 +75,7 @@ impl BackupService {
         let state_hash = export.view.interruptible_state_hash(|_| keep_merging())?;
         drop(export);
         let object = self.upload(token, BASES, &to_json(&chunks)?)?;
-        let base = BaseBackup { object, position, state_hash, data_format: FORMAT_VERSION, bytes };
+        let base = BaseBackup { object, position, state_hash, data_format, bytes };
         let mut archiver = self.archiver.lock();
         self.append(self.repository.manifest()?, None, &mut archiver)?;
         self.commit(token, |manifest| add_base(manifest, &base))?;

@@ -13,12 +13,12 @@ use crate::monitoring::console::ConsoleAccess;
 use crate::monitoring::oplog_window::OplogWindow;
 use crate::process::shutdown::Shutdown;
 use quire_context::Server;
-use quire_replset::MemberState;
+use quire_replset::{MemberState, ReplicaSet};
 use quire_request::tls::TlsStatus;
 use quire_security::access::authorize_http_request;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use text::MetricsPage;
 
@@ -27,6 +27,8 @@ pub(crate) struct Metrics {
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) logging: Arc<Logging>,
     pub(crate) console: Option<Arc<ConsoleAccess>>,
+    /// Stays set, so that elections do not affect readiness.
+    pub(crate) has_caught_up: AtomicBool,
 }
 
 impl AdminSource for Metrics {
@@ -36,7 +38,15 @@ impl AdminSource for Metrics {
         }
         let Some(set) = self.server.replica_set() else { return Ok(()) };
         match set.local_status().state {
-            MemberState::Primary | MemberState::Secondary => Ok(()),
+            MemberState::Secondary
+                if !self.has_caught_up.load(Ordering::Relaxed) && !self.follows_primary(set) =>
+            {
+                Err("the member has not yet caught up with a primary".to_owned())
+            }
+            MemberState::Primary | MemberState::Secondary => {
+                self.has_caught_up.store(true, Ordering::Relaxed);
+                Ok(())
+            }
             other => Err(format!("member state is {}, not PRIMARY or SECONDARY", other.name())),
         }
     }
@@ -94,6 +104,20 @@ fn read(counter: &AtomicU64) -> u64 {
 }
 
 impl Metrics {
+    /// A rolling restart may continue only when this member can acknowledge writes. This compares the
+    /// log, because a delayed member applies it later.
+    fn follows_primary(&self, set: &ReplicaSet) -> bool {
+        const LAG_SECONDS_MAX: u32 = 5;
+        let replica = self.server.groups().replicated().replica();
+        let last = replica.log().last_index().0;
+        let logged =
+            replica.log().read(last..=last, 1).ok().and_then(|it| Some(it.first()?.timestamp));
+        let own = logged.into_iter().fold(replica.applied().timestamp, Ord::max).seconds();
+        let primary = set.stats().members.into_iter().find(|it| it.state == MemberState::Primary);
+        replica.view().leader.is_some()
+            && primary.is_some_and(|it| it.op_time.ts.time.saturating_sub(own) <= LAG_SECONDS_MAX)
+    }
+
     /// Returns the oplog window, or `None` on a standalone.
     fn oplog_window(&self) -> Option<OplogWindow> {
         self.server.replica_set()?;

@@ -654,6 +654,7 @@ fn serve_admin(
         shutdown: shutdown.clone(),
         logging: logging.clone(),
         console,
+        has_caught_up: false.into(),
     };
     let shutdown = shutdown.clone();
     tokio::spawn(admin.serve(Arc::new(metrics), async move { shutdown.started().await }));

@@ -154,7 +154,7 @@ impl<'a> Step<'a> {
             Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
-            // The caller stores the version, because it must never decrease.
+            // The caller stores the version, because an arbiter must do so too.
             Effect::RaiseFormat(_) => Ok(()),
             // These effects write nothing here. `apply_entry` handles `StagePart` and
             // `PublishParts`.
