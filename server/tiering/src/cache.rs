@@ -157,14 +157,14 @@ impl TableCache {
         let mut excess =
             size(&uploaded).saturating_sub(capacity - size(&pending).min(capacity / 2));
         let mut hand = self.hand.lock();
-        // Two rotations evict all data blocks, and two more the rest.
-        for step in 0..4 * uploaded.len() {
+        // Three rotations evict all data blocks, and three more the rest.
+        for step in 0..6 * uploaded.len() {
             if excess == 0 {
                 break;
             }
             self.has_remote_data.store(true, SeqCst);
             *hand = (*hand + 1) % uploaded.len();
-            excess = excess.saturating_sub(uploaded[*hand].sweep(step >= 2 * uploaded.len())?);
+            excess = excess.saturating_sub(uploaded[*hand].sweep(step >= 3 * uploaded.len())?);
         }
         Ok(())
     }

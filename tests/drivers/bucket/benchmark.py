@@ -1,4 +1,7 @@
-"""`make bench WORKLOAD=bucket`: QUIRE_GB of tables (default 10) with a tenth of that as cache, on S3 with 20 ms of latency."""
+"""`make bench WORKLOAD=bucket`: QUIRE_GB of tables (default 10) with a tenth of that as cache, on S3 with 20 ms of latency.
+
+The S3 server needs about three times that much disk space.
+"""
 
 import multiprocessing
 import os
@@ -18,11 +21,9 @@ COUNT = int(GB * 2**30 / PAYLOAD) // 10_000 * 10_000
 MEMORY = ("--wiredTigerCacheSizeGB", "0.25", "--oplogSize", "500")
 
 
-def load(s3, items, ids: range) -> None:
+def load(items, ids: range) -> None:
     for first in ids[::1000]:
         items.insert_many({"_id": n, "payload": os.urandom(PAYLOAD)} for n in range(first, first + 1000))
-        if first % 250_000 == 0:
-            s3.reclaim_space()
 
 
 def latencies(operation) -> list[float]:
@@ -54,15 +55,15 @@ def add_reader(cluster: Cluster, flags: list[str]) -> None:
     new.kill()
 
 
-def test_benchmark(s3, url, tmp_path):
-    flags = [*MEMORY, "--bucketUrl", url, "--bucketCacheGB", str(GB / 10), "--bucketGraceSeconds", "30"]
+def test_benchmark(url, tmp_path):
+    flags = [*MEMORY, "--bucketUrl", url, "--bucketCacheGB", str(GB / 10)]
     with Cluster(tmp_path).start(1, *flags) as tiered, Cluster(tmp_path).start(1, *MEMORY) as local:
         server, client = tiered.primary(), tiered.client()
         items, baseline = client.shop.items, local.client().shop.items
-        load(s3, baseline, range(COUNT // 10))
+        load(baseline, range(COUNT // 10))
         for ids in (range(COUNT // 10), range(COUNT // 10, COUNT)):
             before = cpu_seconds(server)
-            load(s3, items, ids)
+            load(items, ids)
             print(f"\nOn disk after loading: {disk_bytes(server) >> 20} MiB; {(cpu_seconds(server) - before) / len(ids) * 1e6:.0f} µs of CPU per document")
             settle(client)
             time.sleep(2)

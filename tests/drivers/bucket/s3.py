@@ -18,9 +18,10 @@ from programs import Programs, conda, http
 from waiting import until
 
 HERE = Path(__file__).parent
+# The threshold disables vacuuming, which can hang for minutes.
 FLAGS = """-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.config=s3.json -s3.port.iceberg=0
     -master.telemetry=false -master.peers=none -volume.max=1000 -volume.minFreeSpace=0 -master.volumeSizeLimitMB=200
-    -filer.localSocket=filer.sock -s3.localSocket=s3.sock""".split()
+    -master.garbageThreshold=2 -filer.localSocket=filer.sock -s3.localSocket=s3.sock""".split()
 
 
 class S3Server(Programs):
@@ -46,19 +47,13 @@ class S3Server(Programs):
             return bool(self.request("PUT", "s3://quire/created", b"yes"))
         return False
 
-    def _http(self, service: str, path: str, method: str = "GET", content: bytes | None = None) -> bytes:
-        headers = {"Accept": "application/json", "Content-Type": "application/octet-stream"}
-        return http(f"http://127.0.0.1:{self.ports[service]}/{path}", content, method, **headers)
-
     def request(self, method: str, url: str, content: bytes | None = None) -> bytes:
         """Accesses an object directly, without the proxy."""
-        return self._http("filer.port", f"buckets/{url.removeprefix('s3://')}", method, content)
+        headers = {"Accept": "application/json", "Content-Type": "application/octet-stream"}
+        return http(url.replace("s3://", f"http://127.0.0.1:{self.ports['filer.port']}/buckets/"), content, method, **headers)
 
     def list(self, url: str) -> list[str]:
         return [Path(it["FullPath"]).name for it in json.loads(self.request("GET", f"{url}/?limit=1000000"))["Entries"] or []]
-
-    def reclaim_space(self) -> None:
-        self._http("master.port", "vol/vacuum?garbageThreshold=0.5")
 
     def new_url(self) -> str:
         return f"s3://quire/{uuid.uuid4()}"

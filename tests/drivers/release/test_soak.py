@@ -95,8 +95,6 @@ def run_under_faults(cluster, s3):
                     eventually(lambda: it.result() if it.done() else steps[name] > before[name], f"{name} after a {fault}")
                 samples.append(usage(cluster.members[0]))
                 print(len(samples), fault, samples[-1], steps, flush=True)
-                if len(samples) % 20 == 0:
-                    s3.reclaim_space()
         finally:
             stopped.set()
     assert not any(it.result() for it in clients.values())

@@ -17,11 +17,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering::SeqCst};
 
-// The states of a chunk. The last two are those of the CLOCK replacement policy.
+// The states of a chunk. Each pass of the CLOCK hand lowers the last three by one, so a chunk that was
+// read again outlasts those that were only downloaded.
 const ABSENT: u8 = 0;
 const UNVERIFIED: u8 = 1;
 const IDLE: u8 = 2;
-const REFERENCED: u8 = 3;
+const DOWNLOADED: u8 = 3;
+const REFERENCED: u8 = 4;
 
 const READAHEAD_CHUNKS_MAX: usize = 64;
 
@@ -172,9 +174,10 @@ impl CachedTable {
         let Some(object) = guard.filter(|_| chunks.clone().any(|it| self.state(it) < IDLE)) else {
             if uses_cache {
                 self.objects.hits.fetch_add(1, SeqCst);
-                self.chunks[chunks]
-                    .iter()
-                    .for_each(|it| _ = it.compare_exchange(IDLE, REFERENCED, SeqCst, SeqCst));
+                self.chunks[chunks].iter().for_each(|it| {
+                    _ = it
+                        .fetch_update(SeqCst, SeqCst, |state| (state >= IDLE).then_some(REFERENCED))
+                });
             }
             return file.read_exact_at(buffer, offset as u64);
         };
@@ -208,13 +211,15 @@ impl CachedTable {
     fn with_readahead(&self, chunks: Range<usize>) -> Range<usize> {
         let (before, after) = ((0..chunks.start).rev(), chunks.end..self.tail.load(SeqCst));
         let run = |side: &mut dyn Iterator<Item = usize>, state| {
-            side.take(READAHEAD_CHUNKS_MAX).take_while(|it| self.state(*it) == state).count()
+            side.take(READAHEAD_CHUNKS_MAX)
+                .take_while(|it| self.state(*it).min(DOWNLOADED) == state)
+                .count()
         };
         let window = |run: usize| 2 * run.saturating_sub(1);
         let forward =
-            window(run(&mut before.clone(), REFERENCED)).min(run(&mut after.clone(), ABSENT));
+            window(run(&mut before.clone(), DOWNLOADED)).min(run(&mut after.clone(), ABSENT));
         let backward =
-            window(run(&mut after.clone(), REFERENCED)).min(run(&mut before.clone(), ABSENT));
+            window(run(&mut after.clone(), DOWNLOADED)).min(run(&mut before.clone(), ABSENT));
         let part_start = chunks.start / PART_CHUNKS * PART_CHUNKS;
         (chunks.start - backward).max(part_start)
             ..(chunks.end + forward).min(part_start + PART_CHUNKS)
@@ -230,7 +235,7 @@ impl CachedTable {
                 &chunk_checksum(self.bytes, chunk, data),
                 (chunk * size_of::<u32>()) as u64,
             )?;
-            self.set(chunk, REFERENCED);
+            self.set(chunk, DOWNLOADED);
         }
         Ok(())
     }
@@ -261,7 +266,7 @@ impl CachedTable {
         for chunk in 0..if includes_tail { self.chunks.len() } else { self.tail.load(SeqCst) } {
             match self.state(chunk) {
                 ABSENT => {}
-                REFERENCED => self.set(chunk, IDLE),
+                state @ DOWNLOADED.. => self.set(chunk, state - 1),
                 _ => {
                     self.set(chunk, ABSENT);
                     evicted.push(chunk);
