@@ -28,7 +28,9 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
 # The suites of tests/drivers/run in the merge gate.
 SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
-	anywhere harnesses projects readme search bucket security scaling recovery migration release differential
+	anywhere harnesses projects readme security recovery differential scaling
+# These mostly wait for timeouts and other servers, so they run beside the others.
+CONCURRENT_SUITES := bucket migration release search
 # An optional directory of recorded MongoDB replies; see tests/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)
 LONG_SECONDS ?= 600
@@ -103,7 +105,9 @@ test-rust: rocksdb ## Run only the Rust tests
 	cargo test --locked --workspace --no-fail-fast
 
 test-drivers: prepare-test build
-	@$(ALL_OF) $(SUITES:%=suite-%) test-secured-node test-answers
+	@trap 'kill 0' INT; $(ALL_OF) $(CONCURRENT_SUITES:%=suite-%) >"$(QUIRE_CACHE)/concurrent-suites.log" 2>&1 & \
+	$(ALL_OF) $(SUITES:%=suite-%) test-secured-node test-answers; status=$$?; \
+	wait $$! || status=$$?; cat "$(QUIRE_CACHE)/concurrent-suites.log"; exit $$status
 
 suite-%: ## Run one suite of tests/drivers/run against the last release build, e.g. suite-python
 	tests/drivers/run $*

@@ -160,7 +160,6 @@ fn lists(rig: &Rig) -> Vec<(&'static str, Names)> {
         ("Expressions", that_are(Support::Now, &expressions, expression_stage)),
         ("`$group` accumulators", that_are(Support::Now, &accumulators, accumulator_stage)),
         ("`$setWindowFields` functions", pipeline::window_function_names().collect()),
-        ("Stages added after 8.0", that_are(Support::Later, &stages, stage)),
         ("Expressions added after 8.0", that_are(Support::Later, &expressions, expression_stage)),
         (
             "Accumulators added after 8.0",
@@ -184,11 +183,8 @@ enum Support {
 fn probe_support(rig: &Rig, stage: Document) -> Support {
     const UNRECOGNISED: [&str; 3] =
         ["Unrecognized pipeline stage name", "Unrecognized expression", "unknown group operator"];
-    const UNSUPPORTED: [&str; 3] = [
-        "is not supported by this server yet",
-        "require a search service",
-        "can only be run on a router",
-    ];
+    const UNSUPPORTED: [&str; 2] =
+        ["is not supported by this server yet", "can only be run on a router"];
     let reply = rig.run("db", doc! {"aggregate": "c", "pipeline": [stage], "cursor": {}});
     let message = reply.get_str("errmsg").unwrap_or_default();
     let says = |all: &[&str]| all.iter().any(|words| message.contains(words));
