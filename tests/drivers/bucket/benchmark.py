@@ -38,6 +38,13 @@ def cpu_seconds(server) -> float:
     return sum(map(int, Path(f"/proc/{server.pid}/stat").read_text().split()[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
+def wait_for_compactions(server) -> None:
+    before = -1
+    while (now := cpu_seconds(server)) > before + 0.1:
+        before = now
+        time.sleep(3)
+
+
 def read_cold(address: str, login: dict) -> None:
     items = MongoClient(address, directConnection=True, **login).shop.items
     with ThreadPoolExecutor(64) as pool:
@@ -66,7 +73,7 @@ def test_benchmark(url, tmp_path):
             load(items, ids)
             print(f"\nOn disk after loading: {disk_bytes(server) >> 20} MiB; {(cpu_seconds(server) - before) / len(ids) * 1e6:.0f} µs of CPU per document")
             settle(client)
-            time.sleep(2)
+            wait_for_compactions(server)
             print(f"On disk after the uploads: {disk_bytes(server) >> 20} MiB; {status(client)}")
             add_reader(tiered, flags)
         before, misses = cpu_seconds(server), status(client)["misses"]

@@ -45,7 +45,8 @@ def test_rolling_upgrade_and_rollback(tmp_path):
                     restart(member, program)
                     cluster.wait_until_healthy()
                     wait_for_writes()
-                    if cluster.primary().program == NEW and any(it.program == OLD for it in cluster.members):
+                    # Directly after a rollback, the primary may not yet have heard the member's version.
+                    if cluster.primary().program == program == NEW and any(it.program == OLD for it in cluster.members):
                         with pytest.raises(OperationFailure, match="upgrade or remove"):
                             finalise(client)
             eventually(lambda: client.admin.command("quireBackup"), "a base backup")
@@ -60,7 +61,7 @@ def test_rolling_upgrade_and_rollback(tmp_path):
         def restore(program, name, *options):
             return subprocess.run([program, "restore", backup, "--dbpath", tmp_path / name, *options], capture_output=True, text=True)
 
-        assert "format version" in restore(OLD, "a").stderr
+        assert f"data format {first + 1}" in restore(OLD, "a").stderr
         restore(OLD, "b", "--to", f"Timestamp({before.time}, {before.inc})").check_returncode()
         restore(NEW, "c").check_returncode()
 
