@@ -1,5 +1,5 @@
 apiVersion: v2
 name: quire
 description: A replicated document database that is compatible with MongoDB 8.0
-version: 1.0.0
-appVersion: 1.0.0
+version: 1.0.0-rc.1
+appVersion: 1.0.0-rc.1

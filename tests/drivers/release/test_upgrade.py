@@ -129,7 +129,7 @@ def create_fixture(archive):
 
 
 @pytest.mark.parametrize("program", [OLD, NEW], ids=["this", "next"])
-@pytest.mark.parametrize("release", ["1.0"])
+@pytest.mark.parametrize("release", ["1.0.0-rc.1"])
 def test_data_directory_of_a_release(tmp_path, release, program):
     archive = FIXTURES / f"data-{release}.tar.xz"
     if os.environ.get("QUIRE_UPDATE") and not archive.exists():
