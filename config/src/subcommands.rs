@@ -32,7 +32,7 @@ pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
             ("dbpath", "PATH", "Data directory to restore into."),
             ("to", "TIME", "RFC 3339 time or cluster time to restore to. [default: the latest]"),
             KEY_FILE,
-            ("bucketUrl", "URL", "Empty bucket prefix for the restored table files."),
+            ("bucketUrl", "URL", "Preview: empty bucket prefix for the restored table files."),
             ("stateHash", "", "Print a hash of the restored data."),
         ],
         example: "s3://bucket/prefix --dbpath restored --to 2026-12-24T18:29:00Z",
@@ -88,7 +88,7 @@ pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
         summary: "Block writes in MongoDB and accept them in Quire.",
         flags: &[
             TO,
-            ("back", "", "Return from Quire to MongoDB."),
+            ("back", "", "Preview: return from Quire to MongoDB."),
             ("lock", "", "Also take MongoDB's fsync lock, which no user can bypass."),
             ("force", "", "Ignore connected users who can bypass the write block."),
             ("noWayBack", "", "Do not keep MongoDB up to date afterwards."),

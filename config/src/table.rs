@@ -474,7 +474,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "storage.bucket.url",
         Text,
-        "Keep table files in this directory or in s3://bucket/prefix, and cache them on disk.",
+        "Preview: keep table files in this directory or in s3://bucket/prefix, cached on disk.",
     )
     .flags(&[takes("bucketUrl")]),
     Setting::new(

@@ -32,7 +32,7 @@ const fn command(
 pub const COMMANDS: &[&Command] = &[
     &command(
         "createSearchIndexes",
-        "Creates search indexes",
+        "Creates search indexes (preview)",
         &[CreateSearchIndexes],
         Handler::Async(|context| Box::pin(create(context))),
     ),
