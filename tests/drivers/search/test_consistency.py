@@ -30,7 +30,8 @@ INDEXES = [
 
 
 def content(rng: random.Random) -> dict:
-    return {"t": f"{rng.choice(WORDS)} {rng.randbytes(20).hex()}", "v": [rng.random() for _ in range(DIMENSIONS)]}
+    unindexed = {"notes": WORDS[0], "image": [0.5] * DIMENSIONS}
+    return unindexed | {"t": f"{rng.choice(WORDS)} {rng.randbytes(20).hex()}", "v": [rng.random() for _ in range(DIMENSIONS)]}
 
 
 def populate(collection: Collection, count: int = 200) -> Collection:

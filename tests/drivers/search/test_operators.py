@@ -39,8 +39,12 @@ def regex(query):
     return op("regex", "t", query=query, allowAnalyzedField=True)
 
 
+# Fields that no query names. They precede the queried fields and have the same types, so reading a wrong field changes a result.
+UNRELATED = {"notes": "Dark secret", "image": [9] * 8, "home": square(0, 1), "parts": [{"x": 9, "v": [9] * 8}]}
+
+
 def indexed(db, documents, definition, kind="search"):
-    db.c.insert_many(documents)
+    db.c.insert_many(UNRELATED | document for document in documents)
     db.command("createSearchIndexes", "c", indexes=[{"type": kind, "definition": definition}])
     deadline = time.monotonic() + 30
     while next(db.c.list_search_indexes())["status"] != "READY":
@@ -206,6 +210,14 @@ def test_facets(shop):
 def test_highlight_returns_the_sentence(shop):
     [passage] = search(shop, {**text("dark"), "highlight": {"path": "t"}}, "searchHighlights")[3]
     assert [tuple(it.values()) for it in passage["texts"]] == [("Dark", "hit"), (" coffee", "text")]
+
+
+def test_highlight_omits_unmapped_fields(db):
+    documents = [{"_id": 1, "email": "red@example.com", "title": "red shoe", "memo": ["red flag"], "title_draft": "red boot"}]
+    collection = indexed(db, documents, {"mappings": {"fields": {"title": {"type": "string"}}}})
+
+    [passage] = search(collection, {**text("red secret", "title"), "highlight": {"path": "title"}}, "searchHighlights")[1]
+    assert "".join(part["value"] for part in passage["texts"]) == "red shoe"
 
 
 def test_stored_source_and_scope(shop):

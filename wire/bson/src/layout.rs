@@ -28,7 +28,7 @@ pub(crate) fn is_framed(bytes: &[u8]) -> bool {
 /// Returns the first eight bytes of a key as a zero-padded `u64`. One integer comparison then
 /// distinguishes most keys of a document.
 #[inline]
-pub fn key_word(key: &[u8]) -> u64 {
+pub(crate) fn key_word(key: &[u8]) -> u64 {
     match key.first_chunk::<8>() {
         Some(first) => u64::from_le_bytes(*first),
         None => key.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),

@@ -3,7 +3,8 @@
 //! A [`RawDoc`] wraps bytes that [`crate::validate`] accepted or that this process wrote. On other
 //! input, iteration stops at the first malformed element instead of panicking.
 
-use crate::layout::{i32_at, is_framed, is_whole_key, key_at, key_word, memchr_nul, value_length};
+use crate::field_name::FieldName;
+use crate::layout::{i32_at, is_framed, key_at, memchr_nul, value_length};
 use bson::oid::ObjectId;
 use bson::{Bson, Decimal128, Document};
 
@@ -46,11 +47,11 @@ impl<'a> RawDoc<'a> {
 
     /// Returns the first element named `key`.
     pub fn find(self, key: &str) -> Option<RawElement<'a>> {
-        let word = key_word(key.as_bytes());
+        let name = FieldName::new(key);
         let mut elements = self.iter();
         loop {
             let element = elements.step()?;
-            if element.key_word == word && element.has_key(key.as_bytes()) {
+            if name.matches(element) {
                 return Some(element);
             }
         }
@@ -114,16 +115,10 @@ impl<'a> RawElement<'a> {
         self.key
     }
 
-    /// Returns the key's 8-byte prefix ([`key_word`]), cached during parsing.
+    /// Returns the key's zero-padded 8-byte prefix, cached during parsing.
     #[inline]
     pub fn key_word(self) -> u64 {
         self.key_word
-    }
-
-    /// Compares keys whose first 8 bytes are already known to match.
-    #[inline]
-    pub fn has_key(self, key: &[u8]) -> bool {
-        is_whole_key(self.key_word) || self.key == key
     }
 
     #[inline]

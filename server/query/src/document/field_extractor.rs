@@ -2,7 +2,7 @@
 //! many times per document.
 
 use super::field_set::FieldSet;
-use quire_bson::{RawDoc, RawElement, key_word};
+use quire_bson::{FieldName, RawDoc, RawElement};
 use smallvec::SmallVec;
 
 /// Maximum number of fields to extract. They are searched linearly.
@@ -13,8 +13,7 @@ pub(crate) type ExtractedFields<'d> = SmallVec<[RawElement<'d>; FIELDS_MAX]>;
 
 #[derive(Debug)]
 pub(crate) struct FieldExtractor {
-    /// Each name with its [`key_word`].
-    names: Vec<(u64, Box<str>)>,
+    names: Vec<FieldName>,
     /// A Bloom filter of the names, which rejects most other fields with one comparison.
     filter: u64,
 }
@@ -26,9 +25,8 @@ impl FieldExtractor {
         if names.len() > FIELDS_MAX {
             return None;
         }
-        let names: Vec<_> =
-            names.iter().map(|name| (key_word(name.as_bytes()), name.clone())).collect();
-        let filter = names.iter().fold(0, |filter, (word, _)| filter | filter_bit(*word));
+        let names: Vec<FieldName> = names.iter().cloned().map(FieldName::new).collect();
+        let filter = names.iter().fold(0, |filter, name| filter | filter_bit(name.word()));
         Some(FieldExtractor { names, filter })
     }
 
@@ -40,10 +38,7 @@ impl FieldExtractor {
             if self.filter & filter_bit(element.key_word()) == 0 {
                 continue;
             }
-            let is_named = |(word, name): &(u64, Box<str>)| {
-                element.key_word() == *word && element.has_key(name.as_bytes())
-            };
-            if let Some(at) = self.names.iter().position(is_named)
+            if let Some(at) = self.names.iter().position(|name| name.matches(element))
                 && seen & 1 << at == 0
             {
                 seen |= 1 << at;

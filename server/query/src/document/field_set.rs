@@ -4,7 +4,7 @@
 //! may be an array or may not have been a document.
 
 use crate::document::row::PipelineRow;
-use quire_bson::{DocBuilder, RawDoc, RawElement, ScratchBuffer, key_word};
+use quire_bson::{DocBuilder, FieldName, RawDoc, RawElement, ScratchBuffer};
 use std::collections::BTreeSet;
 
 /// A set of top-level fields, given by inclusion or exclusion.
@@ -86,7 +86,7 @@ const LINEAR_MAX: usize = 64;
 #[derive(Clone)]
 pub(crate) struct FieldPicker {
     /// The field names to match. Kept sorted only if there are more than [`LINEAR_MAX`].
-    names: Box<[PickedName]>,
+    names: Box<[FieldName]>,
     excludes: bool,
     picked: ScratchBuffer,
 }
@@ -95,7 +95,7 @@ impl FieldPicker {
     pub(crate) fn new(fields: &FieldSet) -> FieldPicker {
         let (FieldSet::Of(names) | FieldSet::AllBut(names)) = fields;
         FieldPicker {
-            names: names.iter().map(|name| PickedName::new(name)).collect(),
+            names: names.iter().cloned().map(FieldName::new).collect(),
             excludes: matches!(fields, FieldSet::AllBut(_)),
             picked: ScratchBuffer::default(),
         }
@@ -119,7 +119,7 @@ impl FieldPicker {
     #[inline]
     pub(crate) fn keep(&mut self, row: PipelineRow<'_>, parts: &mut Vec<u8>) {
         match (&*self.names, row.meta.is_empty() && !self.excludes) {
-            ([only], true) => append_document_of(only.find_in(row.doc), parts),
+            ([only], true) => append_document_of(encoded_element(row.doc, only), parts),
             _ => row.with(self.pick(row.doc)).append_parts(parts),
         }
     }
@@ -138,7 +138,7 @@ fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Copies the named fields, or all other fields if `excludes` is set.
-fn append_picked(names: &mut [PickedName], excludes: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
+fn append_picked(names: &mut [FieldName], excludes: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
     if names.len() > LINEAR_MAX {
         return append_picked_of_many(names, excludes, doc, out);
     }
@@ -160,14 +160,14 @@ fn append_picked(names: &mut [PickedName], excludes: bool, doc: RawDoc<'_>, out:
 
 #[cold]
 fn append_picked_of_many(
-    names: &[PickedName],
+    names: &[FieldName],
     excludes: bool,
     doc: RawDoc<'_>,
     out: &mut DocBuilder,
 ) {
     let mut found = BTreeSet::new();
     for element in doc {
-        let at = names.binary_search_by(|known| known.name.as_bytes().cmp(element.key_bytes()));
+        let at = names.binary_search_by(|known| known.as_str().as_bytes().cmp(element.key_bytes()));
         if at.is_ok_and(|at| found.insert(at)) != excludes {
             out.append_element(element);
         }
@@ -175,39 +175,23 @@ fn append_picked_of_many(
 }
 
 /// Finds the element's name among the unmatched names, and marks it as matched.
-fn is_found(names: &mut [PickedName], left: &mut usize, element: RawElement<'_>) -> bool {
-    let found = names.iter().take(*left).position(|name| name.is_of(element));
+fn is_found(names: &mut [FieldName], left: &mut usize, element: RawElement<'_>) -> bool {
+    let found = names.iter().take(*left).position(|name| name.matches(element));
     let Some(at) = found else { return false };
     *left -= 1;
     names.swap(at, *left);
     true
 }
 
-/// A field name with its first bytes packed into a word, for fast comparison.
-#[derive(Clone)]
-struct PickedName {
-    word: u64,
-    name: Box<str>,
-}
-
-impl PickedName {
-    fn new(name: &str) -> PickedName {
-        PickedName { word: key_word(name.as_bytes()), name: name.into() }
-    }
-
-    fn is_of(&self, element: RawElement<'_>) -> bool {
-        element.key_word() == self.word && element.has_key(self.name.as_bytes())
-    }
-
-    fn find_in<'d>(&self, doc: RawDoc<'d>) -> &'d [u8] {
-        let mut elements = doc.iter();
-        loop {
-            let here = elements.clone();
-            match elements.next() {
-                Some(element) if self.is_of(element) => return here.until(&elements),
-                Some(_) => {}
-                None => return &[],
-            }
+/// Returns the first encoded element with this name, or an empty slice.
+fn encoded_element<'d>(doc: RawDoc<'d>, name: &FieldName) -> &'d [u8] {
+    let mut elements = doc.iter();
+    loop {
+        let here = elements.clone();
+        match elements.next() {
+            Some(element) if name.matches(element) => return here.until(&elements),
+            Some(_) => {}
+            None => return &[],
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use super::value::Value;
 use crate::document::row::PipelineRow;
-use quire_bson::{Bson, RawDoc, RawElement, RawValue};
+use quire_bson::{Bson, FieldName, RawDoc, RawElement, RawValue};
 use std::fmt;
 use std::sync::Arc;
 
@@ -95,11 +95,11 @@ impl<'a> Env<'a> {
         Env { extracted: Some(fields), ..self }
     }
 
-    /// Returns a field of the root document. `word` is the `key_word` of its name.
+    /// Returns a field of the root document.
     #[inline]
-    pub(super) fn field(&self, name: &str, word: u64) -> Option<RawElement<'a>> {
-        let Some(fields) = self.extracted else { return self.root.find(name) };
-        fields.iter().find(|it| it.key_word() == word && it.has_key(name.as_bytes())).copied()
+    pub(super) fn field(&self, name: &FieldName) -> Option<RawElement<'a>> {
+        let Some(fields) = self.extracted else { return self.root.find(name.as_str()) };
+        fields.iter().find(|field| name.matches(**field)).copied()
     }
 
     /// Returns the document's metadata with this `$meta` name.

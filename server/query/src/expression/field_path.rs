@@ -4,7 +4,7 @@
 //! always a field name rather than an array index, and an array along the path yields an array of
 //! its documents' values.
 
-use quire_bson::{RawElement, RawValue, key_word};
+use quire_bson::{FieldName, RawElement, RawValue};
 use quire_errors::Result;
 
 use super::Value;
@@ -17,15 +17,15 @@ use crate::document::field_path;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ExpressionPath {
     parts: Box<[Box<str>]>,
-    /// The [`key_word`] of the first component.
-    first_word: u64,
+    /// The first component, prepared for lookups in the root document.
+    first_name: FieldName,
 }
 
 impl ExpressionPath {
     pub(crate) fn parse(path: &str) -> Result<ExpressionPath> {
         let parts: Box<[Box<str>]> = field_path::components(path)?.map(Box::from).collect();
-        let first_word = parts.first().map_or(0, |first| key_word(first.as_bytes()));
-        Ok(ExpressionPath { parts, first_word })
+        let first_name = FieldName::new(parts.first().cloned().unwrap_or_default());
+        Ok(ExpressionPath { parts, first_name })
     }
 
     pub(crate) fn first(&self) -> Option<&str> {
@@ -48,7 +48,7 @@ impl ExpressionPath {
         };
         let value = match env.overlay {
             Some(beside) if **first == *beside.name => RawValue::Document(beside.document),
-            _ => env.field(first, self.first_word)?.value(),
+            _ => env.field(&self.first_name)?.value(),
         };
         Some((value, rest))
     }
@@ -73,7 +73,7 @@ impl ExpressionPath {
     pub(super) fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
         let (first, rest) = self.parts.split_first()?;
         match (env.overlay.filter(|beside| **first == *beside.name), rest) {
-            (None, []) => env.field(first, self.first_word),
+            (None, []) => env.field(&self.first_name),
             (Some(beside), [only]) => beside.document.find(only),
             _ => None,
         }

@@ -14,7 +14,7 @@ use crate::document::path::FieldPath;
 use crate::expression::Env;
 use crate::limits::interruption::checkpoint;
 use crate::limits::merge_sort::sorted;
-use quire_bson::{RawDoc, RawElement, key_word};
+use quire_bson::{FieldName, RawDoc, RawElement};
 use quire_errors::Result;
 
 #[derive(Clone, Debug)]
@@ -93,8 +93,7 @@ pub(crate) struct Conjunction {
 /// The predicates of a conjunction that share a top-level field.
 #[derive(Clone, Debug)]
 struct Group {
-    key: Box<[u8]>,
-    key_word: u64,
+    name: FieldName,
     start: usize,
     end: usize,
     /// True if a missing field satisfies every predicate in the group.
@@ -122,16 +121,15 @@ impl Conjunction {
         let mut fields = sorted(fields, |a, b| a.path.first().cmp(b.path.first()))?;
         let mut groups: Vec<Group> = Vec::new();
         for (at, field) in fields.iter().enumerate() {
-            let key = field.path.first().as_bytes();
+            let name = field.path.first();
             let missing = field.predicate.matches_missing();
-            match groups.last_mut().filter(|group| *group.key == *key) {
+            match groups.last_mut().filter(|group| group.name.as_str() == name) {
                 Some(group) => {
                     group.end = at + 1;
                     group.matches_missing &= missing;
                 }
                 None => groups.push(Group {
-                    key: key.into(),
-                    key_word: key_word(key),
+                    name: FieldName::new(Box::from(name)),
                     start: at,
                     end: at + 1,
                     matches_missing: missing,
@@ -201,9 +199,7 @@ impl Conjunction {
 
     #[inline]
     fn group_of(&self, element: RawElement<'_>) -> Option<(u32, &Group)> {
-        let word = element.key_word();
-        let is_named = |group: &Group| group.key_word == word && element.has_key(&group.key);
-        (0..).zip(&self.groups).find(|(_, group)| is_named(group))
+        (0..).zip(&self.groups).find(|(_, group)| group.name.matches(element))
     }
 
     fn group_matches(&self, group: &Group, element: RawElement<'_>) -> Result<bool> {

@@ -22,7 +22,7 @@ pub(crate) fn flatten<'a>(value: RawValue<'a>, visit: &mut dyn FnMut(RawValue<'a
 /// Visits the fields at a dotted path, in document order.
 fn visit_fields<'a>(doc: RawDoc<'a>, path: &str, visit: &mut dyn FnMut(RawValue<'a>)) {
     let (name, rest) = path.split_once('.').map_or((path, None), |it| (it.0, Some(it.1)));
-    for element in doc.iter().filter(|it| it.has_key(name.as_bytes())) {
+    for element in doc.iter().filter(|element| element.key_bytes() == name.as_bytes()) {
         match rest {
             None => visit(element.value()),
             Some(rest) => flatten(element.value(), &mut |it| {
@@ -133,4 +133,36 @@ pub(crate) fn column_name(scope: &str, path: &str, vector: &Vector) -> String {
         Vector::Bits(_) => "bits",
     };
     format!("{kind}/{}/{path}", scope.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::visit_values;
+    use quire_bson::{DocBuf, doc};
+
+    #[test]
+    fn path_selects_only_the_named_fields() {
+        let document = DocBuf::from(&doc! {
+            "": "unnamed",
+            "notes": "private",
+            "title": "shoe",
+            "titles": ["plural"],
+            "home": {"text": "street"},
+            "chunks": [{"n": "first", "text": "a"}, null, "loose", [{"text": ["b", ["c"]]}], {}],
+            "descriptions": "longer",
+            "description": "long",
+        });
+
+        for (path, expected) in [
+            ("title", vec!["shoe"]),
+            ("description", vec!["long"]),
+            ("chunks.text", vec!["a", "b", "c"]),
+            ("home.title", vec![]),
+            ("missing", vec![]),
+        ] {
+            let mut found: Vec<&str> = Vec::new();
+            visit_values(document.as_raw(), path, &mut |value| found.extend(value.as_str()));
+            assert_eq!(found, expected, "{path}");
+        }
+    }
 }

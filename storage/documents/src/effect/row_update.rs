@@ -76,14 +76,23 @@ pub fn id_document(doc: RawDoc<'_>) -> Option<DocBuf> {
 
 /// Returns whether two documents have the same `_id`, byte for byte.
 pub fn has_same_id<'d>(first: RawDoc<'d>, second: RawDoc<'d>) -> bool {
-    let id = |doc: RawDoc<'d>| doc.iter().find(|element| element.has_key(b"_id"));
-    id(first) == id(second)
+    first.find("_id") == second.find("_id")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{DiffOnlyThreshold, RowDifference};
-    use quire_bson::{DocBuf, DocBuilder, RawValue};
+    use super::{DiffOnlyThreshold, RowDifference, has_same_id};
+    use quire_bson::{DocBuf, DocBuilder, RawValue, doc};
+
+    #[test]
+    fn ids_are_compared_at_any_position() {
+        let original = DocBuf::from(&doc! {"a": 1, "_id": 1});
+        let same_id = DocBuf::from(&doc! {"b": 2, "_id": 1});
+        let other_id = DocBuf::from(&doc! {"a": 1, "_id": 2});
+
+        assert!(has_same_id(original.as_raw(), same_id.as_raw()));
+        assert!(!has_same_id(original.as_raw(), other_id.as_raw()));
+    }
 
     fn document(fields: &[(&str, i32)], items: &[&str]) -> DocBuf {
         let mut list = DocBuilder::new();
