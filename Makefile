@@ -37,6 +37,7 @@ LONG_SECONDS ?= 600
 FUZZ_SECONDS ?= 60
 SIM_SECONDS ?= 60
 CHAOS_SECONDS ?= 900
+MEMBERS ?= 3
 ROUNDS ?= 50
 KILL_ROUNDS ?= 200
 IDLE_CONNECTIONS ?= 10000
@@ -135,7 +136,7 @@ fmt: ## Format the code
 
 test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
 	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket long-release evicted-suites sim chaos fuzz \
-		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) SECURED=yes
+		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) MEMBERS=5 SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
 	tests/deploy/run
@@ -166,10 +167,10 @@ sim: rocksdb ## Simulate a replica set with fresh seeds (SIM_SECONDS=), one SEED
 		$(SIM_FROM:%=--from %) $(SIM_SEEDS:%=--count %)
 
 # Chaos and benchmark data go to the cache, because /tmp may be a tmpfs, where fsync does nothing.
-chaos: build ## Kill, pause and partition members under load (CHAOS_SECONDS=, CHAOS_SEED=, SECURED=yes, SHORT_LOG=yes)
+chaos: build ## Inject process, network and disk faults under load (MEMBERS=5, CHAOS_SECONDS=, CHAOS_SEED=, SECURED=yes, SHORT_LOG=yes)
 	$(TEST_PROGRAM) quire-chaos
 	"$(CARGO_TARGET_DIR)/debug/quire-chaos" chaos --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/chaos" \
-		--seconds $(CHAOS_SECONDS) $(CHAOS_SEED:%=--seed %) $(if $(SHORT_LOG),--short-log) $(if $(SECURED),--secured)
+		--members $(MEMBERS) --seconds $(CHAOS_SECONDS) $(CHAOS_SEED:%=--seed %) $(if $(SHORT_LOG),--short-log) $(if $(SECURED),--secured)
 
 fuzz: prepare-build ## Run each fuzz target for FUZZ_SECONDS=
 	tests/fuzz/run $(FUZZ_SECONDS)

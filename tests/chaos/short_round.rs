@@ -26,6 +26,7 @@ fn run(time: Duration, truncates_log: bool, secured: bool) {
     let chaos = Chaos {
         quired: binary(),
         directory: std::env::temp_dir(),
+        members: 3,
         time,
         seed: env_number("CHAOS_SEED", SEED),
         truncates_log,

@@ -10,8 +10,7 @@ pub(crate) enum ChaosInvocation {
     Failover(Failover),
 }
 
-pub(crate) const HELP: &str =
-    "Runs fault injection tests on a replica set of three quired processes.
+pub(crate) const HELP: &str = "Runs fault injection tests on a replica set of quired processes.
 
 Usage: quire-chaos COMMAND [OPTIONS]
 
@@ -24,6 +23,7 @@ Options:
   --directory PATH   Data directory; must not be a tmpfs [default: the temporary directory]
 
 Options for chaos:
+  --members N        Size of the replica set: 3 or 5 [default: 3]
   --seconds S        Duration of the run [default: 900]
   --seed N           Seed for the faults and the client operations [default: the current time]
   --short-log        Truncate the Raft log aggressively, and test change streams that catch up
@@ -38,6 +38,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
     let mut chaos = Chaos {
         quired: std::env::var_os("QUIRE_BIN").map(PathBuf::from).unwrap_or_default(),
         directory: std::env::temp_dir(),
+        members: 3,
         time: Duration::from_secs(900),
         seed: SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()),
         truncates_log: false,
@@ -63,6 +64,10 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         match flag.as_str() {
             "--quired" => chaos.quired = PathBuf::from(value),
             "--directory" => chaos.directory = PathBuf::from(value),
+            "--members" => {
+                let members = value.parse().ok().filter(|members| matches!(members, 3 | 5));
+                chaos.members = members.ok_or_else(invalid)?;
+            }
             "--seconds" => {
                 let seconds = value.parse().ok().filter(|seconds| (1..=86_400).contains(seconds));
                 chaos.time = Duration::from_secs(seconds.ok_or_else(invalid)?);
@@ -100,7 +105,7 @@ mod tests {
     #[test]
     fn flags_are_parsed() {
         let Ok(ChaosInvocation::Chaos(chaos)) =
-            parsed("chaos --short-log --quired q --seconds 60 --seed 7")
+            parsed("chaos --short-log --quired q --seconds 60 --seed 7 --members 5")
         else {
             panic!()
         };
@@ -108,6 +113,8 @@ mod tests {
             (chaos.time, chaos.seed, chaos.truncates_log),
             (Duration::from_secs(60), 7, true)
         );
+        assert_eq!(chaos.members, 5);
+
         let Ok(ChaosInvocation::Failover(failover)) = parsed("failover --rounds 3") else {
             panic!()
         };
@@ -116,7 +123,14 @@ mod tests {
 
     #[test]
     fn invalid_arguments_are_rejected() {
-        for line in ["", "dance", "chaos --seconds 0", "chaos --seed", "failover --rounds x"] {
+        for line in [
+            "",
+            "dance",
+            "chaos --seconds 0",
+            "chaos --seed",
+            "chaos --members 2",
+            "failover --rounds x",
+        ] {
             assert!(parsed(line).is_err(), "{line}");
         }
     }

@@ -1,4 +1,4 @@
-//! A replica set of three local processes, optionally behind proxies.
+//! A replica set of local processes, optionally behind proxies.
 //!
 //! With proxies, the configuration contains the proxy addresses, so that partitions affect the
 //! traffic between members.
@@ -13,10 +13,11 @@ use quire_tests::{TestFailure, TestResult, free_port};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+mod data_loss;
 mod disks;
 mod members;
 
-pub(crate) use crate::proxy::NODES;
+pub(crate) use data_loss::DataLoss;
 pub(crate) use disks::NodeDiskFault;
 
 pub(crate) const SET: &str = "chaos";
@@ -34,7 +35,9 @@ pub(crate) struct Cluster {
     processes: NodeProcesses,
     security: Option<ClusterSecurity>,
     /// The nodes on which the disk fail point is enabled.
-    failing_disks: [bool; NODES],
+    failing_disks: Vec<bool>,
+    /// The nodes that lost data since all members were last known to be voters.
+    victims: Vec<usize>,
     /// Whether the replica set configuration may differ from the initial one.
     is_reconfigured: bool,
 }
@@ -49,6 +52,7 @@ impl Cluster {
     pub(crate) async fn start(
         binary: &Path,
         directory: &Path,
+        size: usize,
         network: Network,
         parameters: &[&str],
         security: Option<ClusterSecurity>,
@@ -60,12 +64,12 @@ impl Cluster {
         let flags = flags.chain(backup.iter().flat_map(ClusterBackup::server_flags));
         let flags = flags.chain(security.iter().flat_map(ClusterSecurity::server_flags)).collect();
         let launch = NodeLaunch { binary: PathBuf::from(binary), flags };
-        let own_ports = free_ports();
-        let links = ProxyLinks::healthy();
+        let own_ports = free_ports(size);
+        let links = ProxyLinks::healthy(size);
         let processes = NodeProcesses::default();
         let public_ports = match network {
             Network::Direct => own_ports.clone(),
-            Network::Proxied => free_ports(),
+            Network::Proxied => free_ports(size),
         };
         if network == Network::Proxied {
             for (node, (own, public)) in own_ports.iter().zip(&public_ports).enumerate() {
@@ -86,7 +90,8 @@ impl Cluster {
             links,
             processes,
             security,
-            failing_disks: [false; NODES],
+            failing_disks: vec![false; size],
+            victims: Vec::new(),
             is_reconfigured: false,
         };
         cluster.start_all().await?;
@@ -112,13 +117,12 @@ impl Cluster {
     }
 
     pub(crate) async fn start_node(&mut self, node: usize) -> TestResult<()> {
-        self.nodes[node].start().await?;
-        self.processes.set(node, self.nodes[node].process_id());
-        Ok(())
+        // Register the process at once, so that partitions also apply to its first connections.
+        self.nodes[node].start(|process| self.processes.set(node, Some(process))).await
     }
 
     pub(crate) async fn start_all(&mut self) -> TestResult<()> {
-        for node in 0..NODES {
+        for node in 0..self.nodes.len() {
             self.start_node(node).await?;
         }
         Ok(())
@@ -129,9 +133,9 @@ impl Cluster {
         self.nodes[node].kill()
     }
 
-    pub(crate) fn wipe_disk(&mut self, node: usize) -> TestResult<()> {
-        self.processes.set(node, None);
-        self.nodes[node].wipe_disk()
+    /// Returns all nodes except `node`.
+    pub(crate) fn others(&self, node: usize) -> Vec<usize> {
+        (0..self.nodes.len()).filter(|other| *other != node).collect()
     }
 
     pub(crate) fn set_backup_reachable(&self, is_reachable: bool) -> TestResult<()> {
@@ -175,14 +179,14 @@ impl Cluster {
         newest_primary(&self.hellos().await)
     }
 
-    /// Waits until there is one primary, two secondaries, and a write is acknowledged by all three.
+    /// Waits until one member is primary, the others are secondaries, and all acknowledge a write.
     /// Returns the primary.
     pub(crate) async fn wait_until_healthy(&self) -> TestResult<usize> {
         let deadline = Instant::now() + HEALTH_TIMEOUT;
         loop {
             let hellos = self.hellos().await;
             let followers = hellos.iter().flatten().filter(|hello| hello.secondary).count();
-            let primary = newest_primary(&hellos).filter(|_| followers == NODES - 1);
+            let primary = newest_primary(&hellos).filter(|_| followers == self.nodes.len() - 1);
             let healthy = match primary {
                 Some(primary) => self.write_to_all(primary).await,
                 None => Err(TestFailure::new(format!("{hellos:?}"))),
@@ -215,7 +219,7 @@ impl Cluster {
     }
 
     async fn write_to_all(&self, primary: usize) -> TestResult<usize> {
-        let concern = doc! { "w": 3, "wtimeout": 8000 };
+        let concern = doc! { "w": self.nodes.len() as i32, "wtimeout": 8000 };
         let update = doc! { "q": { "_id": 0 }, "u": { "$inc": { "n": 1 } }, "upsert": true };
         let command = doc! { "update": "whole", "updates": [update], "writeConcern": concern };
         match self.members[primary].try_run("harness", command).await? {
@@ -244,8 +248,8 @@ impl Cluster {
     }
 }
 
-fn free_ports() -> Vec<u16> {
-    (0..NODES).map(|_| free_port()).collect()
+fn free_ports(count: usize) -> Vec<u16> {
+    (0..count).map(|_| free_port()).collect()
 }
 
 fn newest_primary(hellos: &[Option<MemberHello>]) -> Option<usize> {

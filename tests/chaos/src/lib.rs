@@ -1,4 +1,4 @@
-//! Fault injection tests on a replica set of three real processes.
+//! Fault injection tests on a replica set of three or five real processes.
 //!
 //! `chaos` looks for lost, duplicated or reordered writes. `failover` measures how long writes are
 //! unavailable. Both run the production binary and connect through the official driver.
@@ -13,6 +13,7 @@
 mod backup;
 mod chaos;
 mod cluster;
+mod data_directory;
 mod failover;
 mod member;
 mod nemesis;

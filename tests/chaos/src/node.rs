@@ -2,8 +2,9 @@
 //!
 //! The process is killed when its [`ChaosNode`] is dropped. All its runs append to one log file.
 
+use crate::data_directory;
 use quire_tests::{TestFailure, TestResult};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -27,6 +28,9 @@ const DISK_FULL_ERRORS: [&str; 4] =
 /// resynced becomes primary.
 const BACKUP_ERRORS: [&str; 2] = ["cannot access the backup destination", "\"id\":7300001,"];
 
+/// Matches the errors expected after a data loss: missing log entries, and a corrupt log.
+const DATA_LOSS_ERRORS: [&str; 2] = ["\"id\":7200087,", "\"id\":7100076,"];
+
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLaunch {
     pub(crate) binary: PathBuf,
@@ -41,6 +45,9 @@ pub(crate) struct ChaosNode {
     data: PathBuf,
     log: PathBuf,
     child: Option<Child>,
+    has_lost_data: bool,
+    /// Whether the node had discarded history before its latest data loss.
+    had_discarded_history: bool,
 }
 
 impl ChaosNode {
@@ -54,18 +61,28 @@ impl ChaosNode {
         let data = directory.join(name);
         fs::create_dir_all(&data)?;
         let log = directory.join(format!("{name}.log"));
-        Ok(ChaosNode { launch: launch.clone(), port, data, log, child: None })
+        Ok(ChaosNode {
+            launch: launch.clone(),
+            port,
+            data,
+            log,
+            child: None,
+            has_lost_data: false,
+            had_discarded_history: false,
+        })
     }
 
-    pub(crate) fn process_id(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+    pub(crate) fn data(&self) -> &Path {
+        &self.data
     }
 
     pub(crate) fn is_started(&self) -> bool {
         self.child.is_some()
     }
 
-    pub(crate) async fn start(&mut self) -> TestResult<()> {
+    /// Starts the node unless it is running. Passes the process id to `on_spawn`, and then waits
+    /// until the node accepts connections.
+    pub(crate) async fn start(&mut self, on_spawn: impl FnOnce(u32)) -> TestResult<()> {
         if self.is_started() {
             return Ok(());
         }
@@ -80,6 +97,7 @@ impl ChaosNode {
             .stderr(log)
             .spawn()
             .map_err(TestFailure::during(format!("starting {}", self.launch.binary.display())))?;
+        on_spawn(child.id());
         self.child = Some(child);
         self.wait_until_listening(log_offset).await
     }
@@ -122,11 +140,33 @@ impl ChaosNode {
         Ok(())
     }
 
-    pub(crate) fn wipe_disk(&mut self) -> TestResult<()> {
-        self.kill()?;
-        fs::remove_dir_all(&self.data)?;
-        fs::create_dir_all(&self.data)?;
-        Ok(())
+    /// Returns the directory that [`ChaosNode::save_copy`] writes.
+    pub(crate) fn saved_copy(&self) -> PathBuf {
+        self.data.with_extension("copy")
+    }
+
+    /// Saves a crash-consistent copy of the data directory, pausing the process meanwhile.
+    pub(crate) fn save_copy(&self) -> TestResult<()> {
+        self.pause()?;
+        if let Some(child) = &self.child {
+            // Signals are asynchronous, so wait until every thread has stopped.
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(Pid::from_child(child)), options)
+                .map_err(TestFailure::during(format!("pausing {}", self.name())))?;
+        }
+
+        data_directory::copy(&self.data, &self.saved_copy())?;
+        self.resume()
+    }
+
+    /// Records that the caller is about to damage or replace the data directory.
+    pub(crate) fn expect_data_loss(&mut self) {
+        self.has_lost_data = true;
+        self.had_discarded_history = self.has_discarded_history();
+    }
+
+    pub(crate) fn has_discarded_history(&self) -> bool {
+        self.had_discarded_history || self.data.join("discarded").exists()
     }
 
     pub(crate) fn terminate(&self) -> TestResult<()> {
@@ -170,9 +210,11 @@ impl ChaosNode {
     /// Returns the errors in the node's log, from all its runs, that no injected fault explains.
     pub(crate) fn unexpected_errors(&self) -> TestResult<Vec<String>> {
         let output = self.log_since(0)?;
+        let reports_data_loss = |line: &str| DATA_LOSS_ERRORS.iter().any(|id| line.contains(id));
         Ok(output
             .lines()
             .filter(|line| is_unexpected_error(line))
+            .filter(|line| !(self.has_lost_data && reports_data_loss(line)))
             .map(|line| format!("{}: {line}", self.name()))
             .collect())
     }

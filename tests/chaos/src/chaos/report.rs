@@ -2,7 +2,8 @@
 //!
 //! Also checks that the run had enough coverage to be meaningful.
 
-use crate::nemesis::{FaultKind, KINDS};
+use crate::cluster::DataLoss;
+use crate::nemesis::{ChaosFault, FaultKind, KINDS};
 use crate::workload::{OutcomeCounts, WorkloadSpec};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,6 +17,9 @@ pub struct ChaosReport {
     /// The problems found in the server. Empty if the run passed.
     pub findings: Vec<String>,
     pub(super) injected: BTreeMap<FaultKind, u32>,
+    data_losses: BTreeMap<DataLoss, u32>,
+    /// The number of rounds in which two members lost data.
+    pub(super) double_losses: u32,
     pub(super) counts: OutcomeCounts,
     pub(super) events: BTreeMap<&'static str, usize>,
     pub(super) hash: String,
@@ -33,12 +37,21 @@ impl ChaosReport {
             workloads,
             findings: Vec::new(),
             injected: BTreeMap::new(),
+            data_losses: BTreeMap::new(),
+            double_losses: 0,
             counts: OutcomeCounts::default(),
             events: BTreeMap::new(),
             hash: String::new(),
             longest_outage: Duration::ZERO,
             recoveries: Vec::new(),
             retained_directory: None,
+        }
+    }
+
+    pub(super) fn count_fault(&mut self, fault: ChaosFault) {
+        *self.injected.entry(fault.kind()).or_default() += 1;
+        if let ChaosFault::LoseData(_, loss) = fault {
+            *self.data_losses.entry(loss).or_default() += 1;
         }
     }
 
@@ -79,8 +92,13 @@ impl fmt::Display for ChaosReport {
         writeln!(f, "seed {}", self.seed)?;
         writeln!(f, "inflicted:")?;
         for (kind, count) in &self.injected {
-            writeln!(f, "  {:<12} {count:>6}", format!("{kind:?}"))?;
+            writeln!(f, "  {:<37} {count:>6}", format!("{kind:?}"))?;
         }
+        writeln!(f, "data losses (rounds with two victims: {}):", self.double_losses)?;
+        for (loss, count) in &self.data_losses {
+            writeln!(f, "  {:<37} {count:>6}", format!("{loss:?}"))?;
+        }
+
         writeln!(f, "successful operations and observations:")?;
         for ((workload, operation), count) in &self.counts.ok {
             writeln!(f, "  {workload:<14} {operation:<22} {count:>6}")?;

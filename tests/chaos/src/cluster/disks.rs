@@ -3,7 +3,7 @@
 //! They are simulated with the `quireDisk` fail point, so they need no privileges and do not affect
 //! the machine.
 
-use super::{Cluster, HEALTH_TIMEOUT, NODES};
+use super::{Cluster, HEALTH_TIMEOUT};
 use crate::member::MemberCommandResult;
 use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
@@ -40,7 +40,7 @@ impl Cluster {
 
     pub(super) async fn heal_disks(&mut self) -> TestResult<()> {
         let deadline = Instant::now() + HEALTH_TIMEOUT;
-        for node in 0..NODES {
+        for node in 0..self.nodes.len() {
             while self.failing_disks[node] {
                 let command = doc! { "configureFailPoint": "quireDisk", "mode": "off" };
                 match self.members[node].try_run("admin", command).await {

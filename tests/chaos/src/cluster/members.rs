@@ -1,7 +1,7 @@
 //! Replica set reconfiguration faults: removing a member, raising its priority, and restoring the
 //! initial configuration.
 
-use super::{Cluster, HEALTH_TIMEOUT, NODES, SET};
+use super::{Cluster, HEALTH_TIMEOUT, SET};
 use crate::member::MemberCommandResult;
 use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
@@ -66,7 +66,7 @@ impl Cluster {
     }
 
     fn all_members(&self) -> Vec<Document> {
-        let members = (0..).zip(&self.public_ports).take(NODES);
+        let members = (0..).zip(&self.public_ports);
         let member =
             |(id, port): (i32, &u16)| doc! { "_id": id, "host": format!("127.0.0.1:{port}") };
         members.map(member).collect()

@@ -47,7 +47,8 @@ impl Failover {
 
     async fn measure(&self, scratch: &Scratch) -> TestResult<FailoverStats> {
         let mut cluster =
-            Cluster::start(&self.quired, scratch.path(), Network::Direct, &[], None, None).await?;
+            Cluster::start(&self.quired, scratch.path(), 3, Network::Direct, &[], None, None)
+                .await?;
         let writer = FailoverWriter::start(cluster.public_ports())?;
         let (mut first_writes, mut crash_gaps) =
             (OutageSamples::default(), OutageSamples::default());

@@ -1,7 +1,7 @@
 //! Injects faults into the cluster. [`Cluster::heal`] undoes all of them at once.
 
 use super::{ChaosFault, FaultTarget};
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::Cluster;
 use crate::proxy::{Party, ProxyLink, ProxyLinks};
 use mongodb::bson::doc;
 use quire_tests::Random;
@@ -14,54 +14,71 @@ pub(crate) async fn inject(
     random: &mut Random,
 ) -> TestResult<String> {
     // If there is no primary, target a random node instead.
-    let primary = cluster.current_primary().await.unwrap_or_else(|| random.below(NODES));
-    let secondaries = others(primary);
-    let secondary = random.pick(&secondaries).copied().unwrap_or(primary);
+    let fallback = random.below(cluster.nodes.len());
+    let primary = cluster.current_primary().await.unwrap_or(fallback);
+    let mut secondaries = cluster.others(primary);
+    random.shuffle(&mut secondaries);
+    let secondary = secondaries[0];
+    let primary_first = [&[primary], secondaries.as_slice()].concat();
+    let majority = &primary_first[..=cluster.nodes.len() / 2];
     let node_of = |node_of| match node_of {
         FaultTarget::Primary => primary,
         FaultTarget::Secondary => secondary,
     };
+
     let links = cluster.links().clone();
     match fault {
         ChaosFault::Kill(target) => cluster.kill(node_of(target))?,
-        ChaosFault::LoseDisk(target) => cluster.wipe_disk(node_of(target))?,
-        ChaosFault::KillTwo => {
-            cluster.kill(primary)?;
-            cluster.kill(secondary)?;
+        ChaosFault::LoseData(target, loss) => {
+            let victim = cluster.lose_data(node_of(target), loss, random)?;
+            if random.chance(80) {
+                cluster.start_node(victim).await?;
+            }
+            return Ok(format!("{fault:?} (primary {primary}, victim {victim})"));
+        }
+        ChaosFault::KillMajority => {
+            for node in majority {
+                cluster.kill(*node)?;
+            }
         }
         ChaosFault::KillAll => {
-            for node in 0..NODES {
+            for node in 0..cluster.nodes.len() {
                 cluster.kill(node)?;
             }
         }
         ChaosFault::Pause(target) => cluster.nodes[node_of(target)].pause()?,
-        ChaosFault::PauseTwo => {
-            cluster.nodes[primary].pause()?;
-            cluster.nodes[secondary].pause()?;
+        ChaosFault::PauseMajority => {
+            for node in majority {
+                cluster.nodes[*node].pause()?;
+            }
         }
-        ChaosFault::Isolate(target) => isolate(&links, node_of(target)),
+        ChaosFault::IsolateMinority => isolate(cluster, &primary_first[..cluster.minority()]),
+        ChaosFault::Isolate(target) => isolate(cluster, &[node_of(target)]),
         ChaosFault::IsolateCompletely(target) => {
-            isolate(&links, node_of(target));
+            isolate(cluster, &[node_of(target)]);
             links.set_bidirectional(Party::Node(node_of(target)), Party::Clients, ProxyLink::CUT);
         }
         ChaosFault::PartitionPrimaryFromOne => partition(&links, primary, secondary),
-        ChaosFault::PartitionSecondaries => {
-            let [one, other] = secondaries;
-            partition(&links, one, other);
+        ChaosFault::PartitionSecondaries => partition(&links, secondary, secondaries[1]),
+        ChaosFault::BlockLinkFromPrimary => {
+            links.set(Party::Node(primary), Party::Node(secondary), ProxyLink::CUT);
+        }
+        ChaosFault::BlockLinkToPrimary => {
+            links.set(Party::Node(secondary), Party::Node(primary), ProxyLink::CUT);
         }
         ChaosFault::BlockOutgoing(target) => {
-            for other in others(node_of(target)) {
+            for other in cluster.others(node_of(target)) {
                 links.set(Party::Node(node_of(target)), Party::Node(other), ProxyLink::CUT);
             }
         }
         ChaosFault::BlockIncoming(target) => {
-            for other in others(node_of(target)) {
+            for other in cluster.others(node_of(target)) {
                 links.set(Party::Node(other), Party::Node(node_of(target)), ProxyLink::CUT);
             }
         }
         ChaosFault::Slow(target) => {
             let delay = random.between(Duration::from_millis(20), Duration::from_millis(250));
-            for other in others(node_of(target)) {
+            for other in cluster.others(node_of(target)) {
                 let slow = ProxyLink { open: true, delay };
                 links.set_bidirectional(Party::Node(node_of(target)), Party::Node(other), slow);
             }
@@ -83,17 +100,16 @@ pub(crate) async fn inject(
     Ok(format!("{fault:?} (primary {primary}, secondary {secondary})"))
 }
 
-fn others(node: usize) -> [usize; NODES - 1] {
-    std::array::from_fn(|index| (node + 1 + index) % NODES)
-}
-
 fn partition(links: &ProxyLinks, one: usize, other: usize) {
     links.set_bidirectional(Party::Node(one), Party::Node(other), ProxyLink::CUT);
 }
 
-fn isolate(links: &ProxyLinks, node: usize) {
-    for other in others(node) {
-        partition(links, node, other);
+/// Partitions a group of nodes from all other members.
+fn isolate(cluster: &Cluster, group: &[usize]) {
+    for other in (0..cluster.nodes.len()).filter(|node| !group.contains(node)) {
+        for node in group {
+            partition(cluster.links(), *node, other);
+        }
     }
 }
 

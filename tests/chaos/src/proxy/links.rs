@@ -6,11 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-pub(crate) const NODES: usize = 3;
-
-/// The number of network endpoints: each node, plus one for all clients together.
-const PARTIES: usize = NODES + 1;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Party {
     Node(usize),
@@ -20,8 +15,8 @@ pub(crate) enum Party {
 impl Party {
     fn index(self) -> usize {
         match self {
-            Party::Node(node) => node.min(NODES - 1),
-            Party::Clients => NODES,
+            Party::Node(node) => node + 1,
+            Party::Clients => 0,
         }
     }
 }
@@ -37,7 +32,7 @@ impl ProxyLink {
     pub(crate) const CUT: ProxyLink = ProxyLink { open: false, delay: Duration::ZERO };
 }
 
-type Table = [[ProxyLink; PARTIES]; PARTIES];
+type Table = Vec<Vec<ProxyLink>>;
 
 #[derive(Clone)]
 pub(crate) struct ProxyLinks {
@@ -45,8 +40,11 @@ pub(crate) struct ProxyLinks {
 }
 
 impl ProxyLinks {
-    pub(crate) fn healthy() -> ProxyLinks {
-        ProxyLinks { table: Arc::new(watch::Sender::new([[ProxyLink::HEALTHY; PARTIES]; PARTIES])) }
+    pub(crate) fn healthy(nodes: usize) -> ProxyLinks {
+        // All clients together count as one party.
+        let parties = nodes + 1;
+        let table = vec![vec![ProxyLink::HEALTHY; parties]; parties];
+        ProxyLinks { table: Arc::new(watch::Sender::new(table)) }
     }
 
     pub(crate) fn set(&self, from: Party, to: Party, link: ProxyLink) {
@@ -59,7 +57,11 @@ impl ProxyLinks {
     }
 
     pub(crate) fn heal(&self) {
-        self.table.send_replace([[ProxyLink::HEALTHY; PARTIES]; PARTIES]);
+        self.table.send_modify(|table| {
+            for row in table {
+                row.fill(ProxyLink::HEALTHY);
+            }
+        });
     }
 
     pub(crate) fn directed(&self, from: Party, to: Party) -> DirectedLink {

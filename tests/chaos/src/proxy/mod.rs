@@ -7,7 +7,7 @@ mod links;
 mod origin;
 mod pump;
 
-pub(crate) use links::{NODES, Party, ProxyLink, ProxyLinks};
+pub(crate) use links::{Party, ProxyLink, ProxyLinks};
 pub(crate) use origin::NodeProcesses;
 
 use quire_tests::{TestFailure, TestResult};
@@ -28,8 +28,16 @@ pub(crate) async fn serve(
         // Ignore accept errors: they affect one connection or are temporary.
         loop {
             if let Ok((near, peer)) = listener.accept().await {
-                let from = processes.owner_of(peer, address).map_or(Party::Clients, Party::Node);
-                tokio::spawn(connect(near, from, node, node_port, links.clone()));
+                let processes = processes.clone();
+                let links = links.clone();
+                tokio::spawn(async move {
+                    let lookup =
+                        tokio::task::spawn_blocking(move || processes.owner_of(peer, address));
+                    let Ok(owner) = lookup.await else { return };
+
+                    let from = owner.map_or(Party::Clients, Party::Node);
+                    connect(near, from, node, node_port, links).await;
+                });
             }
         }
     });
@@ -72,7 +80,7 @@ mod tests {
                 });
             }
         });
-        let links = ProxyLinks::healthy();
+        let links = ProxyLinks::healthy(3);
         let port = quire_tests::free_port();
         serve(1, node_port, port, links.clone(), NodeProcesses::default()).await.unwrap();
         (links, TcpStream::connect(("127.0.0.1", port)).await.unwrap())
@@ -122,7 +130,7 @@ mod tests {
 
     #[tokio::test]
     async fn connection_failure_is_reported_unless_cut() {
-        let links = ProxyLinks::healthy();
+        let links = ProxyLinks::healthy(3);
         let ports = [quire_tests::free_port(), quire_tests::free_port()];
         serve(1, ports[0], ports[1], links.clone(), NodeProcesses::default()).await.unwrap();
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();

@@ -2,14 +2,25 @@
 //!
 //! All connections come from the loopback address, so the owning process is looked up in `/proc`.
 
+use std::collections::HashMap;
 use std::fmt::Write;
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
 
 #[derive(Clone, Default)]
 pub(crate) struct NodeProcesses {
     ids: Arc<Mutex<Vec<Option<u32>>>>,
+    latest_scan: Arc<Mutex<Option<SocketScan>>>,
+}
+
+struct SocketScan {
+    started: Instant,
+    tcp_table: String,
+    /// Maps the target of each open file descriptor to its node.
+    owners: HashMap<PathBuf, usize>,
 }
 
 impl NodeProcesses {
@@ -22,10 +33,32 @@ impl NodeProcesses {
     }
 
     /// Returns the node that owns the socket with these local and remote addresses.
+    ///
+    /// Blocks while it scans `/proc`. Concurrent callers share a scan; otherwise the reconnections
+    /// after a fault would time out faster than the proxy could identify them.
     pub(super) fn owner_of(&self, own: SocketAddr, other: SocketAddr) -> Option<usize> {
-        let socket = inode(&fs::read_to_string("/proc/net/tcp").ok()?, own, other)?;
+        let requested = Instant::now();
+        let mut latest_scan = self.latest_scan.lock().unwrap_or_else(PoisonError::into_inner);
+        if latest_scan.as_ref().is_none_or(|scan| scan.started <= requested) {
+            *latest_scan = self.scan();
+        }
+
+        let scan = latest_scan.as_ref()?;
+        let socket = inode(&scan.tcp_table, own, other)?;
+        scan.owners.get(&PathBuf::from(format!("socket:[{socket}]"))).copied()
+    }
+
+    fn scan(&self) -> Option<SocketScan> {
+        let started = Instant::now();
+        let tcp_table = fs::read_to_string("/proc/net/tcp").ok()?;
+
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        ids.iter().position(|id| id.is_some_and(|id| owns_socket(id, &socket)))
+        let mut owners = HashMap::new();
+        for (node, process) in ids.into_iter().enumerate() {
+            let Some(process) = process else { continue };
+            owners.extend(open_files(process).map(|target| (target, node)));
+        }
+        Some(SocketScan { started, tcp_table, owners })
     }
 }
 
@@ -51,12 +84,9 @@ fn proc_format(address: SocketAddr) -> Option<String> {
     Some(text)
 }
 
-fn owns_socket(process: u32, socket: &str) -> bool {
-    let wanted = format!("socket:[{socket}]");
-    let Ok(descriptors) = fs::read_dir(format!("/proc/{process}/fd")) else { return false };
-    descriptors
-        .filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
-        .any(|target| target.to_string_lossy() == wanted)
+fn open_files(process: u32) -> impl Iterator<Item = PathBuf> {
+    let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten();
+    descriptors.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
 }
 
 #[cfg(test)]
