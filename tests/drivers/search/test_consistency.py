@@ -183,6 +183,8 @@ def test_time_series_is_rejected(db: Database) -> None:
 def test_backup_and_restore(tmp_path: Path) -> None:
     backup, restored = tmp_path / "backup", tmp_path / "restored"
     with Quired("--backupUrl", str(backup)) as server, server.client() as client:
+        # The first base backup runs in the background, and no earlier time is restorable.
+        client.admin.command("quireBackup")
         populate(client.shop.c)
         time = client.admin.command("ping")["operationTime"]
         client.shop.c.delete_many({"_id": {"$lt": 50}})
