@@ -265,19 +265,37 @@
         }
     };
     const IS_FUNCTION = /^(async\s+)?(function\b|\(?[\w$\s,=[\]{}."']*\)?\s*=>)/;
+    // A string literal, which is captured, or a comment. `<!--` is a legacy form of `//`.
+    const STRING_OR_COMMENT = /("[^"\\]*(?:\\[^][^"\\]*)*"|'[^'\\]*(?:\\[^][^'\\]*)*')|(?:\/\/|<!--).*|\/\*[^]*?\*\//g;
+    // A semicolon that is followed only by white space, semicolons and comments, or the end of the source.
+    const TERMINATOR = /;(?=(?:[\s;]|(?:\/\/|<!--).*(?!.)|\/\*(?:[^*]|\*(?!\/))*\*\/)*$)|$/g;
+
+    // Returns whether the source starts with a function's header, ignoring comments and the contents of strings.
+    // Regular expression and template literals are not recognised, which is harmless because IS_FUNCTION accepts neither.
+    function startsWithFunction(source) {
+        const code = source.replace(STRING_OR_COMMENT, (_, string) => string ? '""' : " ");
+        return IS_FUNCTION.test(code.trimStart());
+    }
+
+    // Compiles a source that is a single function or expression. Returns undefined for any other source.
+    function compileExpression(source) {
+        const isFunction = startsWithFunction(source);
+
+        // An apparent terminator can be inside a literal. The text before it then fails to parse.
+        for (const terminator of source.matchAll(TERMINATOR)) {
+            const expression = `(${source.slice(0, terminator.index)}\n)`;
+            const value = isFunction ? attempt(expression) : undefined;
+            if (typeof value === "function") return value;
+
+            const wrapper = attempt(`(function() { return ${expression}; })`);
+            if (wrapper) return wrapper;
+        }
+        return undefined;
+    }
 
     // Compiles the source as a function, else as an expression, else as a function body.
     function compile(number, source) {
-        const text = source.trim().replace(/;+$/, "");
-        if (IS_FUNCTION.test(text)) {
-            const found = attempt(`(${text}\n)`);
-            if (typeof found === "function") {
-                functions[number] = found;
-                return;
-            }
-        }
-        functions[number] =
-            attempt(`(function() { return (${text}\n); })`) || evaluate(`(function() { ${source}\n})`);
+        functions[number] = compileExpression(source.trim()) ?? evaluate(`(function() { ${source}\n})`);
     }
 
     function test(number, document) {

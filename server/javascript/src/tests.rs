@@ -69,6 +69,34 @@ fn condition_accepts_expression_body_or_function() {
 }
 
 #[test]
+fn comments_do_not_change_how_a_script_is_compiled() {
+    let prefixes = ["", "// it's old;\r\n", "/** a\n * \"b */ /**/", "<!-- c\n", "/* x => */\t"];
+    let suffixes = ["", " // a; b", "; // it's done", " /* ; // */ ; /** d **/ ;\n"];
+    let scripts = session();
+
+    for script in [
+        "function(x) { return 2 * x }",
+        "function/* name */twice(x) { return 2 * x; // doubled\n }",
+        "x => 2 * x",
+        "(x /* input */, unit = '//') => 2 * x",
+        "2 * arguments[0]",
+        "'ab;//c'.length",
+        "/a[;//]/.source.length",
+        "'//' == '' || [3].map(\nx => 2 * x)[0]",
+        "function twice(x) { return 2 * x }; return twice(3)",
+    ] {
+        for prefix in prefixes {
+            for suffix in suffixes {
+                let source = format!("{prefix}{script}{suffix}");
+                let compiled = scripts.clone().compile(&source).expect(&source);
+                let result = compiled.call(&[Bson::Int32(3)]).expect(&source);
+                assert_eq!(result, Bson::Double(6.0), "{source}");
+            }
+        }
+    }
+}
+
+#[test]
 fn errors_report_name_message_and_location() {
     for (source, message) in [
         ("nonesuch > 1", "ReferenceError: nonesuch is not defined :\n@:1:"),
