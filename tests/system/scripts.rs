@@ -1,5 +1,5 @@
-//! Server-side JavaScript that never finishes must not block other clients, and stops when its
-//! client disconnects.
+//! Server-side JavaScript in a real server. A script that never finishes must not block other
+//! clients, and stops when its client disconnects.
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
@@ -52,17 +52,59 @@ fn endless_scripts_yield_and_stop_on_disconnect() {
             connection
         })
         .collect();
-    // An operation is listed before its script thread has started.
-    eventually("all scripts to start", || threads(&fresh.daemon) == SPINNING);
-    assert_eq!(finds(&mut other), SPINNING);
+
+    // Neither condition implies the other. A script thread registers its operation after it starts,
+    // and any thread that it spawns has the name "script" until that thread sets its own.
+    eventually("all scripts to be listed", || finds(&mut other) == SPINNING);
+    eventually("one thread for each script", || threads(&fresh.daemon) == SPINNING);
+
     for n in 10..20 {
         other.ok("db", doc! {"insert": "c", "documents": [{"_id": n}]});
         let found = other.documents("db", doc! {"find": "c", "filter": {"_id": n}});
         assert_eq!(found.len(), 1);
     }
+    assert_eq!(finds(&mut other), SPINNING);
+
     drop(spinning);
     eventually("all scripts to end", || finds(&mut other) == 0);
     eventually("the script threads to exit", || threads(&fresh.daemon) == 0);
+}
+
+#[test]
+fn functions_that_start_with_a_comment_are_called() {
+    let fresh = scripted();
+    let mut client = fresh.daemon.connect();
+
+    let filter = doc! {"$where": "// expired\nfunction() { return this.a == 1 }"};
+    client.ok("db", doc! {"delete": "c", "deletes": [{"q": filter, "limit": 0}]});
+
+    let body = "/* double */ function(x) { return 2 * x }";
+    let stage = doc! {"$set": {"a": {"$function": {"body": body, "args": ["$a"], "lang": "js"}}}};
+    client.ok("db", doc! {"update": "c", "updates": [{"q": {}, "u": [stage], "multi": true}]});
+    let stored = client.documents("db", doc! {"find": "c"});
+    assert_eq!(stored, [doc! {"_id": 0, "a": 0.0}, doc! {"_id": 2, "a": 4.0}]);
+
+    let accumulator = doc! {
+        "init": "// init\nfunction() { return 0 }",
+        "accumulate": "/* add */ function(sum, a) { return sum + a }",
+        "accumulateArgs": ["$a"],
+        "merge": "/* merge */ function(left, right) { return left + right }",
+        "finalize": "/* negate */ function(sum) { return -sum }",
+        "lang": "js",
+    };
+    let group = doc! {"$group": {"_id": "all", "value": {"$accumulator": accumulator}}};
+    let totals = client.documents("db", doc! {"aggregate": "c", "pipeline": [group], "cursor": {}});
+    assert_eq!(totals, [doc! {"_id": "all", "value": -4.0}]);
+
+    let map_reduce = doc! {
+        "mapReduce": "c",
+        "map": "// map\nfunction() { emit('all', this.a) }",
+        "reduce": "/* add */ function(key, values) { return Array.sum(values) }",
+        "finalize": "/* negate */ function(key, sum) { return -sum }",
+        "out": "totals",
+    };
+    client.ok("db", map_reduce);
+    assert_eq!(client.documents("db", doc! {"find": "totals"}), totals);
 }
 
 #[test]
