@@ -599,15 +599,9 @@ impl Core {
             NEVER
         };
         self.raw.raft.set_randomized_election_timeout(ticks);
-        if self.leader_is_dead || self.is_only_voter() {
+        if self.leader_is_dead || self.membership.is_only_voter(self.raw.raft.id) {
             self.expedite_election();
         }
-    }
-
-    /// Returns whether this member is the only voter, so that no other leader can exist.
-    fn is_only_voter(&self) -> bool {
-        let Membership { voters, outgoing, .. } = self.membership.as_ref();
-        outgoing.is_empty() && voters.iter().eq([&self.raw.raft.id])
     }
 
     /// Shortens the election timer, staggered by voter id to avoid split votes.

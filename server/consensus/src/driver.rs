@@ -5,6 +5,7 @@
 //! commits them with one disk sync (group commit). Small messages from peers are also processed
 //! inline, on the receiving thread. Timer ticks and retries always run on the replica thread.
 
+use crate::core::Candidacy;
 use crate::member::{Member, MemberView, ReadyOutcome};
 use crate::message::{Message, Transport};
 use crate::options::ReplicaOptions;
@@ -12,13 +13,14 @@ use crate::proposal::{LostCause, Proposal, ProposalLost, QueuedProposal, Ticket,
 use crate::queue::ProposalQueue;
 use crate::replica::{Observer, ReplicaContext};
 use crate::timers::ReplicaTimers;
-use crate::work_meter::{ObservedStep, WorkMeter};
+use crate::watchdog::{ClientProbe, Stall};
+use crate::work_meter::WorkMeter;
 use parking_lot::{Condvar, Mutex};
 use quire_log::{LogIndex, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SendError, Sender};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// Delay before retrying after a failed apply or a full disk.
@@ -31,6 +33,13 @@ struct DriverBatch {
     group: Vec<QueuedProposal>,
     ticks: u32,
     broadcasts_commit: bool,
+}
+
+/// The latest election settings, which the member adopts before its next tick.
+#[derive(Default)]
+pub(crate) struct CandidacyUpdate {
+    pub(crate) version: u64,
+    pub(crate) candidacy: Candidacy,
 }
 
 /// Metrics that can be read without locking the member.
@@ -80,13 +89,16 @@ pub(crate) struct ReplicaShared {
     pub(crate) keepalive_wakeup: Condvar,
     member: Mutex<Member>,
     pub(crate) meter: Arc<WorkMeter>,
-    pub(crate) seen_step: Mutex<ObservedStep>,
+    pub(crate) client_probe: OnceLock<Box<dyn ClientProbe>>,
+    /// The watchdog's latest result. No other lock is acquired while this one is held.
+    pub(crate) stall: Mutex<Option<Stall>>,
+    pub(crate) candidacy: Mutex<CandidacyUpdate>,
     view: Mutex<MemberView>,
     /// True if the replica set has only this member. Cached here because every write reads it.
     pub(crate) is_alone: AtomicBool,
     machine: Arc<dyn StateMachine>,
     pub(crate) transport: Arc<dyn Transport>,
-    observer: Arc<dyn Observer>,
+    pub(crate) observer: Arc<dyn Observer>,
     pub(crate) counters: DriverCounters,
     /// The epoch: a counter that is incremented whenever uncommitted proposals are lost, for
     /// example on a step-down. It changes only while the proposal queue is locked.
@@ -178,7 +190,9 @@ impl ReplicaShared {
             view: Mutex::new(member.view().clone()),
             is_alone: AtomicBool::new(member.view().is_alone()),
             meter: member.meter().clone(),
-            seen_step: Mutex::new(ObservedStep::none()),
+            client_probe: OnceLock::new(),
+            stall: Mutex::new(None),
+            candidacy: Mutex::default(),
             counters: DriverCounters::of(&member),
             member: Mutex::new(member),
             machine,
@@ -203,7 +217,18 @@ impl ReplicaShared {
     }
 
     pub(crate) fn view(&self) -> MemberView {
-        self.view.lock().clone()
+        let mut view = self.view.lock().clone();
+
+        // A member that is blocked in a storage operation cannot publish its own stall.
+        if self.stall().is_some() && !view.membership.is_only_voter(view.node) {
+            view.stalled = true;
+            view.writable = false;
+        }
+        view
+    }
+
+    pub(crate) fn stall(&self) -> Option<Stall> {
+        *self.stall.lock()
     }
 
     pub(crate) fn set_tick(&self, tick: Duration) {
@@ -360,6 +385,7 @@ impl ReplicaShared {
         self.wants_retry.store(member.wants_retry(), Ordering::Relaxed);
         self.has_unsent_commit.store(member.has_unsent_commit(), Ordering::Relaxed);
         self.counters.note(&member);
+        self.meter.set_blocked_entry(member.blocked_entry());
         if ready.changed || ready.progressed {
             *self.view.lock() = member.view().clone();
             self.is_alone.store(member.view().is_alone(), Ordering::Relaxed);
@@ -558,6 +584,12 @@ impl ReplicaShared {
         let groups = member.group_commits();
         let mut ready = ReadyOutcome::default();
         let guard = AbortOnPanic;
+
+        member.set_stalled(self.stall().is_some());
+        if ticks > 0 {
+            member.set_candidacy(self.candidacy.lock().candidacy);
+        }
+
         // Process messages before ticks, so that a queued heartbeat prevents an election timeout.
         for (from, message) in messages {
             member.receive(from, message);

@@ -5,20 +5,17 @@
 //! still answers them. These messages only repeat durable state and acknowledge no entry, vote or
 //! read.
 //!
-//! Keepalives stop if the work makes no progress, as with a hung disk, so that the other members
-//! can elect a new leader.
+//! The same thread runs the watchdog. Keepalives stop while the member is stalled, as with a hung
+//! disk, so that the other members can elect a new leader.
 
 use crate::core::HEARTBEAT_TICKS;
 use crate::driver::ReplicaShared;
 use crate::member::MemberView;
 use crate::message::{Consensus, ConsensusKind, Message};
 use crate::queue::ProposalQueue;
+use crate::watchdog::{SAMPLE_INTERVAL_MAX, STALL_TICKS, Sample, Stall, Watchdog};
 use crate::{ELECTION_TICKS, Role};
-use parking_lot::MutexGuard;
-use std::time::Duration;
-
-/// How long the keepalive thread sleeps while the Raft tick duration has not been configured yet.
-const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
+use std::time::{Duration, Instant};
 
 impl MemberView {
     /// Returns the heartbeats, with their recipients, that a busy leader keeps sending.
@@ -48,35 +45,77 @@ impl MemberView {
 }
 
 impl ReplicaShared {
-    /// Main loop of the keepalive thread, which sends a leader's heartbeats while the replica
-    /// thread is busy.
+    /// Main loop of the keepalive thread, which detects stalls and sends a leader's heartbeats
+    /// while the replica thread is busy. It must not wait for the member's lock.
     pub(crate) fn keep_alive(&self) {
-        let mut queue = self.queue.lock();
-        while queue.closed.is_none() {
-            let pause = self.heartbeat_pause();
-            self.keepalive_wakeup.wait_for(&mut queue, pause);
-            if self.is_busy_with_progress(&queue) {
-                let heartbeats = self.view().heartbeats();
-                MutexGuard::unlocked(&mut queue, || {
-                    for (to, message) in heartbeats {
-                        self.transport.send(to, message);
-                    }
-                });
+        let mut watchdog = Watchdog::default();
+        let mut sampled_at = Instant::now();
+
+        while self.wait_for_next_sample() {
+            let timeout =
+                self.tick().saturating_mul(STALL_TICKS).max(self.options.stall_timeout_min);
+            let stall = watchdog.observe(self.sample(), sampled_at.elapsed(), timeout);
+            sampled_at = Instant::now();
+            self.publish_stall(stall);
+
+            let needs_keepalive = self.is_busy_with_progress(&self.queue.lock());
+            if needs_keepalive {
+                for (to, message) in self.view().heartbeats() {
+                    self.transport.send(to, message);
+                }
             }
         }
+    }
+
+    /// Sleeps for at most one heartbeat interval. Returns false once the replica is closed.
+    fn wait_for_next_sample(&self) -> bool {
+        let mut queue = self.queue.lock();
+        if queue.closed.is_none() {
+            let pause = self.heartbeat_pause().min(SAMPLE_INTERVAL_MAX);
+            self.keepalive_wakeup.wait_for(&mut queue, pause);
+        }
+        queue.closed.is_none()
+    }
+
+    fn sample(&self) -> Sample {
+        let batch = self.queue.lock().busy_since;
+        let client_progress = self.client_probe.get().map(|probe| probe.progress());
+        Sample { batch, client_progress, ..self.meter.sample() }
+    }
+
+    /// Stores the watchdog's result. If it has changed, logs it and notifies the observer.
+    fn publish_stall(&self, stall: Option<Stall>) {
+        let previous = std::mem::replace(&mut *self.stall.lock(), stall);
+        if stall == previous {
+            return;
+        }
+
+        match stall {
+            Some(reason) => tracing::error!(
+                target: "REPL",
+                id = 7_200_400,
+                reason = %reason,
+                "This member is stalled; it cannot be primary unless it is the only voter"
+            ),
+            None => tracing::info!(
+                target: "REPL",
+                id = 7_200_401,
+                "This member has recovered from a stall"
+            ),
+        }
+        self.observer.changed();
     }
 
     /// Returns whether the Raft member has been busy with one batch of work for longer than a
     /// heartbeat interval, and is still making progress.
     pub(crate) fn is_busy_with_progress(&self, queue: &ProposalQueue) -> bool {
         let Some(since) = queue.busy_since else { return false };
-        since.elapsed() >= self.heartbeat_pause()
-            && self.seen_step.lock().is_progressing(&self.meter, since)
+        since.elapsed() >= self.heartbeat_pause() && self.stall().is_none()
     }
 
     fn heartbeat_pause(&self) -> Duration {
         let tick = self.tick();
-        if tick.is_zero() { IDLE_SLEEP } else { tick.saturating_mul(HEARTBEAT_TICKS as u32) }
+        if tick.is_zero() { Duration::MAX } else { tick.saturating_mul(HEARTBEAT_TICKS as u32) }
     }
 }
 

@@ -18,6 +18,7 @@ mod recovery;
 mod replica;
 mod retention;
 mod timers;
+mod watchdog;
 mod work_meter;
 
 pub use core::{Candidacy, ELECTION_TICKS, Role};
@@ -36,3 +37,4 @@ pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
 pub use recovery::RecoveryError;
 pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};
 pub use retention::{LogHold, Retention};
+pub use watchdog::{ClientProbe, Stall};

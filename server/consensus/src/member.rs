@@ -84,6 +84,8 @@ pub struct Member {
     candidacy: Candidacy,
     wall_seconds: u32,
     halted: bool,
+    /// See [`Member::set_stalled`].
+    stalled: bool,
     failure: Option<RecoveryError>,
     view: MemberView,
 
@@ -177,6 +179,7 @@ impl Member {
             candidacy: Candidacy::default(),
             wall_seconds: 0,
             halted: false,
+            stalled: false,
             failure: None,
             view: MemberView::default(),
             proposals: Proposals::default(),
@@ -225,7 +228,6 @@ impl Member {
             self.set_candidacy(self.candidacy);
             self.core.tick();
         }
-        self.applier.tick();
         self.divergence.tick();
         self.resync.tick(self.core.leader(), &mut self.outbox);
         if self.writer.is_open() {
@@ -344,6 +346,7 @@ impl Member {
     /// every committed entry.
     fn may_stand(&self) -> bool {
         self.has_valid_state()
+            && !self.stalled
             && !has_stale_incarnation(&self.core)
             && self.missing().is_none()
             && !self.divergence.is_suspected()
@@ -406,6 +409,15 @@ impl Member {
 
     pub fn resign(&mut self) {
         self.core.resign();
+    }
+
+    /// Passes on the watchdog's result. A stalled member resigns and does not stand for election,
+    /// unless it is the only voter.
+    pub(crate) fn set_stalled(&mut self, stalled: bool) {
+        self.stalled = stalled && !self.core.membership().is_only_voter(self.node);
+        if self.stalled {
+            self.resign();
+        }
     }
 
     /// Starts an election immediately, skipping the pre-vote.

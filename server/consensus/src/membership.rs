@@ -38,6 +38,11 @@ impl Membership {
         self.voters.contains(&node)
     }
 
+    /// Returns whether `node` is the only voter, so that no other leader can exist.
+    pub(crate) fn is_only_voter(&self, node: u64) -> bool {
+        self.outgoing.is_empty() && self.voters.iter().eq([&node])
+    }
+
     pub fn contains(&self, node: u64) -> bool {
         self.members().any(|member| member == node)
     }

@@ -28,6 +28,9 @@ pub struct ReplicaOptions {
     /// Proposals may commit on the caller's thread only while the average commit time is below this
     /// limit.
     pub inline_sync_max: Duration,
+    /// The time without progress after which the member is stalled, unless two election timeouts
+    /// are longer.
+    pub stall_timeout_min: Duration,
     pub retention: Retention,
 }
 
@@ -40,6 +43,7 @@ impl Default for ReplicaOptions {
             queue_bytes_max: 256 << 20,
             group_bytes_max: 16 << 20,
             inline_sync_max: Duration::from_millis(2),
+            stall_timeout_min: Duration::from_secs(10),
             retention: Retention::default(),
         }
     }

@@ -1,7 +1,7 @@
 //! The public handle to a member's replicated log: startup, proposals, control operations, metrics
 //! and shutdown.
 
-use crate::driver::{ReplicaShared, Submitted};
+use crate::driver::{CandidacyUpdate, ReplicaShared, Submitted};
 use crate::member::{Member, MemberView};
 use crate::message::{ENTRY_BYTES_MAX, Message, NoPeers, Transport};
 use crate::options::{ReplicaOptions, StartMode};
@@ -9,6 +9,7 @@ use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal
 use crate::queue::ProposalQueue;
 use crate::recovery::RecoveryError;
 use crate::retention::Retention;
+use crate::watchdog::{ClientProbe, Stall};
 use crate::{Candidacy, LogHold, Membership, Seeder};
 use parking_lot::{Mutex, MutexGuard};
 use quire_log::{AppliedPosition, LogIndex, LogStats, LogStore, StateMachine, Term, Timestamp};
@@ -87,9 +88,6 @@ pub struct Replica {
     retention: Mutex<Retention>,
     /// Serialises read-modify-write updates of the log retention policy.
     retention_change: Mutex<()>,
-    /// Version number of the last election-eligibility update passed to the member, used to ignore
-    /// stale updates.
-    candidacy_version: AtomicU64,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -133,21 +131,10 @@ impl Replica {
         let (prefetches, jobs) = std::sync::mpsc::channel();
         threads.push(start_thread("prefetch", &shared, |shared| shared.run_prefetches(jobs))?);
         *shared.prefetches.lock() = Some(prefetches);
-        if start == StartMode::ReplicaSetMember {
-            threads.push(start_thread("heartbeats", &shared, ReplicaShared::keep_alive)?);
-        }
+        threads.push(start_thread("heartbeats", &shared, ReplicaShared::keep_alive)?);
         let retention = Mutex::new(options.retention);
-        let (retention_change, candidacy_version) = (Mutex::default(), AtomicU64::new(0));
-        Ok(Replica {
-            shared,
-            log,
-            machine,
-            replayed,
-            retention,
-            retention_change,
-            candidacy_version,
-            threads,
-        })
+        let retention_change = Mutex::default();
+        Ok(Replica { shared, log, machine, replayed, retention, retention_change, threads })
     }
 
     /// Proposes a log entry. Calls must be made in timestamp order. Fails if [`Replica::epoch`] has
@@ -358,15 +345,24 @@ impl Replica {
 
     /// Sets whether and how eagerly this member stands for election. `number` is the version of
     /// this update, starting at 1; an update older than the last one is ignored. Returns whether
-    /// the update was applied.
+    /// the update was accepted. Does not wait for the member, which may be stalled.
     pub fn set_candidacy(&self, number: u64, candidacy: Candidacy) -> bool {
-        self.shared.with_member(|member| {
-            let is_newer = self.candidacy_version.fetch_max(number, Ordering::Relaxed) < number;
-            if is_newer {
-                member.set_candidacy(candidacy);
-            }
-            is_newer
-        })
+        let mut latest = self.shared.candidacy.lock();
+        let is_newer = latest.version < number;
+        if is_newer {
+            *latest = CandidacyUpdate { version: number, candidacy };
+        }
+        is_newer
+    }
+
+    /// Includes the threads that serve clients in stall detection. Later calls have no effect.
+    pub fn watch_clients(&self, probe: Box<dyn ClientProbe>) {
+        let _ = self.shared.client_probe.set(probe);
+    }
+
+    /// Returns the component that has stopped making progress, if any.
+    pub fn stall(&self) -> Option<Stall> {
+        self.shared.stall()
     }
 
     /// Sets the apply delay of a delayed secondary (`secondaryDelaySecs`).

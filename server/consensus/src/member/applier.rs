@@ -9,7 +9,7 @@
 
 use super::failure_count::FailureCount;
 use crate::Role;
-use crate::core::{Core, ELECTION_TICKS};
+use crate::core::Core;
 use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
 
@@ -24,17 +24,12 @@ const STEP_ENTRIES_MAX: usize = 128;
 /// The log is compacted once per this many applied entries.
 const COMPACT_EVERY: u64 = 10_000;
 
-/// The member counts as stalled after failing to apply entries for this many ticks. Gives a full or
-/// slow disk time to recover.
-const STALLED_AFTER: usize = 5 * ELECTION_TICKS;
-
 #[derive(Default)]
 pub(super) struct Applier {
     backlog: Backlog,
     /// The replication delay: entries are not applied until they are this old.
     delay_seconds: u32,
     failures: FailureCount,
-    failing_ticks: usize,
     applied_effects: u64,
 }
 
@@ -55,9 +50,7 @@ struct Backlog {
 enum Prefetch {
     #[default]
     NotStarted,
-    Running {
-        ticks: usize,
-    },
+    Running,
     Finished,
 }
 
@@ -87,7 +80,7 @@ impl Applier {
 
     /// Returns whether there are entries to apply or a failed batch to retry.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
-        !matches!(self.backlog.prefetch, Prefetch::Running { .. })
+        self.backlog.prefetch != Prefetch::Running
             && (!self.backlog.failed.is_empty() || core.committed() > machine.applied().index)
     }
 
@@ -103,7 +96,7 @@ impl Applier {
         }
         let job = machine.prefetch(step)?;
         self.backlog.failed = std::mem::take(step);
-        self.backlog.prefetch = Prefetch::Running { ticks: 0 };
+        self.backlog.prefetch = Prefetch::Running;
         Some(job)
     }
 
@@ -178,20 +171,13 @@ impl Applier {
         self.failures.succeeded();
     }
 
-    pub(super) fn tick(&mut self) {
-        self.failing_ticks = if self.is_failing() { self.failing_ticks + 1 } else { 0 };
-        if let Prefetch::Running { ticks } = &mut self.backlog.prefetch {
-            *ticks += 1;
-        }
-    }
-
     pub(super) fn is_failing(&self) -> bool {
         self.failures.is_failing()
     }
 
-    pub(super) fn is_stalled(&self) -> bool {
-        self.failing_ticks > STALLED_AFTER
-            || matches!(self.backlog.prefetch, Prefetch::Running { ticks } if ticks > STALLED_AFTER)
+    /// Returns whether the next batch waits for a retry or a prefetch.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.is_failing() || self.backlog.prefetch == Prefetch::Running
     }
 
     pub(super) fn applied_effects(&self) -> u64 {

@@ -29,7 +29,7 @@ pub struct MemberView {
     pub missing: Option<Gap>,
     /// Whether the leader's log conflicts with a locally committed entry.
     pub diverged: bool,
-    /// Whether applying committed entries has been failing for a long time.
+    /// Whether a [`crate::Stall`] bars this member from leading. Never set for the only voter.
     pub stalled: bool,
     /// The data corruption that stopped this member from applying entries. Its data must be
     /// replaced with a snapshot.
@@ -84,7 +84,7 @@ impl Member {
 
     fn note_changes(&mut self, role: Role, term: Term, writable: bool, ready: &mut ReadyOutcome) {
         let leader = self.core.leader();
-        let (stalled, partial) = (self.applier.is_stalled(), self.receiver.is_partial());
+        let (stalled, partial) = (self.stalled, self.receiver.is_partial());
         let installing = self.receiver.progress();
         let (missing, diverged) = (self.missing(), self.divergence.is_suspected());
         let corruption = self.resync.corruption().cloned();

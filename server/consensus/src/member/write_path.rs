@@ -214,6 +214,13 @@ impl Member {
         self.applier.prefetched();
     }
 
+    /// Returns the next entry to apply, if it has failed to apply or waits for a prefetch.
+    pub(crate) fn blocked_entry(&self) -> Option<LogIndex> {
+        let next = self.core.applied_index().next();
+        let is_due = self.has_valid_state() && next <= self.core.committed();
+        (is_due && self.applier.is_blocked()).then_some(next)
+    }
+
     fn apply_step(&mut self, step: &[Entry]) -> Result<(), Fatal> {
         let configuration = match step {
             [Entry { kind: EntryKind::Configuration, payload, .. }] => {

@@ -1,10 +1,11 @@
-//! Tests that members busy for longer than an election timeout do not trigger an election.
+//! Tests that members busy for longer than an election timeout do not trigger an election, unless
+//! they are stalled.
 
-use crate::fixture::{EntryLedger, block_on, open_log, wait_until};
+use crate::fixture::{EntryLedger, block_on, open_log, wait_until, with_timeout};
 use parking_lot::{Condvar, Mutex};
 use quire_consensus::{
-    ELECTION_TICKS, Membership, Message, NoObserver, Replica, ReplicaContext, ReplicaOptions,
-    Transport,
+    Candidacy, ELECTION_TICKS, Membership, Message, NoObserver, Replica, ReplicaContext,
+    ReplicaOptions, Stall, Transport,
 };
 use quire_log::{Term, Timestamp};
 use std::collections::VecDeque;
@@ -86,13 +87,17 @@ struct ThreadedCluster {
 
 impl ThreadedCluster {
     fn start() -> ThreadedCluster {
+        ThreadedCluster::start_with(ReplicaOptions::default())
+    }
+
+    fn start_with(options: ReplicaOptions) -> ThreadedCluster {
         let network = Arc::new(Network::default());
         let (mut members, mut ledgers) = (Vec::new(), Vec::new());
         for node in 1..=3 {
             let transport = Arc::new(Sender(node, network.clone()));
             let context = ReplicaContext { transport, observer: Arc::new(NoObserver) };
             let (log, ledger) = (open_log(Arc::default()), Arc::new(EntryLedger::default()));
-            let options = ReplicaOptions { node, seed: node, ..ReplicaOptions::default() };
+            let options = ReplicaOptions { node, seed: node, ..options };
             let member = Replica::join(log, ledger.clone(), options, context).unwrap();
             members.push(Arc::new(member));
             ledgers.push(ledger);
@@ -157,6 +162,26 @@ impl Drop for ThreadedCluster {
 #[test]
 fn busy_leader_keeps_term() {
     ThreadedCluster::start().block_applies(&[0]);
+}
+
+#[test]
+fn hung_leader_reports_its_stall_and_is_replaced() {
+    let options = ReplicaOptions { stall_timeout_min: Duration::ZERO, ..ReplicaOptions::default() };
+    let cluster = ThreadedCluster::start_with(options);
+    let leader = &cluster.members[0];
+
+    let held = ApplyBlocker::begin(vec![&*cluster.ledgers[0]]);
+    drop(leader.enqueue(leader.epoch(), Timestamp(100), b"hung".to_vec()).unwrap());
+    wait_until(|| leader.stall() == Some(Stall::Storage));
+    assert!(leader.view().stalled && !leader.view().writable);
+    wait_until(|| cluster.members[1..].iter().any(|member| member.is_writable()));
+
+    // An observer reacts to the stall with this call, which must not need the member's lock.
+    let stalled = leader.clone();
+    assert!(with_timeout(move || stalled.set_candidacy(1, Candidacy::default())));
+
+    drop(held);
+    wait_until(|| !leader.view().stalled);
 }
 
 #[test]

@@ -30,20 +30,18 @@ impl ReplicaSet {
         if view.role != Role::Leader || !view.writable || view.halted {
             return;
         }
-        let outcome = self.run_leader_tasks(&detail, view.stalled).await;
+        let outcome = self.run_leader_tasks(&detail).await;
         if let Err(error) = outcome {
             tracing::debug!(target: "REPL", id = 7_200_041, error = %error, "A periodic replica set maintenance task failed on the primary");
         }
     }
 
-    async fn run_leader_tasks(&self, detail: &BoundConfig, stalled: bool) -> Result<()> {
+    async fn run_leader_tasks(&self, detail: &BoundConfig) -> Result<()> {
         let local_status = self.local_status();
-        if stalled || local_status.state != MemberState::Primary {
-            // This leader is stalled or not in the `PRIMARY` state, so hand over leadership.
+        if local_status.state != MemberState::Primary {
+            // This leader is not in the `PRIMARY` state, so hand over leadership.
             if let Some(node) = self.successor() {
                 self.parts()?.replica.transfer(node);
-            } else if stalled {
-                self.parts()?.replica.resign();
             }
             return Ok(());
         }

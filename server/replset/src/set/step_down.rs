@@ -129,7 +129,8 @@ impl ReplicaSet {
             let is_ready = peer.active
                 && heard.is_none_or(|heard| {
                     let gossip = &heard.gossip;
-                    gossip.state == MemberState::Secondary && !gossip.frozen
+                    // A member whose client threads are blocked answers heartbeats, but sends no gossip.
+                    inner.is_up(*member) && gossip.state == MemberState::Secondary && !gossip.frozen
                 });
             Some(Follower {
                 member: *member,
