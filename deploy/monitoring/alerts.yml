@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no writable primary."
           runbook_url: "{{ $externalLabels.quire_docs }}/operations/failures.html#lost-quorum"
+      - alert: QuireMemberUnhealthy
+        expr: quire_healthy == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is stalled, or its Raft log has failed."
+          runbook_url: "{{ $externalLabels.quire_docs }}/operations/monitoring.html#a-member-is-stalled"
       - alert: QuireMemberNotServing
         expr: quire_replica_set_state != 1 != 2 != 7
         for: 15m

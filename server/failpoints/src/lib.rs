@@ -22,6 +22,7 @@ pub use point::{FailPoint, FailPointControl, FailPointData};
 pub use points::fail_command::{CommandOutcome, FailCommand};
 pub use points::fail_get_more_after_cursor_checkout::FailGetMore;
 pub use points::on_primary_transactional_write::OnTransactionalWrite;
+pub use points::quire_block_client_threads::BlockClientThreads;
 pub use points::quire_client_bytes::{ClientBytes, ClientMessage};
 pub use points::quire_disk::{Disk, DiskFault, DiskTarget};
 pub use points::quire_election::Election;

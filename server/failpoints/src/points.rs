@@ -6,6 +6,7 @@ pub mod fail_get_more_after_cursor_checkout;
 pub mod max_time_always_time_out;
 pub mod max_time_never_time_out;
 pub mod on_primary_transactional_write;
+pub mod quire_block_client_threads;
 pub mod quire_client_bytes;
 pub mod quire_disk;
 pub mod quire_election;

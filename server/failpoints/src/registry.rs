@@ -7,15 +7,16 @@ use crate::point::{FailPoint, FailPointControl};
 use crate::points::fail_command::FailCommand;
 use crate::points::fail_get_more_after_cursor_checkout::FailGetMore;
 use crate::points::on_primary_transactional_write::OnTransactionalWrite;
+use crate::points::quire_block_client_threads::BlockClientThreads;
 use crate::points::quire_client_bytes::ClientBytes;
 use crate::points::quire_disk::Disk;
 use crate::points::quire_election::Election;
 use crate::points::quire_peer_traffic::PeerTraffic;
 use crate::points::{
     disable_stapling, fail_command, fail_get_more_after_cursor_checkout, max_time_always_time_out,
-    max_time_never_time_out, on_primary_transactional_write, quire_client_bytes, quire_disk,
-    quire_election, quire_fail_apply, quire_peer_traffic, rs_sync_apply_stop, stepdown_hang,
-    stop_repl_producer,
+    max_time_never_time_out, on_primary_transactional_write, quire_block_client_threads,
+    quire_client_bytes, quire_disk, quire_election, quire_fail_apply, quire_peer_traffic,
+    rs_sync_apply_stop, stepdown_hang, stop_repl_producer,
 };
 use crate::requests::AppNameFilter;
 use quire_errors::{Code, CommandError, Result};
@@ -29,6 +30,7 @@ pub struct FailPoints {
     pub max_time_always_time_out: FailPoint<AppNameFilter>,
     pub max_time_never_time_out: FailPoint<AppNameFilter>,
     pub on_primary_transactional_write: FailPoint<OnTransactionalWrite>,
+    pub quire_block_client_threads: FailPoint<BlockClientThreads>,
     pub quire_client_bytes: FailPoint<ClientBytes>,
     pub quire_disk: FailPoint<Disk>,
     pub quire_election: FailPoint<Election>,
@@ -63,6 +65,10 @@ static REGISTRY: &[RegisteredFailPoint] = &[
     RegisteredFailPoint {
         name: on_primary_transactional_write::NAME,
         switch: |points| &points.on_primary_transactional_write,
+    },
+    RegisteredFailPoint {
+        name: quire_block_client_threads::NAME,
+        switch: |points| &points.quire_block_client_threads,
     },
     RegisteredFailPoint {
         name: quire_client_bytes::NAME,
@@ -117,6 +123,7 @@ mod tests {
             doc! { "action": "cut" },
             doc! { "action": "fail", "target": "log" },
             doc! { "delayMS": 1 },
+            doc! { "blockTimeMS": 1 },
         ]
         .map(|data| DocBuf::from(&data));
         for registered in REGISTRY {

@@ -94,11 +94,12 @@ spec:
             - {name: http, containerPort: 9216}
           # Allows half an hour for replaying the log.
           startupProbe:
-            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+            httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
             failureThreshold: 900
+          # Unlike /healthz, /livez fails only if a restart is the remedy.
           livenessProbe:
-            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+            httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:

@@ -6,6 +6,7 @@ use crate::transport::tls::TlsContext;
 use quire_config::Net;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
+use tokio::runtime::Handle;
 
 pub(crate) struct ConsoleAccess {
     /// The names in `net.http.allowedHosts` and `net.bindIp`.
@@ -15,10 +16,12 @@ pub(crate) struct ConsoleAccess {
     tls: Option<Arc<TlsContext>>,
     /// Set once the database port accepts clients.
     pub(crate) acceptor: OnceLock<Acceptor>,
+    /// Executes the console's commands, which must not block the HTTP port's thread.
+    pub(super) client_runtime: Handle,
 }
 
 impl ConsoleAccess {
-    /// Returns `None` if the console is disabled.
+    /// Returns `None` if the console is disabled. Must be called on the runtime that serves clients.
     pub(crate) fn of(
         net: &Net,
         listening: Vec<IpAddr>,
@@ -26,7 +29,13 @@ impl ConsoleAccess {
     ) -> Option<Arc<Self>> {
         let allowed = &net.console.as_ref()?.allowed_hosts;
         let names = allowed.iter().chain(&net.addresses).cloned().collect();
-        Some(Arc::new(Self { names, listening, tls, acceptor: OnceLock::new() }))
+        Some(Arc::new(Self {
+            names,
+            listening,
+            tls,
+            acceptor: OnceLock::new(),
+            client_runtime: Handle::current(),
+        }))
     }
 
     pub(super) fn allows_host(&self, name: &str) -> bool {

@@ -10,6 +10,7 @@ mod text;
 use crate::logging::Logging;
 use crate::monitoring::admin::AdminSource;
 use crate::monitoring::console::ConsoleAccess;
+use crate::monitoring::health::HealthFault;
 use crate::monitoring::oplog_window::OplogWindow;
 use crate::process::shutdown::Shutdown;
 use quire_context::Server;
@@ -32,10 +33,18 @@ pub(crate) struct Metrics {
 }
 
 impl AdminSource for Metrics {
+    fn fault(&self) -> Option<HealthFault> {
+        HealthFault::of(self.server.groups().replicated().replica())
+    }
+
     fn ready(&self) -> Result<(), String> {
         if self.shutdown.has_started() {
             return Err("shutting down".to_owned());
         }
+        if let Some(fault) = self.fault() {
+            return Err(fault.to_string());
+        }
+
         let Some(set) = self.server.replica_set() else { return Ok(()) };
         match set.local_status().state {
             MemberState::Secondary
@@ -71,6 +80,11 @@ impl AdminSource for Metrics {
     fn metrics(&self, out: &mut String) {
         let mut page = MetricsPage { out };
         process::write_metrics(&mut page, &self.server);
+        page.gauge(
+            "quire_healthy",
+            "1 unless the server is stalled or its Raft log has failed.",
+            u8::from(self.fault().is_none()),
+        );
         self.operations(&mut page);
         self.transactions(&mut page);
         collections::write_metrics(&mut page, &self.server);

@@ -25,6 +25,7 @@ use crate::process::shutdown::{Shutdown, Signals};
 use crate::process::wall_clock::WallClock;
 use crate::process::{fork, machine, request_memory};
 use crate::runtime::background;
+use crate::runtime::client_probe::RuntimeProbe;
 use crate::runtime::compute_threads::ComputeThreads;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::startup::host::ProcessHost;
@@ -58,6 +59,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 /// How long a primary waits for another member to take over during shutdown.
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -73,14 +75,17 @@ pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
     // Restrict the umask before any thread can create a file that other users could read.
     let umask = file_modes::restrict_umask();
     let logging = startup_log::open(&settings.log)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("worker")
-        .max_blocking_threads(crate::runtime::disk_waits::BLOCKING_THREADS_MAX)
-        .thread_stack_size(crate::runtime::compute_threads::STACK_BYTES)
-        .build()
-        .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
-    let outcome = runtime.block_on(run(settings, logging.clone(), (started, umask)));
+
+    let runtime = start_runtime(
+        Builder::new_multi_thread()
+            .thread_name("worker")
+            .max_blocking_threads(crate::runtime::disk_waits::BLOCKING_THREADS_MAX),
+    )?;
+    let http_runtime =
+        start_runtime(Builder::new_multi_thread().thread_name("http").worker_threads(1))?;
+
+    let outcome =
+        runtime.block_on(run(settings, logging.clone(), http_runtime.handle(), (started, umask)));
     if let Err(failure) = &outcome {
         tracing::error!(
             target: "CONTROL",
@@ -92,13 +97,23 @@ pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
         );
     }
     runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
+    http_runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
     logging.flush(LOG_FLUSH_TIMEOUT);
     outcome
+}
+
+fn start_runtime(builder: &mut Builder) -> Result<Runtime, FatalError> {
+    builder
+        .enable_all()
+        .thread_stack_size(crate::runtime::compute_threads::STACK_BYTES)
+        .build()
+        .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))
 }
 
 async fn run(
     settings: Settings,
     logging: Arc<Logging>,
+    http_runtime: &Handle,
     (started, umask): (Instant, InheritedUmask),
 ) -> Result<(), FatalError> {
     let emulated_version = emulated_version(&settings)?;
@@ -125,7 +140,7 @@ async fn run(
     let cluster_auth = settings.security.cluster_auth;
     let tls = TlsContext::open(settings.net.tls.as_ref(), &parameters, cluster_auth)?;
     let listeners = Listeners::bind(&settings.net).await?;
-    let admin = bind_admin(&settings.net, tls.clone()).await?;
+    let admin = bind_admin(&settings.net, tls.clone(), http_runtime).await?;
     let recorder = recorder(&settings, &parameters, emulated_version, listeners.port)?;
     let http_address = admin.as_ref().and_then(|admin| admin.local_addr().ok());
     let mut server_info = server_info(&settings, emulated_version, listeners.port, started);
@@ -182,6 +197,10 @@ async fn run(
         let migration = keep_migrating(server.clone(), shutdown.clone(), data.map(Into::into));
         background::spawn(&shutdown, migration);
     }
+
+    let probe = RuntimeProbe::new(Handle::current(), server.failpoints().clone());
+    stores.group.replica().watch_clients(Box::new(probe));
+
     let port = listeners.port;
     let acceptor = Acceptor {
         server: server.clone(),
@@ -233,9 +252,11 @@ fn recorder(
 async fn bind_admin(
     net: &Net,
     tls: Option<Arc<TlsContext>>,
+    http_runtime: &Handle,
 ) -> Result<Option<AdminServer>, FatalError> {
     let Some(address) = net.admin else { return Ok(None) };
-    let bound = AdminServer::bind(address, AdminLimits::default(), tls).await;
+    let binding = http_runtime.spawn(AdminServer::bind(address, AdminLimits::default(), tls));
+    let bound = binding.await.map_err(|error| FatalError::new(ABRUPT, error.to_string()))?;
     let failed = |error| {
         FatalError::new(NET_ERROR, format!("cannot listen on admin address {address}: {error}"))
     };
@@ -657,7 +678,8 @@ fn serve_admin(
         has_caught_up: false.into(),
     };
     let shutdown = shutdown.clone();
-    tokio::spawn(admin.serve(Arc::new(metrics), async move { shutdown.started().await }));
+    let http_runtime = admin.runtime.clone();
+    http_runtime.spawn(admin.serve(Arc::new(metrics), async move { shutdown.started().await }));
 }
 
 fn write_pid_file(settings: &Settings) -> Result<(), FatalError> {

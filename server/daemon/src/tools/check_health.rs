@@ -1,4 +1,4 @@
-//! `--checkHealth`: probes the `/healthz` endpoint of a server with the same settings, for
+//! `--checkHealth`: probes the `/livez` endpoint of a server with the same settings, for
 //! containers that have no HTTP client.
 
 use crate::process::exit::FatalError;
@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 const LINE_BYTES_MAX: u64 = 1024;
 
-/// Succeeds only if the server at this HTTP address reports that it is healthy.
+/// Succeeds only if the server at this HTTP address reports that it needs no restart.
 pub(crate) fn run(http: Option<SocketAddr>) -> Result<(), FatalError> {
     let address = http.map(unspecified_to_loopback).ok_or_else(|| {
         let message = "--checkHealth requires --httpPort";
@@ -43,7 +43,7 @@ fn unspecified_to_loopback(mut address: SocketAddr) -> SocketAddr {
 fn status(address: SocketAddr) -> io::Result<String> {
     let mut server = TcpStream::connect_timeout(&address, TIMEOUT)?;
     server.set_read_timeout(Some(TIMEOUT))?;
-    server.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
+    server.write_all(b"GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
     let mut line = String::new();
     BufReader::new(server.take(LINE_BYTES_MAX)).read_line(&mut line)?;
     Ok(line.trim_end().to_owned())

@@ -1,5 +1,6 @@
-//! The HTTP(S) admin port: the console at `/` and `/wire`, health checks at `/healthz` and
-//! `/readyz`, and Prometheus metrics at `/metrics`.
+//! The HTTP(S) admin port: the console at `/` and `/wire`, health checks at `/healthz`,
+//! `/livez` and `/readyz`, and Prometheus metrics at `/metrics`. It has its own runtime, so that it
+//! responds while the client threads are blocked.
 //!
 //! Connection count, request size and connection lifetime are limited, so that a misbehaving
 //! scraper cannot exhaust memory. A connection that upgrades at `/wire` becomes a database client,
@@ -24,11 +25,13 @@ use parking_lot::Mutex;
 use quire_request::client::RemoteEnd;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time;
 
 use crate::monitoring::console::ConsoleAccess;
+use crate::monitoring::health::HealthFault;
 use crate::transport::socket::SharedSocket;
 use crate::transport::tls::TlsContext;
 use crate::transport::websocket::WebSocketTunnel;
@@ -36,6 +39,9 @@ use respond::{ResponseDelay, is_protected_path, respond};
 
 /// The server state that the admin port exposes.
 pub(crate) trait AdminSource: Send + Sync + 'static {
+    /// Returns the fault that prevents the server from working, if any. Must not block.
+    fn fault(&self) -> Option<HealthFault>;
+
     /// Checks whether the server is ready for clients. The error gives a short reason if it is not.
     fn ready(&self) -> Result<(), String>;
 
@@ -104,6 +110,8 @@ struct HttpEnds {
 
 pub(crate) struct AdminServer {
     listener: TcpListener,
+    /// The runtime on which the listener was bound.
+    pub(crate) runtime: Handle,
     limits: AdminLimits,
     tls: Option<Arc<TlsContext>>,
 }
@@ -115,7 +123,12 @@ impl AdminServer {
         limits: AdminLimits,
         tls: Option<Arc<TlsContext>>,
     ) -> io::Result<Self> {
-        Ok(Self { listener: TcpListener::bind(address).await?, limits, tls })
+        Ok(Self {
+            listener: TcpListener::bind(address).await?,
+            runtime: Handle::current(),
+            limits,
+            tls,
+        })
     }
 
     /// Returns the bound address, including a port that the system chose.
@@ -260,7 +273,9 @@ async fn serve_connection<S>(
     let _ = time::timeout(limits.connection_timeout, connection).await;
     let Some(upgrade) = accepted_upgrade.lock().take() else { return };
     let Ok(upgraded) = upgrade.await else { return };
-    if let Some(acceptor) = source.console().and_then(|console| console.acceptor.get()) {
+    let Some(console) = source.console() else { return };
+    if let Some(acceptor) = console.acceptor.get() {
+        let _runtime = console.client_runtime.enter();
         let tunnel = WebSocketTunnel::new(TokioIo::new(upgraded));
         acceptor.start_tunnel(tunnel, ends.remote, ends.reached, remote_end);
     }

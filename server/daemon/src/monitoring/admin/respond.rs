@@ -13,6 +13,7 @@ use super::browser::{check_host, check_origin, header, is_browser};
 use super::{AdminSource, HttpEnds};
 use crate::monitoring::console::ConsoleAccess;
 use crate::transport::websocket::accept_key;
+use std::fmt::Display;
 use std::time::Duration;
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -41,7 +42,7 @@ pub(super) fn respond<B>(
     let path = request.uri().path();
     let asset = quire_console::asset(path);
     let console = source.console().filter(|_| asset.is_some() || path == "/wire");
-    if console.is_none() && !matches!(path, "/healthz" | "/readyz" | "/metrics") {
+    if console.is_none() && !matches!(path, "/healthz" | "/livez" | "/readyz" | "/metrics") {
         return text(StatusCode::NOT_FOUND, TEXT, "not found\n");
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
@@ -77,18 +78,22 @@ pub(super) fn respond<B>(
         return response;
     }
     match path {
-        // Any response shows that the process is alive. Readiness is reported separately, by
-        // `/readyz`.
-        "/healthz" => text(StatusCode::OK, TEXT, "ok\n"),
-        "/readyz" => match source.ready() {
-            Ok(()) => text(StatusCode::OK, TEXT, "ok\n"),
-            Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
-        },
+        "/healthz" => check_result(source.fault()),
+        "/livez" => check_result(source.fault().filter(|fault| fault.needs_restart())),
+        "/readyz" => check_result(source.ready().err()),
         _ => {
             let mut metrics = String::new();
             source.metrics(&mut metrics);
             text(StatusCode::OK, METRICS, metrics)
         }
+    }
+}
+
+/// Responds to a health check with 200, or with 503 and the reason for the failure.
+fn check_result(failure: Option<impl Display>) -> Response<Full<Bytes>> {
+    match failure {
+        None => text(StatusCode::OK, TEXT, "ok\n"),
+        Some(reason) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 
 use super::{AdminLimits, AdminServer, AdminSource, is_local_client, victim};
 use crate::monitoring::console::ConsoleAccess;
+use crate::monitoring::health::HealthFault;
 use crate::transport::tls::TlsContext;
 use crate::transport::tls::tests::certified_by;
 use quire_x509::authority::TestAuthority;
@@ -20,6 +21,10 @@ struct Source {
 }
 
 impl AdminSource for Source {
+    fn fault(&self) -> Option<HealthFault> {
+        None
+    }
+
     fn ready(&self) -> Result<(), String> {
         if self.ready.load(Ordering::Relaxed) {
             Ok(())
@@ -114,6 +119,7 @@ async fn routes_return_expected_responses() {
     let port = open(AdminLimits::default()).await;
     let cases = [
         ("GET /healthz", "200 OK", "ok\n"),
+        ("GET /livez", "200 OK", "ok\n"),
         ("GET /readyz", "503 Service Unavailable", "replaying the log\n"),
         ("GET /metrics", "200 OK", "# TYPE quire_up gauge\nquire_up 1\n"),
         ("GET /metrics?x=1", "200 OK", "# TYPE quire_up gauge\nquire_up 1\n"),

@@ -22,6 +22,8 @@ const MEMBER_ADDRESSES_MAX: usize = 256;
 pub(super) struct HandshakeLanes {
     members: HandshakeLimiter,
     others: HandshakeLimiter,
+    /// For the HTTP port, whose health checks must not queue behind blocked client threads.
+    pub(super) admin: HandshakeLimiter,
     member_addresses: RwLock<HashSet<IpAddr>>,
 }
 

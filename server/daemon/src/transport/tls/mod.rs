@@ -214,7 +214,7 @@ impl TlsContext {
     {
         let acceptor = TlsAcceptor::from(self.configs().admin.clone());
         let accepting = acceptor.accept(HandshakeSocket::new(socket));
-        let handshaken = timeout(time_limit, self.lanes.limiter_for(None).run(accepting)).await;
+        let handshaken = timeout(time_limit, self.lanes.admin.run(accepting)).await;
         handshaken
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
             .map(MaybeTlsStream::established)

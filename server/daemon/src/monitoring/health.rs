@@ -1,0 +1,39 @@
+//! The faults that `/healthz` and `/livez` report. See design record 0019.
+
+use quire_consensus::{Replica, Stall};
+use std::fmt;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum HealthFault {
+    Stalled(Stall),
+    LogFailed,
+}
+
+impl HealthFault {
+    /// Returns the replica's current fault. Waits neither for the disk nor for a client thread.
+    pub(crate) fn of(replica: &Replica) -> Option<HealthFault> {
+        if replica.view().halted {
+            return Some(HealthFault::LogFailed);
+        }
+        replica.stall().map(HealthFault::Stalled)
+    }
+
+    /// Returns whether a supervisor should restart the server. A restart does not repair a hung or
+    /// full disk, and would repeat a long apply step.
+    pub(crate) fn needs_restart(self) -> bool {
+        match self {
+            HealthFault::LogFailed | HealthFault::Stalled(Stall::ClientThreads) => true,
+            HealthFault::Stalled(Stall::Storage | Stall::Apply) => false,
+        }
+    }
+}
+
+impl fmt::Display for HealthFault {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            HealthFault::Stalled(stall) => write!(formatter, "{stall}"),
+            HealthFault::LogFailed => formatter
+                .write_str("the Raft log has failed; check the disk and restart the server"),
+        }
+    }
+}
