@@ -39,6 +39,7 @@ mod shutdown;
 mod single_node;
 mod slow_disk;
 mod spilling;
+mod stalls;
 mod statistics;
 mod terminal;
 mod time;

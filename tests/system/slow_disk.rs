@@ -196,7 +196,13 @@ fn follower_prefetches_in_parallel_and_keeps_replicating() {
     for id in 2..10 {
         client.ok("test", insert_hot(id));
     }
+
+    // A prefetch that does not finish is a stall, during which the follower still replicates.
+    set.wait_for_state(cold, "RECOVERING");
+    client.ok("test", insert_hot(10));
+
     held.release();
+    set.wait_for_state(cold, "SECONDARY");
     set.wait_until("the follower applies the deletes", |set| {
         set.connect(cold).documents("test", find(spread(16))).is_empty()
     });
