@@ -33,7 +33,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/member/repair.rs", 1, "a synthetic heartbeat"),
     ("server/consensus/src/member/snapshot_sender.rs", 1, "the last chunk is empty"),
     ("server/consensus/src/proposal.rs", 1, "the client has disconnected"),
-    ("server/consensus/src/replica.rs", 1, "joins threads in Drop"),
+    ("server/consensus/src/replica.rs", 2, "joins threads in Drop; the first client probe stays"),
     ("server/execution/src/capped_trim.rs", 1, "a lost batch deleted nothing and is planned again"),
     ("server/execution/src/concurrency/capped.rs", 2, "clamps a negative limit; a ControlFlow"),
     ("server/execution/src/concurrency/unique.rs", 4, "a document without _id; an error's text; prefetches, which validation repeats"),
