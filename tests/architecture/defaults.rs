@@ -28,9 +28,7 @@ const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];
 #[rustfmt::skip]
 const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),
-    ("server/consensus/src/member/forced_reconfiguration.rs", 1, "an unknown term keeps more of the log, not less"),
     ("server/consensus/src/member/progress.rs", 1, "a peer has not reported yet"),
-    ("server/consensus/src/member/repair.rs", 1, "a synthetic heartbeat"),
     ("server/consensus/src/member/snapshot_sender.rs", 1, "the last chunk is empty"),
     ("server/consensus/src/proposal.rs", 1, "the client has disconnected"),
     ("server/consensus/src/replica.rs", 2, "joins threads in Drop; the first client probe stays"),
@@ -69,7 +67,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/engine/src/rocks/tombstone_scan.rs", 1, "an unbounded range starts at the empty key"),
     ("storage/geometry/src/plane/grid.rs", 2, "a shift by 64 bits gives zero"),
     ("storage/keys/src/ordered/number.rs", 1, "the range is checked just before"),
-    ("storage/log/src/segments/acknowledged.rs", 1, "a stale record errs towards reporting a gap"),
+    ("storage/log/src/segments/acknowledged.rs", 1, "the previous record remains a lower bound"),
     ("storage/log/src/segments/contents.rs", 1, "an empty range"),
     ("storage/log/src/segments/files.rs", 3, "cleanup; file systems without creation times"),
     ("storage/log/src/segments/format.rs", 1, "a frame within one sector"),

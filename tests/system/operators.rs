@@ -11,6 +11,7 @@ mod member_types;
 mod membership;
 mod non_electable;
 mod reconfig;
+mod restored_member;
 mod step_down;
 mod write_concerns;
 pub(crate) mod write_load;

@@ -23,8 +23,6 @@ use raft::{NO_LIMIT, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use std::sync::Arc;
 use view::LogView;
 
-pub(crate) use admission::RejectedRaftMessage;
-
 /// The election timeout in ticks. The caller chooses the tick duration.
 pub const ELECTION_TICKS: usize = 20;
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
@@ -92,8 +90,6 @@ pub(crate) struct Core {
     sent_commit: u64,
     agreed: Agreement,
 }
-
-pub(crate) type Position = (LogIndex, Term);
 
 /// The log prefix known to match the leader's log, from appends accepted since Raft last started.
 #[derive(Clone, Copy, Default)]
@@ -190,19 +186,17 @@ impl Core {
         self.after_step();
     }
 
-    pub(crate) fn step(&mut self, message: Consensus) -> Result<(), RejectedRaftMessage> {
-        if admission::is_term_confirmation_request(&self.raw.raft, &message) {
-            self.confirm_term(message.from);
-            return Ok(());
+    /// Processes a peer's message, or drops it if no correct member could have sent it.
+    pub(crate) fn step(&mut self, message: Consensus) {
+        if !admission::is_valid(&self.raw.raft, &message) {
+            return;
         }
-        admission::check(&self.raw.raft, &message)?;
         self.reprobe_regressed_peer(&message);
         let agrees = self.agreement(&message);
         // Errors mean that the message was ignored, for example because its sender is unknown.
         let _ = self.raw.step(convert::to_raft(message));
         self.agreed = agrees.unwrap_or(self.agreed);
         self.after_step();
-        Ok(())
     }
 
     /// Handles a follower that reports fewer entries than it acknowledged earlier: lowers its match
@@ -221,18 +215,6 @@ impl Core {
             progress.matched = message.reject_hint.0;
             progress.become_probe();
             raft.send_append(message.from);
-        }
-    }
-
-    /// Resends an append, so that the peer can confirm this leader's term.
-    fn confirm_term(&mut self, to: u64) {
-        let raft = &mut self.raw.raft;
-        if let Some(progress) = raft.mut_prs().get_mut(to) {
-            // Mark the peer as active, because the `raft` crate does not offer snapshots to
-            // inactive peers.
-            progress.recent_active = true;
-            progress.resume();
-            raft.send_append(to);
         }
     }
 
@@ -260,13 +242,11 @@ impl Core {
         LogIndex(if (of, in_term) == (leader, term) { through } else { 0 })
     }
 
-    /// Returns whether this follower has committed an entry of the current term, and so has all
-    /// earlier committed entries.
-    pub(crate) fn is_caught_up_follower(&self) -> bool {
-        let raft = &self.raw.raft;
-        raft.state == StateRole::Follower
-            && raft.leader_id != raft::INVALID_ID
-            && raft.raft_log.match_term(raft.raft_log.committed, raft.term)
+    /// Returns whether a configuration entry has been received but not yet written to the log. The
+    /// `raft` crate's check for unapplied membership changes would miss it; see `LogView::entries`.
+    pub(crate) fn has_unwritten_configuration(&self) -> bool {
+        let unwritten = self.raw.raft.raft_log.unstable_entries();
+        unwritten.iter().any(convert::is_membership_change)
     }
 
     /// Proposes entries and returns the index of the first. Returns `None` if this member is not
@@ -537,9 +517,8 @@ impl Core {
         LogIndex(self.raw.raft.raft_log.last_index())
     }
 
-    pub(crate) fn end(&self) -> Position {
-        let log = &self.raw.raft.raft_log;
-        (LogIndex(log.last_index()), Term(log.last_term()))
+    pub(crate) fn last_term(&self) -> Term {
+        Term(self.raw.raft.raft_log.last_term())
     }
 
     pub(crate) fn newest_time(&self) -> Timestamp {
@@ -581,6 +560,9 @@ impl Core {
     /// changes.
     fn after_step(&mut self) {
         let raft = &self.raw.raft;
+        debug_assert!(raft.raft_log.committed <= raft.raft_log.last_index());
+        debug_assert!(raft.state != StateRole::Leader || raft.vote == raft.id);
+
         let now = (raft.state, raft.term);
         if raft.leader_id != raft::INVALID_ID {
             self.leader_is_dead = false;

@@ -41,12 +41,6 @@ pub(crate) fn is_impossible_term(term: Term) -> bool {
         || elections >= INCARNATION_TERMS - ELECTIONS_MISSED_MAX
 }
 
-/// Returns a term higher than any in which a member may have voted. `last` is the term of the
-/// member's last log entry.
-pub(crate) fn later_than_any_vote(last: Term) -> Term {
-    Term(last.0.saturating_add(ELECTIONS_MISSED_MAX / 2))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@
 
 mod core;
 mod driver;
+mod identity;
 mod incarnation;
 mod keepalive;
 mod member;
@@ -23,14 +24,15 @@ mod work_meter;
 
 pub use core::{Candidacy, ELECTION_TICKS, Role};
 pub use driver::Submitted;
+pub use identity::establish_identity;
 pub use incarnation::incarnation_of;
 pub use member::{
     DiscardedEntryArchive, InstallProgress, Member, MemberView, PeerProgress, ReadyOutcome, Seeder,
 };
 pub use membership::Membership;
 pub use message::{
-    Consensus, ConsensusKind, ENTRY_BYTES_MAX, MESSAGE_BYTES_MAX, Message, NoPeers,
-    PeerLogPosition, Transport,
+    Consensus, ConsensusKind, ENTRY_BYTES_MAX, LeaderClaim, MESSAGE_BYTES_MAX, Message, NoPeers,
+    Transport,
 };
 pub use options::{ReplicaOptions, StartMode};
 pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};

@@ -18,11 +18,12 @@
 
 mod applier;
 mod arbiters;
+mod commit_guard;
+mod confirmation;
 mod divergence;
 mod failure_count;
 mod forced_reconfiguration;
 mod log_writer;
-mod lost_entries;
 mod outbox;
 mod progress;
 mod proposals;
@@ -31,9 +32,7 @@ mod resync;
 mod seeding;
 mod snapshot_receiver;
 mod snapshot_sender;
-mod state_recovery;
 mod status;
-mod term_guard;
 mod write_path;
 
 pub use forced_reconfiguration::DiscardedEntryArchive;
@@ -41,7 +40,7 @@ pub use seeding::Seeder;
 pub use snapshot_receiver::InstallProgress;
 pub use status::{MemberView, PeerProgress};
 
-use crate::core::{Candidacy, Core, CoreStart, RejectedRaftMessage};
+use crate::core::{Candidacy, Core, CoreStart};
 use crate::message::{Message, Transport};
 use crate::options::{ReplicaOptions, StartMode};
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
@@ -50,21 +49,18 @@ use crate::work_meter::WorkMeter;
 use crate::{Consensus, ConsensusKind, LogHold, Membership, Retention};
 use applier::Applier;
 use arbiters::Arbiters;
-use divergence::DivergenceDetector;
+use confirmation::Confirmations;
 use forced_reconfiguration::{DiscardArchive, has_stale_incarnation};
 use log_writer::LogWriter;
-use lost_entries::LostEntries;
 use outbox::MemberOutbox;
 use progress::AppliedProgress;
 use proposals::Proposals;
-use quire_log::{Gap, LogIndex, LogStore, PrefetchJob, StateMachine, Term};
+use quire_log::{LogIndex, LogStore, PrefetchJob, StateMachine, Term};
 use resync::Resync;
 use snapshot_receiver::SnapshotReceiver;
 use snapshot_sender::SnapshotSender;
-use state_recovery::StateRecovery;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use term_guard::TermGuard;
 
 /// The largest total size of unapplied log entries that is still considered quick to apply.
 const SMALL_BACKLOG_BYTES: usize = 2 << 20;
@@ -101,11 +97,8 @@ pub struct Member {
     is_seeding: bool,
 
     // Extensions to Raft; each is described in `docs/src/design`.
-    state_recovery: StateRecovery,
-    term_guard: TermGuard,
+    confirmations: Confirmations,
     archive: DiscardArchive,
-    lost_entries: LostEntries,
-    divergence: DivergenceDetector,
     resync: Resync,
 }
 
@@ -150,14 +143,15 @@ impl ReadyOutcome {
 }
 
 impl Member {
-    /// Recovers a member from its log and state machine.
+    /// Recovers a member from its log and state machine. Fails if the log may have forgotten
+    /// something; see [`crate::establish_identity`].
     pub fn open(
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
         options: ReplicaOptions,
         start: StartMode,
     ) -> Result<Member, RecoveryError> {
-        let partial = recovery::check(log.as_ref(), machine.as_ref(), start)?;
+        let partial = recovery::check(log.as_ref(), machine.as_ref())?;
         let membership = recovery::membership(machine.as_ref(), start, options.node)?;
         let core = Core::start(CoreStart {
             node: options.node,
@@ -194,11 +188,8 @@ impl Member {
             outbox: MemberOutbox::new(node),
             seeders: Vec::new(),
             is_seeding: false,
-            state_recovery: StateRecovery::new(node, seed),
-            term_guard: TermGuard::default(),
+            confirmations: Confirmations::new(seed),
             archive: DiscardArchive::default(),
-            lost_entries: LostEntries::default(),
-            divergence: DivergenceDetector::default(),
             resync: Resync::default(),
             log,
             machine,
@@ -228,15 +219,7 @@ impl Member {
             self.set_candidacy(self.candidacy);
             self.core.tick();
         }
-        self.divergence.tick();
         self.resync.tick(self.core.leader(), &mut self.outbox);
-        if self.writer.is_open() {
-            if self.is_recovering_state() {
-                self.state_recovery.tick(self.core.membership(), &mut self.outbox);
-                self.conclude_state_recovery();
-            }
-            state_recovery::end_if_caught_up(&*self.log, &self.core);
-        }
         self.sender.tick(&mut self.core);
         for (peer, token, sequence) in self.sender.deferred() {
             self.serve_chunk(peer, token, sequence);
@@ -252,24 +235,18 @@ impl Member {
         match message {
             // Handling these messages requires the log, so they are dropped while the log is closed
             // after a failure.
-            Message::Consensus(_)
-            | Message::PositionRequest { .. }
-            | Message::PositionReport { .. }
-                if !self.writer.is_open() => {}
+            Message::Consensus(_) | Message::Challenge { .. } if !self.writer.is_open() => {}
             Message::Consensus(message) => {
-                if message.from == from && !self.is_recovering_state() {
+                if message.from == from {
                     self.step(message);
                 }
             }
-            Message::PositionRequest { token } => {
-                let position = state_recovery::location(self.missing(), &self.core);
-                self.outbox.push(from, Message::PositionReport { token, position });
-            }
-            Message::PositionReport { token, position: here } => {
-                if self.is_recovering_state() && self.state_recovery.record(from, token, here) {
-                    self.conclude_state_recovery();
+            Message::Challenge { nonce, claim } => {
+                if confirmation::can_confirm(claim, &*self.log, &self.core) {
+                    self.outbox.push(from, Message::Confirmation { nonce, claim });
                 }
             }
+            Message::Confirmation { nonce, claim } => self.confirmations.record(from, nonce, claim),
             Message::Progress { applied } => {
                 if self.core.membership().contains(from) {
                     self.progress.record(from, applied);
@@ -296,37 +273,31 @@ impl Member {
     /// Passes a Raft message to the Raft core, unless one of Quire's extensions to Raft intercepts
     /// it.
     fn step(&mut self, mut message: Consensus) {
-        if !self.term_guard.admits(&message, self.core.term(), &mut self.outbox) {
+        if !self.confirmations.admits_term(&message, self.core.term(), &mut self.outbox) {
             return;
         }
         // An acknowledgement would count towards a majority that cannot serve the entry.
         if !message.entries.iter().all(|entry| self.machine.supports(entry)) {
             return;
         }
+        if !self.reconcile_history(&message) {
+            return;
+        }
         if message.kind == ConsensusKind::SnapshotOffer {
             return self.snapshot_offered(&message);
         }
-        if (message.kind == ConsensusKind::TimeoutNow && !self.may_stand())
-            || self.lost_entries.withholds_vote(&message, &*self.log, &self.core)
-            || self.yields_to_incarnation(&mut message)
-        {
+        if message.kind == ConsensusKind::TimeoutNow && !self.may_stand() {
             return;
         }
-        self.lost_entries.check_heartbeat(&mut message, &self.core, &mut self.outbox);
-        let from = message.from;
-        let outcome = self.core.step(message);
+
+        commit_guard::check_heartbeat(&mut message, &self.core, &mut self.outbox);
+        self.core.step(message);
+
         // After a forced reconfiguration, cancel a snapshot transfer from a non-leader: it may
         // carry the abandoned history.
         self.receiver.cancel_if(|sender| {
             Some(sender) != self.core.leader() && has_stale_incarnation(&self.core)
         });
-        match outcome {
-            Ok(()) => self.divergence.clear_if_refuted(&self.core),
-            Err(RejectedRaftMessage::DivergedHistory(first)) => {
-                self.committed_entry_contradicted(from, first)
-            }
-            Err(RejectedRaftMessage::Malformed) => {}
-        }
     }
 
     /// Reports that a peer's process has exited, as shown by refused connections.
@@ -342,27 +313,17 @@ impl Member {
         self.core.set_candidacy(Candidacy { is_electable, ..candidacy });
     }
 
-    /// Whether this member may stand for election: it needs intact data, the current membership and
-    /// every committed entry.
+    /// Whether this member may stand for election: it needs intact data and the current membership.
     fn may_stand(&self) -> bool {
         self.has_valid_state()
             && !self.stalled
             && !has_stale_incarnation(&self.core)
-            && self.missing().is_none()
-            && !self.divergence.is_suspected()
+            && !self.core.has_unwritten_configuration()
     }
 
     /// Whether the state machine is complete and not known to be corrupt.
     fn has_valid_state(&self) -> bool {
         !self.receiver.is_partial() && !self.resync.is_needed()
-    }
-
-    fn is_recovering_state(&self) -> bool {
-        state_recovery::is_needed(&*self.log, &self.core)
-    }
-
-    fn missing(&self) -> Option<Gap> {
-        self.lost_entries.gap(&*self.log, &self.core)
     }
 
     fn other_leader(&self) -> Option<u64> {
@@ -433,7 +394,6 @@ impl Member {
         if self.is_seeding {
             return Err(RecoveryError::Partial);
         }
-        self.log.set_gap(None)?;
         self.restart_core(Arc::new(Membership::alone(self.node)))?;
         self.core.campaign();
         Ok(())

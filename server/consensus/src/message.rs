@@ -44,28 +44,28 @@ pub enum Message {
     ResyncGrant {
         through: LogIndex,
     },
-    /// Asks a peer for its term and log position. Sent by a member that has lost its record of
-    /// votes and acknowledgements.
-    PositionRequest {
-        token: u64,
+    /// Asks a leader whether it made a claim that the sender will not act on without confirmation.
+    Challenge {
+        nonce: u64,
+        claim: LeaderClaim,
     },
-    PositionReport {
-        token: u64,
-        position: PeerLogPosition,
+    /// Answers a challenge whose claim is true.
+    Confirmation {
+        nonce: u64,
+        claim: LeaderClaim,
     },
     /// An opaque payload that is passed to the [`crate::Observer`].
     Gossip(Vec<u8>),
 }
 
-/// A peer's term and log position, reported to a member that is recovering its lost Raft state.
+/// The statement that a member leads a term, and optionally that its log has a certain entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PeerLogPosition {
+pub struct LeaderClaim {
     pub term: Term,
-    /// The index and term of the last log entry that the peer has acknowledged.
-    pub last: (LogIndex, Term),
-    /// Whether the peer's report is reliable; false if the peer is itself recovering lost Raft
-    /// state.
-    pub is_sure: bool,
+    /// The index of the entry, or zero if the claim concerns only the term.
+    pub index: LogIndex,
+    /// The term of the entry.
+    pub log_term: Term,
 }
 
 /// Estimated memory overhead per message and per entry.

@@ -4,11 +4,11 @@
 //! and membership.
 
 use crate::Membership;
-use crate::incarnation::{incarnation_of, is_impossible_term, later_than_any_vote};
+use crate::identity::check_nothing_lost;
+use crate::incarnation::incarnation_of;
 use crate::options::StartMode;
 use quire_log::{
-    AppliedPosition, Completeness, Fatal, Gap, HardState, LogError, LogIndex, LogStore,
-    StateMachine,
+    AppliedPosition, Completeness, Fatal, HardState, LogError, LogIndex, LogStore, StateMachine,
 };
 
 /// Why a node cannot start from its data directory.
@@ -28,6 +28,11 @@ pub enum RecoveryError {
          end of the log was lost or the log was replaced by an older copy"
     )]
     Missing { log_last: LogIndex, acknowledged: LogIndex },
+    #[error(
+        "the data directory is a copy, its file 'log.acknowledged' is missing, or its stored term \
+         or vote is invalid"
+    )]
+    UntrustedState,
     #[error(
         "the log begins at entry {log_first} but the data ends at entry {applied}: \
          the data directory is older than the log directory or was replaced"
@@ -54,13 +59,9 @@ pub enum RecoveryError {
 
 /// Checks that the log and state belong together, and completes an interrupted snapshot install.
 /// Returns true if the state is incomplete and needs a snapshot.
-///
-/// A replica set member starts even if its log has lost entries, because its peers have them.
-pub(crate) fn check(
-    log: &dyn LogStore,
-    machine: &dyn StateMachine,
-    start: StartMode,
-) -> Result<bool, RecoveryError> {
+pub(crate) fn check(log: &dyn LogStore, machine: &dyn StateMachine) -> Result<bool, RecoveryError> {
+    check_nothing_lost(log, machine)?;
+
     match machine.completeness() {
         Completeness::Partial => return Ok(true),
         Completeness::Installed => match restart_log_after_snapshot(log, machine) {
@@ -72,41 +73,6 @@ pub(crate) fn check(
         Completeness::Complete => {}
     }
     let applied = machine.applied();
-    let last = log.last_index();
-    if applied.index > last && start == StartMode::Standalone {
-        return Err(RecoveryError::LogBehindData { log_last: last, applied: applied.index });
-    }
-    if applied.index > last {
-        // The log has lost applied entries. Record a gap of unknown size, unless a gap is already
-        // recorded.
-        log.set_gap(log.gap().or(Some(Gap::UNKNOWN)))?;
-        log.restart_after(applied.index, applied.term)?;
-    }
-    match (log.gap(), start) {
-        (None, _) => {}
-        (Some(gap), StartMode::Standalone) if gap != Gap::UNKNOWN => {
-            return Err(RecoveryError::Missing { log_last: last, acknowledged: gap.through });
-        }
-        (Some(_), StartMode::Standalone) => {
-            tracing::warn!(
-                target: "STORAGE",
-                id = 7_100_075,
-                last = last.0,
-                "The file 'log.acknowledged', which records the last acknowledged Raft log entry, \
-                 is missing or was copied, so lost writes cannot be detected; the log itself is \
-                 consistent"
-            );
-            log.set_gap(None)?;
-        }
-        (Some(gap), StartMode::ReplicaSetMember) => tracing::error!(
-            target: "REPL",
-            id = 7_200_087,
-            last = last.0,
-            acknowledged = (gap != Gap::UNKNOWN).then_some(gap.through.0),
-            "Acknowledged entries may be missing from the Raft log; this member will not stand \
-             for election until a primary has resent them"
-        ),
-    }
     if applied.index.next() < log.first_index() {
         let log_first = log.first_index();
         return Err(RecoveryError::DataBehindLog { log_first, applied: applied.index });
@@ -186,11 +152,6 @@ pub(crate) fn hard_state(
     let last_term = log.required_term(log.last_index())?;
     let commit = kept.commit.max(machine.applied().index).min(log.last_index());
     let commit = commit.max(LogIndex(log.first_index().0.saturating_sub(1)));
-    if is_impossible_term(kept.term) && !is_impossible_term(last_term) {
-        // The stored term is impossibly high. Peers would never accept it, so the vote cast in it
-        // can be discarded.
-        return Ok(HardState { term: later_than_any_vote(last_term), vote: 0, commit });
-    }
     let vote = if last_term > kept.term { 0 } else { kept.vote };
     Ok(HardState { term: kept.term.max(last_term), vote, commit })
 }

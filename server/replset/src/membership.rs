@@ -162,8 +162,8 @@ impl BoundConfig {
     /// Records the Raft node id of the server that responds at a member's address. Returns `None`
     /// if that id is already recorded.
     ///
-    /// If the member had a different id, its disk was wiped or replaced. The new node lacks the old
-    /// one's votes and entries, so it becomes a `newlyAdded` learner.
+    /// If the member had a different id, its disk was emptied, copied or damaged. The new node may
+    /// lack the old one's votes and entries, so it becomes a `newlyAdded` learner.
     pub fn bound(
         &self,
         member: MemberId,

@@ -14,6 +14,7 @@ mod notices;
 mod periodic;
 mod quorum_check;
 mod reconfigure;
+mod rejoin;
 mod reporting;
 mod single_node;
 mod stats;
@@ -25,6 +26,7 @@ pub use initiate::Initiated;
 pub use local_status::LocalStatus;
 pub use notices::{PeerNotice, SessionUse, SessionUses};
 pub use periodic::PERIODIC_TASK_INTERVAL;
+pub use rejoin::LogEnd;
 pub use single_node::AdvertisedAddress;
 pub use stats::{MemberStats, ReplicaSetStats};
 pub use step_down::StepDownOptions;
@@ -47,12 +49,16 @@ use std::time::{Duration, Instant};
 pub struct PeerIdentity {
     pub node: RaftId,
     pub set_name: String,
+    /// The `replicaSetId` of the peer's configuration, if it has one.
+    pub set_id: Option<ObjectId>,
     /// Uniquely identifies the server process, so that a node can recognise itself.
     pub process: ObjectId,
     /// The version and term of the peer's configuration, if it has one.
     pub configuration: Option<(i64, i64)>,
     /// Whether the peer has no user data.
     pub is_empty: bool,
+    /// See [`ReplicaSet::waiting_copy`].
+    pub waiting_copy: Option<LogEnd>,
 }
 
 /// The network, clock and randomness that a replica set member depends on.
@@ -164,6 +170,11 @@ struct Inner {
     /// When the peers were last notified of snapshot reads.
     last_snapshot_notice: Option<Instant>,
     last_probe: Option<Instant>,
+    /// When a running member last tried to connect to this server.
+    last_peer_contact: Option<Instant>,
+    /// The configured address at which this server found itself, while its node id was not in the
+    /// configuration.
+    own_host: Option<HostPort>,
     /// When a higher-priority member became ready to take over as primary.
     takeover_since: Option<Instant>,
     /// The start of the current period in which this member knows of no leader.

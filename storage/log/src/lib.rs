@@ -8,16 +8,15 @@
 mod conformance;
 mod encoding;
 mod entry;
-mod gap;
 mod machine;
 mod rules;
 mod segments;
+mod state_loss;
 mod store;
 
 pub use bytes::Bytes;
 pub use encoding::{decode_entries, encode_entries};
 pub use entry::{Entry, EntryKind, HardState, LogIndex, Term, Timestamp};
-pub use gap::Gap;
 pub use machine::{
     AppliedPosition, Completeness, Fatal, FatalKind, PrefetchJob, SnapshotExport, StateMachine,
 };
@@ -26,4 +25,5 @@ pub use segments::{
     MemorySegments, SEGMENT_BYTES, SegmentFile, SegmentFiles, SegmentLog, VOLATILE_SEGMENT_BYTES,
     VolatileFiles,
 };
+pub use state_loss::StateLoss;
 pub use store::{LogError, LogStats, LogStore};

@@ -26,7 +26,7 @@
 //!
 //! The segments alone cannot distinguish a torn write from a zeroed sector in the last frame, or
 //! detect that the newest file was deleted. A separate file therefore records the last acknowledged
-//! position (`acknowledged`), and a log that ends before it opens with a [`Gap`].
+//! position (`acknowledged`), and a log that ends before it opens with a [`StateLoss`].
 
 mod acknowledged;
 mod chunk_reader;
@@ -49,10 +49,10 @@ pub use volatile::{VOLATILE_SEGMENT_BYTES, VolatileFiles};
 
 use crate::encoding::LogDecodeError;
 use crate::{
-    Entry, Gap, HardState, LogError, LogIndex, LogStats, LogStore, Term, Timestamp, rules,
+    Entry, HardState, LogError, LogIndex, LogStats, LogStore, StateLoss, Term, Timestamp, rules,
 };
 use acknowledged::AckFile;
-use format::{ALIGN, FrameHeader, FramePosition, LogMetadata, SECTOR, SegmentHeader};
+use format::{ALIGN, FrameHeader, LogMetadata, SECTOR, SegmentHeader};
 use handle_cache::SegmentHandleCache;
 use parking_lot::{Mutex, RwLock};
 use preallocator::Preallocator;
@@ -72,8 +72,11 @@ pub const SEGMENT_BYTES: u64 = 16 << 20;
 /// Write buffer capacity retained between appends: enough for a thousand 1 KB documents.
 const MAX_RETAINED_BUFFER_BYTES: usize = 2 << 20;
 
+const VERIFY_BATCH_BYTES: usize = 4 << 20;
+
 /// A log stored in segment files, to which it needs exclusive access.
 pub struct SegmentLog {
+    files: Arc<dyn SegmentFiles>,
     preparer: Preallocator,
     opened: SegmentHandleCache,
     /// Serialises modifications of the log. The lock is held from before the file write until
@@ -81,14 +84,12 @@ pub struct SegmentLog {
     writer: Mutex<Writer>,
     /// The log's in-memory metadata. This lock is never held during file I/O.
     state: RwLock<SegmentsState>,
-    ack_file: AckFile,
     counts: Counts,
 }
 
 struct Writer {
     frame: Vec<u8>,
-    /// The log position last written to `ack_file`.
-    last_recorded: FramePosition,
+    ack_file: AckFile,
     /// Offset of the next frame in the active segment.
     end: usize,
     next_frame: u64,
@@ -113,33 +114,50 @@ impl SegmentLog {
         );
         let recovery::RecoveredLog { older, newest, end, next_frame, next_number, spare, log_end } =
             recovery::open(files.as_ref(), segment_bytes)?;
-        let ack_file = AckFile::in_file(files.ack_file()?);
-        let (reconciled, mut gap) = acknowledged::reconcile(&ack_file.read()?, log_end)?;
-        let is_copy = files.is_copy()?;
-        if is_copy && reconciled.mark.identity != 0 {
-            gap = Some(Gap::UNKNOWN);
-        }
+        let ack_file = AckFile::open(files.as_ref(), &log_end)?;
+
         let opened = SegmentHandleCache::of(Arc::clone(&files));
         let preparer = Preallocator::start(Arc::clone(&files), spare, next_number, segment_bytes)?;
-        let last_recorded = log_end.last;
-        let writer =
-            Writer { frame: Vec::new(), last_recorded, end, next_frame, tail_unknown: false };
-        let log = SegmentLog {
+        let writer = Writer { frame: Vec::new(), ack_file, end, next_frame, tail_unknown: false };
+        Ok(SegmentLog {
+            files,
             preparer,
             opened,
             writer: Mutex::new(writer),
-            state: RwLock::new(SegmentsState::new(older, newest, log_end, gap)),
-            ack_file,
+            state: RwLock::new(SegmentsState::new(older, newest, log_end)),
             counts: Counts::default(),
+        })
+    }
+
+    /// Opens a member's log. A corrupt log is quarantined and replaced with an empty one, which has
+    /// no node id. The corruption message is then returned too.
+    ///
+    /// Opening a log reads only its newest segment, so the entries from `needed_from` on, without
+    /// which the member cannot run, are verified as well.
+    pub fn open_or_quarantine(
+        files: &Arc<dyn SegmentFiles>,
+        segment_bytes: u64,
+        needed_from: LogIndex,
+    ) -> Result<(SegmentLog, Option<String>), LogError> {
+        let verified = SegmentLog::open(Arc::clone(files), segment_bytes)
+            .and_then(|log| log.verify_from(needed_from).map(|()| log));
+        let corruption = match verified {
+            Err(LogError::Corruption(corruption)) => corruption,
+            opened => return Ok((opened?, None)),
         };
-        log.persist_reconciled_state(reconciled)?;
-        if is_copy {
-            // Copied log files may lack acknowledged entries. Persist that fact before removing the
-            // copy marker.
-            log.ack_file.sync()?;
-            files.mark_original()?;
+        files.quarantine()?;
+        Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
+    }
+
+    fn verify_from(&self, first: LogIndex) -> Result<(), LogError> {
+        let mut next = first.max(self.first_index());
+        while next <= self.last_index() {
+            let entries = self.read(next.0..=self.last_index().0, VERIFY_BATCH_BYTES)?;
+            let last =
+                entries.last().ok_or_else(|| corruption(format!("entry {next} is missing")))?;
+            next = last.index.next();
         }
-        Ok(log)
+        Ok(())
     }
 
     /// Writes and syncs one frame, then updates the in-memory state.
@@ -149,12 +167,22 @@ impl SegmentLog {
         entries: &[Entry],
         log_end: SegmentEnd,
     ) -> Result<(), LogError> {
+        self.prepare_write(writer, &log_end)?;
+
         let mut frame = std::mem::take(&mut writer.frame);
         let outcome = self.write_frame(writer, entries, log_end, &mut frame);
         if frame.capacity() <= MAX_RETAINED_BUFFER_BYTES {
             writer.frame = frame;
         }
         outcome
+    }
+
+    /// Must precede every write that changes the log's end or metadata to `next`.
+    fn prepare_write(&self, writer: &Writer, next: &SegmentEnd) -> Result<(), LogError> {
+        debug_assert!(next.mark.hard_state.commit <= next.last.0, "committed beyond the log's end");
+        debug_assert!(next.mark.compacted.0 <= next.last.0, "purged beyond the log's end");
+
+        writer.ack_file.lower(&self.log_end(), next)
     }
 
     fn write_frame(
@@ -192,10 +220,10 @@ impl SegmentLog {
             at,
             writer.next_frame,
         );
-        state.set_log_end(log_end);
+        state.log_end = log_end;
         drop(state);
         self.keep_open(before);
-        self.record_acknowledged(writer);
+        writer.ack_file.raise(&log_end);
         Ok(())
     }
 
@@ -247,17 +275,19 @@ impl SegmentLog {
 
     /// Truncates or resets the log by starting a new segment whose header records `log_end`.
     fn start_segment_at(&self, writer: &mut Writer, log_end: SegmentEnd) -> Result<(), LogError> {
+        self.prepare_write(writer, &log_end)?;
+
         let new_segment = self.begin_segment(writer, log_end, 0)?;
         if let Err(error) = new_segment.file.sync() {
             return Err(self.handle_write_error(writer, Some(&new_segment), error));
         }
         let mut state = self.state.write();
         let before = state.roll_over(new_segment);
-        state.set_log_end(log_end);
+        state.log_end = log_end;
         drop(state);
         self.keep_open(Some(before));
         (writer.end, writer.tail_unknown) = (SECTOR, false);
-        self.record_acknowledged(writer);
+        writer.ack_file.raise(&log_end);
         Ok(())
     }
 
@@ -454,18 +484,26 @@ impl LogStore for SegmentLog {
         self.start_segment_at(&mut writer, log_end)
     }
 
-    fn gap(&self) -> Option<Gap> {
-        self.state.read().gap
+    fn state_loss(&self) -> Option<StateLoss> {
+        self.writer.lock().ack_file.state_loss()
     }
 
-    fn set_gap(&self, gap: Option<Gap>) -> Result<(), LogError> {
+    fn reset_identity(&self, identity: u64) -> Result<(), LogError> {
         let mut writer = self.writer.lock();
-        let before = std::mem::replace(&mut self.state.write().gap, gap);
-        if gap == before {
-            return Ok(());
-        }
-        self.record_acknowledged(&mut writer);
-        self.ack_file.sync()
+        writer.check_tail()?;
+        rules::check_identity(None, identity)?;
+
+        // A crash at any point leaves either the new id, or evidence that one is needed.
+        let mut log_end = self.log_end();
+        log_end.mark.identity = identity;
+        writer.ack_file.erase()?;
+        self.write(&mut writer, &[], log_end)?;
+        self.files.mark_original()?;
+        writer.ack_file.reset(&log_end)
+    }
+
+    fn began_as_copy(&self) -> bool {
+        self.writer.lock().ack_file.began_as_copy()
     }
 
     fn bytes_from(&self, first: LogIndex) -> u64 {

@@ -1,6 +1,6 @@
 //! The `LogStore` trait: durable storage for the Raft log.
 
-use crate::{Entry, Gap, HardState, LogIndex, Term, Timestamp};
+use crate::{Entry, HardState, LogIndex, StateLoss, Term, Timestamp};
 use std::io;
 use std::ops::RangeInclusive;
 
@@ -34,7 +34,7 @@ impl From<io::Error> for LogError {
 
 /// Durable, ordered storage for log entries.
 ///
-/// A single writer calls `append`, `compact`, `restart_after`, `set_identity`, `set_gap` and
+/// A single writer calls `append`, `compact`, `restart_after`, `set_identity`, `reset_identity` and
 /// `reopen`; readers may call the other methods concurrently. After a failed write the tail is
 /// unknown, and all writes are rejected until `reopen` succeeds.
 pub trait LogStore: Send + Sync {
@@ -69,8 +69,7 @@ pub trait LogStore: Send + Sync {
 
     fn identity(&self) -> Option<u64>;
 
-    /// Durably assigns the node's Raft id. Rejects zero. The id can never change, because other
-    /// members have counted this node's votes and acknowledgements by that id.
+    /// Durably assigns the node's first Raft id. Rejects zero, and any change of the id.
     fn set_identity(&self, identity: u64) -> Result<(), LogError>;
 
     /// Writes entries and hard state with one sync. The entries either extend the log contiguously
@@ -89,16 +88,16 @@ pub trait LogStore: Send + Sync {
     /// Raft hard state may or may not survive, and the commit index is capped at the last entry.
     fn reopen(&self, keep_through: LogIndex) -> Result<(), LogError>;
 
-    /// Returns the range of entries that this node acknowledged but then lost, if any. The record
-    /// is cleared once the log has caught up.
-    fn gap(&self) -> Option<Gap> {
-        None
-    }
+    /// Returns the evidence, found when the log was opened, that it has forgotten something. The
+    /// log must not be appended to before `reset_identity` has been called.
+    fn state_loss(&self) -> Option<StateLoss>;
 
-    /// Durably sets or clears the record of entries that this node acknowledged but then lost.
-    fn set_gap(&self, _: Option<Gap>) -> Result<(), LogError> {
-        Ok(())
-    }
+    /// Durably declares the log's contents to be the complete state of node `identity`, and clears
+    /// `state_loss`. A node with peers must pass an id that has never been used.
+    fn reset_identity(&self, identity: u64) -> Result<(), LogError>;
+
+    /// Returns whether the last `reset_identity` cleared a [`StateLoss::Copy`].
+    fn began_as_copy(&self) -> bool;
 
     fn stats(&self) -> LogStats;
 

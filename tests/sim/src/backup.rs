@@ -1,10 +1,11 @@
 //! Drives each node's backup service, as the server's background tasks do.
 
 use crate::bucket::NodeBackup;
+use crate::node_ids::first_id;
 use crate::options::{BackupRunOptions, MILLI};
 use crate::restores::scratch_store;
 use crate::world::{Event, World};
-use quire_backup::{BackupService, BackupSource, Leadership, Repository};
+use quire_backup::{BackupError, BackupService, BackupSource, Leadership, Repository};
 use quire_consensus::LogHold;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -66,6 +67,16 @@ impl World {
         if status.state != before {
             self.log_event(|_| format!("{id}: backup is {:?}, {:?}", status.state, status.error));
         }
+
+        // The archive cannot recognise a replica set that has replaced all the ids that it lists.
+        // The operator must then take it over.
+        let has_new_ids = self.nodes.iter().any(|node| node.id != first_id(node.slot));
+        let is_unknown =
+            matches!(status.error, Some(BackupError::Conflict("it has different members")));
+        if self.closing && has_new_ids && is_unknown && self.leader() == Some(slot) {
+            backup.service.request_base(true);
+        }
+
         self.check_undamaged(status.error.as_ref());
         if let Some((object, problem)) = status.summary.damaged.first_key_value() {
             self.fail(format!("{id} reports that backup object {object} is {problem}"));

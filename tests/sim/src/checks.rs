@@ -16,6 +16,7 @@ mod votes;
 pub use history::{ClientOperationKind, OperationId, SeenLists};
 pub use observation::{MemberObservation, RuleVerdict};
 
+use crate::node_ids::slot_of;
 use observation::digest_of;
 use quire_consensus::{Consensus, ConsensusKind, Message, Role};
 use quire_documents::Documents;
@@ -39,8 +40,8 @@ pub struct Checks {
     pub restores: u64,
     /// The first term after a forced reconfiguration, if one has happened.
     forced_from: Option<Term>,
-    /// Members whose logs may contain undetected corruption.
-    damaged: BTreeSet<u64>,
+    /// The nodes whose logs, or copies of them, may contain undetected corruption.
+    damaged: BTreeSet<usize>,
 }
 
 /// The readable contents of a log.
@@ -62,16 +63,14 @@ impl Checks {
         }
     }
 
-    /// Checks a starting member's log against what it had synced.
-    pub fn started(&mut self, node: u64, log: &dyn LogStore, was_wiped: bool) {
+    /// Checks a starting member's log against everything that was synced under its id.
+    pub fn started(&mut self, node: u64, log: &dyn LogStore) {
         let LogContents { before, term_before, entries } = match self.read_log(node, log) {
             Ok(read_log) => read_log,
             Err(what) => return self.note(Err(what)),
         };
-        if !was_wiped {
-            let verdict = self.durable.started(node, before, &entries, log.hard_state());
-            self.note(verdict);
-        }
+        let verdict = self.durable.started(node, before, &entries, log.hard_state());
+        self.note(verdict);
         let verdict = self.matching.record_entries(node, term_before, &entries);
         self.note(verdict);
         self.durable.record_start(node, before, &entries, log.hard_state());
@@ -80,19 +79,25 @@ impl Checks {
         self.note(verdict);
     }
 
-    /// Records that a member's disk lost synced data.
-    pub fn damaged(&mut self, node: u64) {
-        self.damaged.insert(node);
-        self.durable.damaged(node);
+    /// Checks the invariants that concern all disks at once.
+    pub fn after_event(&mut self) {
+        let verdict = self.commit.is_on_majority(&self.durable);
+        self.note(verdict);
     }
 
-    pub fn is_damaged(&self, node: u64) -> bool {
-        self.damaged.contains(&node)
+    /// Records that a node's log was corrupted.
+    pub fn damaged(&mut self, slot: usize) {
+        self.damaged.insert(slot);
     }
 
-    /// Records that a member's whole disk, including term and vote, was restored from an older
-    /// backup.
-    pub fn restored_from_backup(&mut self, node: u64) {
+    /// Records that a member undetectably forgot entries up to `last`, which all others have.
+    pub fn rolled_back(&mut self, node: u64, last: LogIndex) {
+        self.allow_forgetting(node);
+        self.durable.excuse(node, last);
+    }
+
+    /// Lets a member start with less than it has synced under its id.
+    pub fn allow_forgetting(&mut self, node: u64) {
         self.monotonic.forget(node);
         self.durable.forget(node);
     }
@@ -110,7 +115,7 @@ impl Checks {
     fn read_log(&self, node: u64, log: &dyn LogStore) -> Result<LogContents, String> {
         let before = LogIndex(log.first_index().0.saturating_sub(1));
         let whole = entries_from(log, log.first_index());
-        if whole.is_ok() || !self.damaged.contains(&node) {
+        if whole.is_ok() || !self.damaged.contains(&slot_of(node)) {
             let term_before = log.term(before).ok().flatten().unwrap_or_default();
             return whole.map(|entries| LogContents { before, term_before, entries });
         }

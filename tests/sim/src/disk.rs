@@ -9,7 +9,9 @@ use quire_engine::{
     MemoryEngine,
 };
 use quire_keys::KeySpace;
-use quire_log::{FileDamage, FileEffect, FileFault, MemorySegments, SegmentFiles, SegmentLog};
+use quire_log::{
+    FileDamage, FileEffect, FileFault, LogIndex, MemorySegments, SegmentFiles, SegmentLog,
+};
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -98,13 +100,17 @@ impl RunDisk {
         }
     }
 
-    pub fn open_log(&self, planted: Option<Planted>) -> Result<SegmentLog, String> {
+    pub fn open_log(
+        &self,
+        planted: Option<Planted>,
+        applied: LogIndex,
+    ) -> Result<SegmentLog, String> {
         let files: Arc<dyn SegmentFiles> = match planted {
             Some(Planted::UnsyncedIsEnough) => Arc::new(UnsyncedFiles::over(self.log.clone())),
             _ => self.log.clone(),
         };
         *self.older_log.lock() = self.log.copy();
-        let opened = SegmentLog::open_or_quarantine(&files, SEGMENT_BYTES);
+        let opened = SegmentLog::open_or_quarantine(&files, SEGMENT_BYTES, applied);
         opened.map(|(log, _)| log).map_err(|error| error.to_string())
     }
 

@@ -1,22 +1,24 @@
 //! Fault injection: crashes, partitions, disk errors, clock skew, pauses and administrative
 //! commands.
 
-use crate::options::{MILLI, RunOptions, TICK};
+use crate::network::{LinkOutage, LinkTraffic};
+use crate::node::RunNode;
+use crate::options::{MILLI, Micros, RunOptions, TICK};
 use crate::world::{Event, World};
-use quire_consensus::{Candidacy, Member};
-use quire_log::LogStore;
+use quire_consensus::{Candidacy, Member, Role};
 use std::sync::atomic::Ordering;
 
 type Kind = fn(&mut World, usize);
 type Weight = fn(&RunOptions) -> u64;
 
 /// Fault types and their weights.
-const KINDS: [(Kind, Weight); 16] = [
+const KINDS: [(Kind, Weight); 18] = [
     (World::lose_power, |options| options.crashes),
     (World::kill_process, |options| options.crashes / 2),
     (World::split, |options| options.partitions),
     (World::cut_one, |options| options.partitions / 2),
     (World::heal_network, |options| options.partitions),
+    (World::interrupt_traffic, |options| options.link_outages),
     (World::fail_disk, |options| options.disks),
     (World::heal_disk, |options| options.disks),
     (World::change_clock, |options| options.clocks),
@@ -25,7 +27,8 @@ const KINDS: [(Kind, Weight); 16] = [
     (World::pause, |options| options.pauses),
     (World::lose_majority, |options| options.forces),
     (World::damage_log, |options| options.damages),
-    (World::restore_from_backup, |options| options.damages / 2),
+    (World::restore_copy, |options| options.restored_copies),
+    (World::roll_back_machine, |options| options.restored_copies / 4),
     (World::forge, |options| options.forgeries),
     (World::begin_bucket_outage, |options| options.backup.map_or(0, |backup| backup.outages)),
 ];
@@ -37,15 +40,35 @@ impl World {
         }
         let pause = self.options.fault_interval;
         let pause = pause / 2 + self.random.below(pause);
+        // Faults come in bursts, so that one strikes while another is being handled.
+        let pause = if self.random.chance(300) { pause / 5 } else { pause };
         self.after(pause, Event::Fault);
+
         let weights = KINDS.map(|(_, weight)| weight(&self.options));
         let mut drawn = self.random.below(weights.iter().sum());
-        let slot = self.random_slot();
+        let slot = self.choose_victim();
         for ((kind, _), weight) in KINDS.iter().zip(weights) {
             if drawn < weight {
                 return kind(self, slot);
             }
             drawn -= weight;
+        }
+    }
+
+    /// Chooses any node, or often a follower that has acknowledged entries that are not committed.
+    fn choose_victim(&mut self) -> usize {
+        let has_pending_promise = |node: &&RunNode| {
+            let member = node.running.as_ref().map(|running| &running.member);
+            member.is_some_and(|member| {
+                member.view().role != Role::Leader && member.last() > member.committed()
+            })
+        };
+        let slots: Vec<usize> =
+            self.nodes.iter().filter(has_pending_promise).map(|node| node.slot).collect();
+
+        match self.random.pick(&slots) {
+            Some(&slot) if self.random.chance(500) => slot,
+            _ => self.random_slot(),
         }
     }
 
@@ -77,6 +100,55 @@ impl World {
     fn cut_one(&mut self, _: usize) {
         self.network.cut_one(self.nodes.len(), &mut self.random);
         self.log_event(|_| "a link is cut".to_owned());
+    }
+
+    /// Interrupts one kind of message on some of the incoming or outgoing links of one node.
+    fn interrupt_traffic(&mut self, _: usize) {
+        use LinkTraffic::{All, Entries, Heartbeats, Other, Votes};
+        let kinds = [All, Entries, Entries, Entries, Heartbeats, Votes, Other];
+        let traffic = *self.random.pick(&kinds).unwrap_or(&All);
+        let slot = self.often_leader();
+        let is_outgoing = self.random.chance(700);
+
+        let mut others: Vec<usize> = (0..self.nodes.len()).filter(|other| *other != slot).collect();
+        others.sort_by_cached_key(|_| self.random.next());
+        let spared = *self.random.pick(&[0, 1, 1, 2, others.len() - 1]).unwrap_or(&0);
+
+        let shortest = self.random.below(1_500 * MILLI);
+        for other in others.into_iter().skip(spared) {
+            let duration = shortest + self.random.below(1_000 * MILLI);
+            match is_outgoing {
+                true => self.interrupt_link(slot, other, traffic, duration),
+                false => self.interrupt_link(other, slot, traffic, duration),
+            }
+        }
+    }
+
+    /// Schedules the start of a stopped node, to which one peer may be slow to reconnect.
+    pub fn restart_after(&mut self, slot: usize, pause: Micros) {
+        self.after(pause, Event::Start(slot));
+
+        if self.options.link_outages > 0 && !self.calm && self.random.chance(700) {
+            let peer = self.often_leader();
+            let duration = pause + self.random.below(3_000 * MILLI);
+            self.interrupt_link(peer, slot, LinkTraffic::All, duration);
+        }
+    }
+
+    fn often_leader(&mut self) -> usize {
+        let any = self.random_slot();
+        self.leader().filter(|_| self.random.chance(600)).unwrap_or(any)
+    }
+
+    fn interrupt_link(&mut self, from: usize, to: usize, traffic: LinkTraffic, duration: Micros) {
+        let buffers = self.random.chance(300);
+        let outage = LinkOutage { from, to, traffic, until: self.now + duration, buffers };
+        self.network.begin_outage(outage, self.now);
+
+        self.log_event(|world| {
+            let link = format!("{} to {}", world.nodes[from].id, world.nodes[to].id);
+            format!("{link}: {traffic:?} interrupted for {} ms", duration / MILLI)
+        });
     }
 
     fn heal_network(&mut self, _: usize) {
@@ -167,43 +239,5 @@ impl World {
                 });
             }
         }
-    }
-
-    /// Wipes a member's disk, but only if all other members are up and caught up, so that no
-    /// committed write is lost.
-    fn wipe(&mut self, slot: usize) {
-        if !self.may_lose(slot) {
-            return;
-        }
-        self.replace(slot);
-    }
-
-    /// Replaces a member with a new one that has an empty disk.
-    pub fn replace(&mut self, slot: usize) {
-        let id = self.nodes[slot].id;
-        self.log_event(|_| format!("{id} is wiped"));
-        self.dead.insert(id);
-        self.stats.wipes += 1;
-        self.nodes[slot].wipe();
-        self.answer_clients(slot);
-        let pause = self.random.below(2_000 * MILLI);
-        self.after(pause, Event::Start(slot));
-    }
-
-    pub fn may_lose(&self, slot: usize) -> bool {
-        let lost = |id: &u64| self.dead.contains(id) || *id == self.nodes[slot].id;
-        self.nodes.iter().all(|node| {
-            let Some(running) = &node.running else { return false };
-            let view = running.member.view();
-            let applied = quire_log::StateMachine::applied(running.documents.as_ref()).index;
-            let settled = applied == running.log.last_index() && view.missing.is_none();
-            let members = &view.membership;
-            let remains = |voters: &std::collections::BTreeSet<u64>| {
-                voters.iter().filter(|voter| !lost(voter)).count() * 2 > voters.len()
-            };
-            // A node outside the replica set configuration need not be caught up.
-            let outside = !members.contains(node.id);
-            outside || (settled && !view.partial && !members.is_joint() && remains(&members.voters))
-        })
     }
 }

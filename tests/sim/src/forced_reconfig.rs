@@ -107,6 +107,7 @@ impl World {
         let next = members.step_towards(&target);
         let kept = crate::lists::read_lists(&running.documents);
         if running.primary.propose_membership(&mut running.member, seconds, &next).is_ok() {
+            self.possible_memberships.add(next.clone(), running.member.last());
             self.checks.lock().history.forced(kept.values().flatten().copied().collect());
             self.log_event(|_| format!("{id} adds {:?} as learners", next.learners));
         }

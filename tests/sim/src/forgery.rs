@@ -58,6 +58,10 @@ impl World {
         };
         self.log_event(|_| format!("{id} receives a forged {kind:?} of term {}", forged.term));
         let bytes = Message::Consensus(forged).encode();
-        self.after(0, Event::Deliver { to: slot, id, from, bytes });
+
+        // The network loses, delays and duplicates a forged message like any other.
+        for delay in self.network.delays(&self.options, &mut self.random) {
+            self.after(delay, Event::Deliver { to: slot, id, from, bytes: bytes.clone() });
+        }
     }
 }

@@ -7,15 +7,12 @@ use crate::checks::Checks;
 use parking_lot::Mutex;
 use quire_documents::Documents;
 use quire_log::{
-    AppliedPosition, Completeness, Entry, Fatal, FatalKind, Gap, HardState, LogError, LogIndex,
-    LogStats, LogStore, SnapshotExport, StateMachine, Term, Timestamp,
+    AppliedPosition, Completeness, Entry, Fatal, FatalKind, HardState, LogError, LogIndex,
+    LogStats, LogStore, SnapshotExport, StateLoss, StateMachine, Term, Timestamp,
 };
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-
-/// Members' data is compared at log indexes that are multiples of this.
-const COMPARED_EVERY: u64 = 16;
 
 pub struct InstrumentedLog {
     pub node: u64,
@@ -108,12 +105,16 @@ impl LogStore for InstrumentedLog {
         self.inner.reopen(keep_through)
     }
 
-    fn gap(&self) -> Option<Gap> {
-        self.inner.gap()
+    fn state_loss(&self) -> Option<StateLoss> {
+        self.inner.state_loss()
     }
 
-    fn set_gap(&self, gap: Option<Gap>) -> Result<(), LogError> {
-        self.inner.set_gap(gap)
+    fn reset_identity(&self, identity: u64) -> Result<(), LogError> {
+        self.inner.reset_identity(identity)
+    }
+
+    fn began_as_copy(&self) -> bool {
+        self.inner.began_as_copy()
     }
 
     fn stats(&self) -> LogStats {
@@ -131,6 +132,7 @@ pub struct InstrumentedState {
     /// The document store, possibly wrapped with a planted bug.
     pub below: Arc<dyn StateMachine>,
     pub checks: Arc<Mutex<Checks>>,
+    pub compared_every: u64,
     pub chunk_bytes: usize,
 }
 
@@ -144,7 +146,8 @@ impl StateMachine for InstrumentedState {
     }
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
-        for part in entries.chunk_by(|entry, _| entry.index.0 % COMPARED_EVERY != 0) {
+        for part in entries.chunk_by(|entry, _| !entry.index.0.is_multiple_of(self.compared_every))
+        {
             let Some(last) = part.last() else { continue };
             if last.index <= self.below.applied().index {
                 // An earlier attempt already applied these entries.
@@ -161,7 +164,7 @@ impl StateMachine for InstrumentedState {
                     )));
                 }
             })?;
-            if last.index.0 % COMPARED_EVERY == 0 {
+            if last.index.0.is_multiple_of(self.compared_every) {
                 self.checks.lock().state(self.node, &self.documents);
             }
         }

@@ -20,8 +20,10 @@ mod lists;
 mod network;
 mod node;
 mod node_events;
+mod node_ids;
 mod operator;
 mod options;
+mod peer_recovery;
 mod planted;
 mod primary;
 mod random;
@@ -46,6 +48,9 @@ pub struct RunStats {
     pub wipes: u64,
     /// Number of times a disk lost synced data.
     pub damages: u64,
+    pub restored_copies: u64,
+    /// Number of undetectable rollbacks of a whole machine.
+    pub rollbacks: u64,
     pub snapshots: u64,
     pub memberships: u64,
     pub forced: u64,
@@ -77,6 +82,8 @@ impl RunStats {
             (&mut self.crashes, other.crashes),
             (&mut self.wipes, other.wipes),
             (&mut self.damages, other.damages),
+            (&mut self.restored_copies, other.restored_copies),
+            (&mut self.rollbacks, other.rollbacks),
             (&mut self.snapshots, other.snapshots),
             (&mut self.memberships, other.memberships),
             (&mut self.forced, other.forced),
@@ -111,13 +118,6 @@ pub struct RunOutcome {
 /// cluster-level event.
 pub fn run(seed: u64, planted: Option<Planted>, narrate: bool) -> RunOutcome {
     finish(world::World::new(seed, planted, narrate))
-}
-
-/// Runs one seed without a backup, whose events would change the schedule of a regression seed.
-pub fn run_without_backup(seed: u64) -> RunOutcome {
-    let mut world = world::World::new(seed, None, false);
-    world.options.backup = None;
-    finish(world)
 }
 
 /// Runs one seed in which the only fault is disk syncs that exceed the election timeout.

@@ -1,7 +1,7 @@
 //! Command line of the simulator: `quire-sim [--seconds N] [--from N] [--count N]` explores seeds,
 //! and `quire-sim --seed N` replays one.
 //!
-//! Exits with an error at the first seed that violates an invariant.
+//! Prints each seed that violates an invariant, and then exits with an error.
 
 use quire_sim::{RunStats, run};
 use std::io::Write;
@@ -67,6 +67,7 @@ fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), Stri
     let begun = Instant::now();
     let mut stats = RunStats::default();
     let mut seed = first;
+    let mut failed = Vec::new();
     let has_more = |done: u64| match count {
         Some(count) => done < count,
         None => begun.elapsed() < Duration::from_secs(seconds),
@@ -75,7 +76,8 @@ fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), Stri
         let outcome = run(seed, None, false);
         stats.add(&outcome.stats);
         if let Some(wrong) = outcome.violation {
-            return Err(format!("seed {seed}: {wrong}\nto reproduce: make sim SEED={seed}"));
+            print_line(&format!("seed {seed}: {wrong}"));
+            failed.push(seed);
         }
         seed = seed.wrapping_add(1);
     }
@@ -87,7 +89,11 @@ fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), Stri
         stats.events as f64 / spent
     ));
     print_line(&format!("{stats:?}"));
-    Ok(())
+
+    match failed.first() {
+        Some(seed) => Err(format!("failed seeds: {failed:?}; to reproduce: make sim SEED={seed}")),
+        None => Ok(()),
+    }
 }
 
 fn print_line(line: &str) {

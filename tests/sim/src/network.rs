@@ -2,21 +2,87 @@
 
 use crate::options::{Micros, RunOptions};
 use crate::random::RunRandom;
+use quire_consensus::{ConsensusKind, Message};
 use std::collections::BTreeSet;
+
+/// The messages that a link outage affects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkTraffic {
+    All,
+    Entries,
+    Heartbeats,
+    Votes,
+    /// Snapshots, progress reports and Quire's other additions to Raft's messages.
+    Other,
+}
+
+impl LinkTraffic {
+    pub fn of(message: &Message) -> LinkTraffic {
+        let Message::Consensus(message) = message else { return LinkTraffic::Other };
+        match message.kind {
+            ConsensusKind::Append | ConsensusKind::AppendResponse => LinkTraffic::Entries,
+            ConsensusKind::Heartbeat | ConsensusKind::HeartbeatResponse => LinkTraffic::Heartbeats,
+            ConsensusKind::Vote
+            | ConsensusKind::VoteResponse
+            | ConsensusKind::PreVote
+            | ConsensusKind::PreVoteResponse
+            | ConsensusKind::TimeoutNow => LinkTraffic::Votes,
+            ConsensusKind::SnapshotOffer => LinkTraffic::Other,
+        }
+    }
+}
+
+/// An interruption of one kind of traffic in one direction of one link, which ends by itself.
+#[derive(Clone, Copy, Debug)]
+pub struct LinkOutage {
+    pub from: usize,
+    pub to: usize,
+    pub traffic: LinkTraffic,
+    pub until: Micros,
+    /// Whether the messages are delivered when the outage ends, as by a stalled TCP connection.
+    pub buffers: bool,
+}
 
 pub struct RunNetwork {
     /// The blocked network links, as pairs of sender and receiver node index.
     cut: BTreeSet<(usize, usize)>,
+    outages: Vec<LinkOutage>,
     pub reliable: bool,
 }
 
 impl RunNetwork {
     pub fn reliable() -> RunNetwork {
-        RunNetwork { cut: BTreeSet::new(), reliable: true }
+        RunNetwork { cut: BTreeSet::new(), outages: Vec::new(), reliable: true }
     }
 
-    pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cut.contains(&(from, to))
+    /// Returns how long a link holds back a message that is sent now, or `None` if it drops it.
+    pub fn hold_time(
+        &self,
+        from: usize,
+        to: usize,
+        traffic: LinkTraffic,
+        now: Micros,
+    ) -> Option<Micros> {
+        if self.reliable {
+            return Some(0);
+        }
+        if self.cut.contains(&(from, to)) {
+            return None;
+        }
+
+        let outage = self.outages.iter().find(|outage| {
+            let affects_traffic = outage.traffic == LinkTraffic::All || outage.traffic == traffic;
+            outage.from == from && outage.to == to && affects_traffic && outage.until > now
+        });
+        match outage {
+            Some(outage) => outage.buffers.then_some(outage.until - now),
+            None => Some(0),
+        }
+    }
+
+    pub fn begin_outage(&mut self, outage: LinkOutage, now: Micros) {
+        self.outages.retain(|earlier| earlier.until > now);
+        self.outages.push(outage);
     }
 
     pub fn heal(&mut self) {

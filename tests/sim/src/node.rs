@@ -4,23 +4,27 @@ use crate::bucket::NodeBackup;
 use crate::checks::Checks;
 use crate::disk::RunDisk;
 use crate::instrumented::{InstrumentedLog, InstrumentedState};
+use crate::node_ids::{first_id, next_id};
 use crate::options::{MILLI, Micros, TICK};
 use crate::planted::Planted;
 use crate::primary::Primary;
 use parking_lot::Mutex;
-use quire_consensus::{Candidacy, Member, MemberView, StartMode};
+use quire_consensus::{Candidacy, Member, MemberView, Membership, StartMode, establish_identity};
 use quire_documents::Documents;
-use quire_log::{LogStore, StateMachine};
+use quire_log::{LogStore, StateMachine, Term};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 pub struct RunNode {
     pub slot: usize,
-    /// The member id. Changes after every wipe.
+    /// The Raft id under which the node last started.
     pub id: u64,
+    /// Whether a fault since the last start justifies a new id.
+    pub may_lose_id: bool,
+    /// Whether the data was incomplete when the node last ran.
+    pub is_installing: bool,
     pub disk: RunDisk,
-    /// An earlier backup of the whole disk.
-    pub backup: Option<RunDisk>,
+    pub copy: Option<DiskCopy>,
     pub running: Option<RunningNode>,
     pub starts: u64,
     /// The node is blocked until this time.
@@ -36,6 +40,14 @@ pub struct RunNode {
     pub delay_seconds: u32,
 }
 
+/// An earlier state of a node's whole disk.
+pub struct DiskCopy {
+    pub disk: RunDisk,
+    pub id: u64,
+    pub term: Term,
+    pub membership: Arc<Membership>,
+}
+
 pub struct RunningNode {
     pub member: Member,
     pub documents: Arc<Documents>,
@@ -49,6 +61,7 @@ pub struct NodeStartOptions<'a> {
     pub planted: Option<Planted>,
     pub seed: u64,
     pub retained: u64,
+    pub compared_every: u64,
     pub chunk_bytes: usize,
     pub split_transactions: bool,
 }
@@ -57,9 +70,11 @@ impl RunNode {
     pub fn new(slot: usize) -> RunNode {
         RunNode {
             slot,
-            id: slot as u64 + 1,
+            id: first_id(slot),
             disk: RunDisk::empty(),
-            backup: None,
+            may_lose_id: false,
+            is_installing: false,
+            copy: None,
             running: None,
             starts: 0,
             busy_until: 0,
@@ -71,27 +86,32 @@ impl RunNode {
         }
     }
 
-    /// Erases the disk and gives the node a new identity.
-    pub fn wipe(&mut self) {
-        (self.running, self.stalled_view) = (None, None);
-        self.disk = RunDisk::empty();
-        self.backup = None;
-        self.id += 100;
-        self.starts = 0;
+    pub fn stop(&mut self) {
+        self.running = None;
+        self.stalled_view = None;
     }
 
     pub fn crash(&mut self, power: Option<u64>) {
-        (self.running, self.stalled_view) = (None, None);
+        self.stop();
         self.disk = self.disk.after_crash(power);
     }
 
     pub fn start(&mut self, with: &NodeStartOptions<'_>) -> Result<(), String> {
-        let log: Arc<dyn LogStore> = Arc::new(self.disk.open_log(with.planted)?);
-        // Ignore a disk error here, since opening the member below then fails too.
-        let _ = log.set_identity(self.id);
-        with.checks.lock().started(self.id, log.as_ref(), self.starts == 0);
-        let log = with.planted.map_or(log.clone(), |rule| rule.log(log));
         let documents = Arc::new(self.disk.open_data()?);
+        let applied = documents.applied().index;
+        let log: Arc<dyn LogStore> = Arc::new(self.disk.open_log(with.planted, applied)?);
+
+        let unused_id = if self.starts == 0 { self.id } else { next_id(self.id) };
+        let id = establish_identity(&*log, &*documents, StartMode::ReplicaSetMember, unused_id);
+        let id = id.map_err(|error| format!("{} cannot start: {error}", self.id))?;
+        if id != self.id && !self.may_lose_id {
+            let alarm = format!("{} reports the loss of synced state on an intact disk", self.id);
+            with.checks.lock().note(Err(alarm));
+        }
+        self.id = id;
+        with.checks.lock().started(self.id, log.as_ref());
+
+        let log = with.planted.map_or(log.clone(), |rule| rule.log(log));
         let below: Arc<dyn StateMachine> = documents.clone();
         let below = with.planted.map_or(below.clone(), |rule| rule.state(below, self.slot));
         let log = Arc::new(InstrumentedLog {
@@ -107,6 +127,7 @@ impl RunNode {
             documents: documents.clone(),
             below,
             checks: with.checks.clone(),
+            compared_every: with.compared_every,
             chunk_bytes: with.chunk_bytes,
         });
         let options = quire_consensus::ReplicaOptions {
@@ -120,6 +141,7 @@ impl RunNode {
         member.set_candidacy(self.candidacy);
         member.set_delay(self.delay_seconds);
         self.starts += 1;
+        self.may_lose_id = false;
         let primary = Primary::new(documents.clone(), with.planted, with.split_transactions);
         self.running = Some(RunningNode { member, documents, log, primary, backup: None });
         Ok(())

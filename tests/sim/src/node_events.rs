@@ -2,6 +2,7 @@
 
 use crate::checks::MemberObservation;
 use crate::instrumented::InstrumentedLog;
+use crate::network::LinkTraffic;
 use crate::node::RunningNode;
 use crate::options::{ELECTION_TIMEOUT, MILLI, Micros, TICK};
 use crate::planted::Planted;
@@ -137,11 +138,7 @@ impl World {
         if running.documents.flush().is_ok() {
             running.member.compact();
         }
-        if self.options.damages > 0 && self.random.chance(200) {
-            let seed = self.random.next();
-            let node = &mut self.nodes[slot];
-            node.backup = Some(node.disk.copy(seed));
-        }
+        self.sometimes_copy_disk(slot);
         self.step_node(slot);
     }
 
@@ -196,6 +193,7 @@ impl World {
             )
         });
         let view = running.member.view();
+        let is_installing = view.partial;
         if let Some(rule) = planted {
             let (voters, last) = (view.membership.voters.len(), log.last_index());
             for (_, message, _) in &mut messages {
@@ -228,6 +226,7 @@ impl World {
         drop((log, outbox.log));
         let (latency, stalls) = self.latency(synced);
         if let Some(node) = self.nodes.get_mut(slot) {
+            node.is_installing = is_installing;
             let was_busy = node.busy_until > self.now;
             node.busy_until = node.busy_until.max(self.now + latency);
             if stalls || !was_busy {
@@ -262,13 +261,17 @@ impl World {
     fn send(&mut self, from: usize, to: u64, message: &Message, latency: Micros) {
         let Some(target) = self.nodes.iter().find(|node| node.id == to) else { return };
         let (slot, sender) = (target.slot, self.nodes[from].id);
-        if self.network.is_cut(from, slot) {
+        let Some(held) = self.network.hold_time(from, slot, LinkTraffic::of(message), self.now)
+        else {
             return;
-        }
+        };
         let bytes = message.encode();
         for delay in self.network.delays(&self.options, &mut self.random) {
             let (id, bytes) = (to, bytes.clone());
-            self.after(latency + delay, Event::Deliver { to: slot, id, from: sender, bytes });
+            self.after(
+                latency + held + delay,
+                Event::Deliver { to: slot, id, from: sender, bytes },
+            );
         }
     }
 
@@ -285,7 +288,7 @@ impl World {
         });
         self.answer_clients(slot);
         let pause = if self.calm { 100 * MILLI } else { self.random.below(3_000 * MILLI) };
-        self.after(pause, Event::Start(slot));
+        self.restart_after(slot, pause);
         for other in 0..self.nodes.len() {
             if other == slot || !self.random.chance(400) {
                 continue;

@@ -1,9 +1,10 @@
 //! Simulated operator that changes the replica set's membership.
 //!
-//! It completes joint consensus changes, removes members whose disks were lost, and randomly adds,
-//! promotes and removes members.
+//! It completes joint consensus changes, replaces retired node ids as the server does, and
+//! randomly adds, promotes and removes members.
 
 use crate::clients::RunClient;
+use crate::node_ids::slot_of;
 use crate::options::MILLI;
 use crate::planted::Planted;
 use crate::world::{Event, World};
@@ -20,12 +21,18 @@ impl World {
         self.force();
         let Some(slot) = self.leader() else { return };
         let Some(now) = self.membership(slot) else { return };
+        self.settle_memberships(&now);
+
         let Some(next) = self.next_membership(slot, &now) else { return };
+        if !self.keeps_majority(&next, |_| false) {
+            return;
+        }
         let at = self.now;
         let node = &mut self.nodes[slot];
         let (id, seconds) = (node.id, node.seconds(at));
         let Some(running) = &mut node.running else { return };
         if running.primary.propose_membership(&mut running.member, seconds, &next).is_ok() {
+            self.possible_memberships.add(next.clone(), running.member.last());
             self.stats.memberships += 1;
             self.log_event(|_| {
                 let Membership { voters, outgoing, learners, .. } = &next;
@@ -84,14 +91,18 @@ impl World {
             return Some(now.leave_joint());
         }
         let leader = self.nodes[slot].id;
-        if let Some(dead) = now.members().find(|id| self.dead.contains(id)) {
-            return Some(without(now, dead));
+        if let Some(retired) = now.members().find(|id| self.is_retired(*id)) {
+            return Some(self.replace_id(now, retired));
+        }
+        let rejoining = self.rejoining.clone();
+        if let Some(next) = self.next_voter(slot, now, |id| rejoining.contains(&slot_of(id))) {
+            return Some(next);
         }
         if now.voters.len() == 1 && self.stats.memberships < 3 {
             return self.first_membership(now);
         }
         if now.incarnation > 0 && now.voters.len() < VOTERS_MIN {
-            return self.next_voter(slot, now);
+            return self.next_voter(slot, now, |_| true);
         }
         if self.calm || !self.random.chance(20 * self.options.memberships) {
             return None;
@@ -138,12 +149,28 @@ impl World {
         }
     }
 
-    /// Promotes a learner to voter after a forced reconfiguration. The learner must have replicated
-    /// from the new leader, or it might vote based on the discarded log.
-    fn next_voter(&mut self, leader: usize, now: &Membership) -> Option<Membership> {
+    /// Removes a retired id, and adds the node's current id as a learner.
+    fn replace_id(&mut self, now: &Membership, retired: u64) -> Membership {
+        let slot = slot_of(retired);
+        if now.is_voter(retired) {
+            self.rejoining.insert(slot);
+        }
+
+        let mut target = without(now, retired);
+        target.learners.insert(self.nodes[slot].id);
+        now.step_towards(&target)
+    }
+
+    /// Promotes an eligible learner that has replicated from the leader.
+    fn next_voter(
+        &mut self,
+        leader: usize,
+        now: &Membership,
+        is_eligible: impl Fn(u64) -> bool,
+    ) -> Option<Membership> {
         let peers = self.nodes.get(leader)?.running.as_ref()?.member.view().peers.clone();
         let follows = |id: &u64| {
-            let peer = peers.iter().find(|peer| peer.node == *id);
+            let peer = peers.iter().find(|peer| peer.node == *id && is_eligible(*id));
             peer.is_some_and(|peer| peer.active && !peer.needs_snapshot && peer.durable.0 > 0)
         };
         let learners: Vec<u64> = now.learners.iter().copied().filter(follows).collect();

@@ -1,7 +1,7 @@
 //! Per-run parameters derived from the seed.
 //!
-//! Swarm testing: each run enables a random subset of fault types, because a run with all of them
-//! rarely makes enough progress to expose the effect of any one.
+//! Swarm testing: each run enables a random subset of fault types, with random weights, because
+//! a run with all of them rarely makes enough progress to expose the effect of any one.
 
 use crate::random::RunRandom;
 use quire_backup::BackupOptions;
@@ -50,8 +50,14 @@ pub struct RunOptions {
     pub forces: u64,
     /// Relative frequency of session expiry.
     pub session_expiries: u64,
-    /// Relative frequency of disks losing synced data or being restored from a backup.
+    /// Relative frequency of disks losing synced data.
     pub damages: u64,
+    /// Relative frequency of disks being restored from an older copy.
+    pub restored_copies: u64,
+    /// Maximum time until a node starts again after a fault of its disk.
+    pub repair_time: Micros,
+    /// Relative frequency of outages of single links and kinds of message.
+    pub link_outages: u64,
     /// Relative frequency of forged peer messages.
     pub forgeries: u64,
     /// How many of every thousand log syncs take longer than an election timeout.
@@ -63,6 +69,11 @@ pub struct RunOptions {
     pub transactions: u32,
     /// Whether each row of a transaction is a separate log entry, as for an oversized transaction.
     pub split_transactions: bool,
+    /// Members' data is compared at the end, after snapshots, and at multiples of this log index.
+    /// Each comparison reads all data, so only some runs compare often.
+    pub compared_every: u64,
+    /// Whether the model of tiered storage runs. It costs more than the replica set itself.
+    pub has_tiering: bool,
     pub backup: Option<BackupRunOptions>,
 }
 
@@ -80,47 +91,52 @@ pub struct BackupRunOptions {
 
 impl RunOptions {
     pub fn draw(random: &mut RunRandom) -> RunOptions {
-        let mut some = |of: u64, weight: u64| if random.below(10) < of { weight } else { 0 };
-        let (crashes, partitions, disks) = (some(7, 10), some(7, 8), some(5, 8));
-        let (clocks, orders, memberships) = (some(4, 3), some(6, 6), some(6, 8));
-        let (wipes, pauses, forces) = (some(4, 12), some(4, 5), some(4, 4));
-        let (lost, doubled, late) = (some(5, 100), some(5, 100), some(5, 50));
+        // Each of these is nonzero in `of` out of ten runs.
+        let some = |random: &mut RunRandom, of: u64, value: u64| {
+            if random.below(10) < of { value } else { 0 }
+        };
+        let weight = |random: &mut RunRandom, of: u64, usual: u64| {
+            some(random, of, usual) << random.below(3)
+        };
         let pick = |random: &mut RunRandom, from: &[u64]| *random.pick(from).unwrap_or(&1);
         RunOptions {
-            voters: random.between(3, 6),
+            voters: pick(random, &[2, 3, 3, 3, 4, 5, 5, 5, 5, 7]),
             spares: random.between(0, 3),
             clients: random.between(2, 7),
             fault_duration: pick(random, &[5, 10, 20]) * 1000 * MILLI,
             fault_interval: pick(random, &[100, 300, 1000]) * MILLI,
             think: pick(random, &[10, 50, 150]) * MILLI,
-            lost: lost * random.below(4) / 3,
-            doubled,
-            late,
+            lost: some(random, 5, 100) * random.below(4) / 3,
+            doubled: some(random, 5, 100),
+            late: some(random, 5, 50),
             delay: pick(random, &[500, 2_000, 10_000]),
             delay_when_late: pick(random, &[100, 600, 3_000]) * MILLI,
             sync: pick(random, &[0, 300, 5_000]),
             retained: pick(random, &[1, 5, 30, 1_000]),
             checkpoint_pause: pick(random, &[200, 1_000, 5_000]) * MILLI,
             chunk_bytes: usize::try_from(pick(random, &[300, 2_000, 100_000])).unwrap_or(2_000),
-            crashes,
-            partitions,
-            disks,
-            clocks,
-            orders,
-            memberships,
-            wipes,
-            pauses,
-            forces,
-            // These options are drawn from the random generator last, so that existing seeds still
-            // produce the same values for the other options.
-            session_expiries: if random.below(10) < 5 { 300 } else { 0 },
-            damages: if random.below(10) < 4 { 8 } else { 0 },
-            forgeries: if random.below(10) < 4 { 8 } else { 0 },
-            stalls: if random.below(10) < 4 { 10 } else { 0 },
-            lingers: if random.below(10) < 6 { 400 } else { 0 },
-            transactions: if random.below(10) < 6 { 5 } else { 0 },
+            crashes: weight(random, 6, 8),
+            partitions: weight(random, 5, 6),
+            link_outages: weight(random, 6, 12),
+            disks: weight(random, 5, 6),
+            clocks: weight(random, 4, 3),
+            orders: weight(random, 6, 6),
+            wipes: weight(random, 3, 4),
+            damages: weight(random, 4, 6),
+            restored_copies: weight(random, 5, 12),
+            pauses: weight(random, 4, 4),
+            forces: weight(random, 3, 3),
+            forgeries: weight(random, 4, 8),
+            memberships: some(random, 6, 8),
+            session_expiries: some(random, 5, 300),
+            stalls: some(random, 4, 10),
+            lingers: some(random, 6, 400),
+            repair_time: pick(random, &[50, 300, 2_000]) * MILLI,
+            transactions: if random.chance(600) { 5 } else { 0 },
             split_transactions: random.below(10) < 5,
-            backup: random.chance(500).then(|| BackupRunOptions {
+            compared_every: if random.chance(125) { 16 } else { 256 },
+            has_tiering: random.chance(125),
+            backup: random.chance(300).then(|| BackupRunOptions {
                 service: BackupOptions {
                     retention_millis: pick(random, &[3_000, 10_000, 10_000_000]).cast_signed(),
                     chunk_bytes: pick(random, &[500, 5_000]) as usize,
@@ -157,6 +173,8 @@ impl RunOptions {
             pauses: 0,
             forces: 0,
             damages: 0,
+            restored_copies: 0,
+            link_outages: 0,
             forgeries: 0,
             stalls: 200,
             backup: None,

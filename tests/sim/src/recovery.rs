@@ -5,6 +5,7 @@
 
 use crate::lists::read_lists;
 use crate::node::RunningNode;
+use crate::node_ids::slot_of;
 use crate::options::{ELECTION_TIMEOUT, TICK};
 use crate::world::World;
 use quire_consensus::{Candidacy, Role};
@@ -56,8 +57,10 @@ impl World {
         }
         self.log_event(|_| "all members converged".to_owned());
         self.final_checks();
-        let verdict = self.tiering.check_no_leaks(&self.nodes);
-        self.checks.lock().note(verdict);
+        if self.options.has_tiering {
+            let verdict = self.tiering.check_no_leaks(&self.nodes);
+            self.checks.lock().note(verdict);
+        }
         if self.options.backup.is_some() {
             self.check_backup_heals();
         }
@@ -69,7 +72,7 @@ impl World {
         let settled = self.leader().and_then(|index| self.membership(index));
         leaders.count() == 1
             && settled.is_some_and(|members| {
-                !members.is_joint() && !members.members().any(|id| self.dead.contains(&id))
+                !members.is_joint() && !members.members().any(|id| self.is_retired(id))
             })
     }
 
@@ -83,7 +86,9 @@ impl World {
             let peers = running.member.view().peers.clone();
             peers.iter().all(|peer| peer.applied == last && peer.durable == last)
         };
+        let has_rejoined = |id: &u64| !self.rejoining.contains(&slot_of(*id));
         self.has_one_leader()
+            && members.learners.iter().all(has_rejoined)
             && self.nodes[leader].running.as_ref().is_some_and(leads)
             && self.nodes.iter().filter(|node| members.contains(node.id)).all(|node| {
                 node.running.as_ref().is_some_and(|running| {

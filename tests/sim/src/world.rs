@@ -7,11 +7,14 @@ use crate::clients::RunClient;
 use crate::digest::TraceHash;
 use crate::network::RunNetwork;
 use crate::node::{NodeStartOptions, RunNode};
+use crate::node_ids::slot_of;
 use crate::options::{ELECTION_TIMEOUT, MILLI, Micros, RunOptions};
 use crate::planted::{MessageRewriter, Planted};
 use crate::random::RunRandom;
 use crate::tiering::TieringModel;
 use parking_lot::Mutex;
+use quire_consensus::Membership;
+use quire_log::LogIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -27,6 +30,21 @@ pub enum Event {
     Checkpoint(usize),
     Backup(usize),
     Restore,
+}
+
+/// The memberships whose majorities may be needed to elect a leader.
+#[derive(Default)]
+pub struct PossibleMemberships {
+    pub memberships: Vec<Membership>,
+    /// The highest log index at which one of them was proposed.
+    pub last_index: LogIndex,
+}
+
+impl PossibleMemberships {
+    pub fn add(&mut self, membership: Membership, index: LogIndex) {
+        self.memberships.push(membership);
+        self.last_index = self.last_index.max(index);
+    }
 }
 
 pub struct World {
@@ -47,8 +65,9 @@ pub struct World {
     pub rewriter: MessageRewriter,
     /// The node on which a forced reconfiguration is in progress.
     pub survivor: Option<u64>,
-    /// Ids of members whose disks were wiped.
-    pub dead: BTreeSet<u64>,
+    pub possible_memberships: PossibleMemberships,
+    /// The nodes that were voters under an earlier id, and are to be promoted again.
+    pub rejoining: BTreeSet<usize>,
     pub hash: TraceHash,
     pub stats: RunStats,
     /// Whether fault injection is disabled.
@@ -63,6 +82,12 @@ impl World {
         let mut options = RunOptions::draw(&mut random.fork());
         // A planted bug must be detected by its own invariant, not by a failed restore.
         options.backup.take_if(|_| planted.is_some());
+        if let Some(planted) = planted {
+            options.has_tiering = planted == Planted::CollectWithoutBarrier;
+            if planted != Planted::RecoverFromPeers {
+                options.compared_every = 16;
+            }
+        }
         let slots = usize::try_from(options.voters + options.spares).unwrap_or(3);
         let mut world = World {
             random,
@@ -80,7 +105,8 @@ impl World {
             planted,
             rewriter: MessageRewriter::default(),
             survivor: None,
-            dead: BTreeSet::new(),
+            possible_memberships: PossibleMemberships::default(),
+            rejoining: BTreeSet::new(),
             hash: TraceHash::default(),
             stats: RunStats::default(),
             calm: true,
@@ -142,6 +168,7 @@ impl World {
     pub fn run(&mut self) -> Option<String> {
         self.bootstrap();
         if self.violation().is_none() {
+            (0..self.nodes.len()).for_each(|slot| self.sometimes_copy_disk(slot));
             self.calm = false;
             self.network.reliable = false;
             self.log_event(|_| "fault injection started".to_owned());
@@ -201,8 +228,11 @@ impl World {
             let ((when, _), event) = next.remove_entry();
             self.now = when;
             self.stats.events += 1;
-            self.tiering.advance(when, &self.nodes);
+            if self.options.has_tiering {
+                self.tiering.advance(when, &self.nodes);
+            }
             self.handle_event(event);
+            self.checks.lock().after_event();
             if done(self) {
                 return true;
             }
@@ -227,27 +257,33 @@ impl World {
         }
     }
 
+    /// Returns whether the node that had this id now has another one.
+    pub fn is_retired(&self, id: u64) -> bool {
+        self.nodes[slot_of(id)].id != id
+    }
+
     pub fn start(&mut self, slot: usize) {
+        if self.nodes[slot].running.is_some() {
+            return;
+        }
+        if self.planted == Some(Planted::RecoverFromPeers) && !self.recover_from_peers(slot) {
+            return self.after(ELECTION_TIMEOUT / 4, Event::Start(slot));
+        }
+
         let seed = self.random.next();
         let with = NodeStartOptions {
             checks: &self.checks,
             planted: self.planted,
             seed,
             retained: self.options.retained,
+            compared_every: self.options.compared_every,
             chunk_bytes: self.options.chunk_bytes,
             split_transactions: self.options.split_transactions,
         };
-        let Some(node) = self.nodes.get_mut(slot) else { return };
-        if node.running.is_some() {
-            return;
+        if let Err(what) = self.nodes[slot].start(&with) {
+            return self.fail(what);
         }
-        let started = node.start(&with);
-        if let Err(what) = started {
-            let is_damaged = self.checks.lock().is_damaged(self.nodes[slot].id);
-            // If the node cannot start because its disk was damaged on purpose, replace the disk,
-            // as an operator would.
-            return if is_damaged { self.replace(slot) } else { self.fail(what) };
-        }
+
         self.log_event(|world| format!("{} starts", world.nodes[slot].id));
         self.start_backup(slot);
         self.step_node(slot);

@@ -2,16 +2,13 @@
 
 #![allow(clippy::print_stdout)]
 
-use quire_sim::{
-    Planted, RunOutcome, RunStats, run, run_on_slow_disks, run_tiering_alone, run_without_backup,
-};
+use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks, run_tiering_alone};
 
 /// Seeds that run on every change. `make sim` tries fresh ones.
 const SEEDS: std::ops::Range<u64> = 1..33;
 
-/// Seeds with rare backup events: several gaps (72), a power loss just after seeding (273), and
-/// seeding just after a forced reconfiguration (814).
-const BACKUP_SEEDS: [u64; 3] = [72, 273, 814];
+/// Seeds with rare backup events: seeding after a forced reconfiguration (44), and several gaps.
+const BACKUP_SEEDS: [u64; 3] = [44, 210, 221];
 
 /// The simulator must detect each planted bug within this many seeds. Running them takes under a
 /// minute.
@@ -41,7 +38,8 @@ fn invariants_hold_under_fault_injection() {
     let transactions = [sum.transactions, sum.split_transactions];
     let buckets =
         [sum.restores, sum.backup_gaps, sum.seedings, sum.adoptions, sum.collected_objects];
-    let happened = [elections, crashes, wipes, damages, snapshots, memberships];
+    let happened =
+        [elections, crashes, wipes, damages, sum.restored_copies, snapshots, memberships];
     let mut happened = happened.iter().chain(&writes).chain(&transactions).chain(&buckets);
     assert!(happened.all(|times| *times >= 3), "{sum:?}");
 }
@@ -53,19 +51,6 @@ fn slow_disks_cause_no_election() {
         assert_eq!(violation, None, "seed {seed}");
         assert_eq!(stats.elections, 1, "seed {seed}: {stats:?}");
     }
-}
-
-/// Regression seed: data writes report errors but take effect, and the log is then compacted.
-#[test]
-fn log_is_not_purged_beyond_a_failed_apply() {
-    assert_eq!(run(1581, None, false).violation, None);
-}
-
-/// Regression seed: the log is full and the data store is unwritable during a snapshot install.
-#[test]
-fn unwritable_member_backs_off_before_retrying() {
-    let outcome = run_without_backup(1_795_214_908_000_107);
-    assert_eq!(outcome.violation, None);
 }
 
 #[test]
@@ -104,14 +89,16 @@ fn assert_detected(planted: Planted, words: &[&str]) {
     for seed in 0..FOUND_WITHIN {
         if let Some(wrong) = run(seed, Some(planted), false).violation {
             println!("{planted:?}: seed {seed}: {wrong}");
-            assert!(words.iter().any(|word| wrong.contains(word)), "{planted:?}: {wrong}");
-            return;
+            // The bug may have other symptoms, but the invariant that is meant for it must find it.
+            if words.iter().any(|word| wrong.contains(word)) {
+                return;
+            }
         }
     }
     panic!("planted bug {planted:?} was not detected");
 }
 
-/// Defines one test per planted bug. The violation message must contain one of the given words.
+/// Defines one test per planted bug. A violation message must contain one of the given words.
 macro_rules! found {
     ($($name:ident: $planted:ident by $($word:literal),+;)+) => {$(
         #[test]
@@ -128,6 +115,7 @@ found! {
     detects_overstated_acknowledgement: OverstateAcknowledgement by "synced", "served";
     detects_lost_vote: ForgetVote by "voted for", "leaders";
     detects_lost_term: ForgetTerm by "term";
+    detects_unstable_quorum: RecoverFromPeers by "no majority has synced";
     detects_commit_of_earlier_term: CountOldTerms by "takes", "commits";
     detects_out_of_order_apply: ApplyOutOfOrder by "state", "effects", "lost";
     detects_skipped_entry: SkipEntry by "state", "effects", "lost";

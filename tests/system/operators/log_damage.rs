@@ -98,6 +98,13 @@ fn damaged_log_loses_no_majority_writes() {
         ("all removed", remove_the_log),
     ];
     let mut set = TestReplicaSet::started(3);
+    set.wait_until_healthy();
+
+    // A clean shutdown flushes the configuration to the data. Without it, a member that loses its
+    // whole log is as new, and has no replica set status in which to report the damage.
+    (0..3).for_each(|member| assert_eq!(set.stop(member).code, Some(0)));
+    (0..3).for_each(|member| set.start(member));
+
     let primary = set.wait_until_healthy();
     fill(&set, primary);
     let mut count = 0;

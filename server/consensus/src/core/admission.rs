@@ -6,75 +6,53 @@
 use super::view::LogView;
 use crate::message::{Consensus, ConsensusKind};
 use quire_log::{LogIndex, Term};
-use raft::{Raft, StateRole, Storage as _};
+use raft::{Raft, Storage as _};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RejectedRaftMessage {
-    /// The message is misaddressed, or no correct member could have sent it.
-    Malformed,
-    /// The leader's entry at this index conflicts with a locally committed one, so the histories
-    /// have diverged.
-    DivergedHistory(LogIndex),
-}
-
-/// Returns whether a follower is asking the leader to confirm an unexpectedly high term. Such
-/// requests bypass the `raft` crate, which would treat them as stale or local.
-pub(super) fn is_term_confirmation_request(raft: &Raft<LogView>, message: &Consensus) -> bool {
-    message.kind == ConsensusKind::AppendResponse
-        && message.reject
-        && message.term.0 < raft.term
-        && message.to == raft.id
-        && raft.state == StateRole::Leader
-}
-
-pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), RejectedRaftMessage> {
+/// Returns whether the message is addressed to this member, and safe to pass to the `raft` crate.
+pub(super) fn is_valid(raft: &Raft<LogView>, message: &Consensus) -> bool {
     let addressed = message.to == raft.id && message.from != raft.id && message.from != 0;
     if !addressed || message.term.0 == 0 {
-        return Err(RejectedRaftMessage::Malformed);
+        return false;
     }
     let last = raft.raft_log.last_index();
     match message.kind {
-        ConsensusKind::Append => check_append(raft, message),
+        ConsensusKind::Append => is_valid_append(raft, message),
         // A heartbeat's commit index must not be past the end of the local log.
-        ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => {
-            Err(RejectedRaftMessage::Malformed)
-        }
-        ConsensusKind::AppendResponse if !message.reject && message.index.0 > last => {
-            Err(RejectedRaftMessage::Malformed)
-        }
+        ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => false,
+        ConsensusKind::AppendResponse if !message.reject && message.index.0 > last => false,
         ConsensusKind::Vote | ConsensusKind::PreVote
             if message.context != b"" && message.context != raft::CAMPAIGN_TRANSFER =>
         {
-            Err(RejectedRaftMessage::Malformed)
+            false
         }
         // Snapshots are handled outside the Raft core.
-        ConsensusKind::SnapshotOffer => Err(RejectedRaftMessage::Malformed),
-        _ => Ok(()),
+        ConsensusKind::SnapshotOffer => false,
+        _ => true,
     }
 }
 
-fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), RejectedRaftMessage> {
+fn is_valid_append(raft: &Raft<LogView>, message: &Consensus) -> bool {
     let mut index = message.index;
     let mut term = message.log_term;
     // Reject a previous term of zero at a non-zero index: the `raft` crate reports term zero for
     // indexes past the log's end, so the append would wrongly match.
     if (term.0 == 0) != (index.0 == 0) {
-        return Err(RejectedRaftMessage::Malformed);
+        return false;
     }
     for entry in &message.entries {
         let follows = entry.index.0 == index.0.saturating_add(1) && entry.term >= term;
         if !follows || entry.term.0 == 0 {
-            return Err(RejectedRaftMessage::Malformed);
+            return false;
         }
         (index, term) = (entry.index, entry.term);
     }
     if term > message.term {
-        return Err(RejectedRaftMessage::Malformed);
+        return false;
     }
     if message.term.0 < raft.term {
-        return Ok(());
+        return true;
     }
-    // Detect conflicts between the message and committed entries. Only entries whose term is still
+    // The crate panics on a conflict with a committed entry. Only entries whose term is still
     // known can be checked: those in the log, and the last one purged from it.
     let contradicts = |index: LogIndex, term: Term| {
         index.0 <= raft.raft_log.committed
@@ -82,7 +60,6 @@ fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rejecte
             && raft.raft_log.term(index.0).is_ok_and(|own| own != term.0)
     };
     let before = std::iter::once((message.index, message.log_term));
-    let positions = before.chain(message.entries.iter().map(|entry| (entry.index, entry.term)));
-    let mut differing = positions.filter(|(index, term)| contradicts(*index, *term));
-    differing.next().map_or(Ok(()), |(index, _)| Err(RejectedRaftMessage::DivergedHistory(index)))
+    let mut positions = before.chain(message.entries.iter().map(|entry| (entry.index, entry.term)));
+    !positions.any(|(index, term)| contradicts(index, term))
 }

@@ -113,13 +113,17 @@ pub(super) fn entries_from_raft(entries: Vec<eraftpb::Entry>) -> Vec<Entry> {
     ours
 }
 
+pub(super) fn is_membership_change(entry: &eraftpb::Entry) -> bool {
+    entry.get_entry_type() != EntryType::EntryNormal
+}
+
 fn entry_from_raft(mut raft: eraftpb::Entry) -> Entry {
     let context = std::mem::take(&mut raft.context);
     let (timestamp, suffix) = match context.split_first_chunk::<8>() {
         Some((time, suffix)) => (Timestamp(u64::from_be_bytes(*time)), suffix),
         None => (Timestamp::ZERO, [].as_slice()),
     };
-    let (kind, payload) = if raft.get_entry_type() != EntryType::EntryNormal {
+    let (kind, payload) = if is_membership_change(&raft) {
         (EntryKind::Configuration, Bytes::copy_from_slice(suffix))
     } else if suffix == [OPAQUE_CONFIG_MARKER] {
         (EntryKind::Configuration, std::mem::take(&mut raft.data))

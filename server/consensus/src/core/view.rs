@@ -102,6 +102,21 @@ impl LogView {
         self.recent.get(usize::try_from(index.checked_sub(first)?).ok()?)
     }
 
+    /// Returns the first membership change in `low..high`.
+    fn find_membership_change(&self, low: u64, high: u64) -> raft::Result<Option<eraftpb::Entry>> {
+        let mut next = low;
+        while next < high {
+            let entries = self.read(next, high, READ_BYTES_MAX)?;
+            let last = entries.last().ok_or(StorageError::Unavailable)?;
+            next = last.index + 1;
+
+            if let Some(change) = entries.into_iter().find(convert::is_membership_change) {
+                return Ok(Some(change));
+            }
+        }
+        Ok(None)
+    }
+
     fn read(&self, low: u64, high: u64, bytes_max: usize) -> raft::Result<Vec<eraftpb::Entry>> {
         if self.recent(low).is_none() {
             let bytes_max = bytes_max.min(READ_BYTES_MAX);
@@ -154,7 +169,12 @@ impl Storage for LogView {
         if low < self.log.first_index().0 {
             return Err(raft::Error::Store(StorageError::Compacted));
         }
-        let bytes_max = max_size.into().unwrap_or(u64::MAX);
+        // The `raft` crate omits the limit only when it looks for unapplied membership changes,
+        // which forbid an election. The range may exceed the memory, but all of it must be searched.
+        let Some(bytes_max) = max_size.into() else {
+            return Ok(Vec::from_iter(self.find_membership_change(low, high)?));
+        };
+
         let entries = match self.read(low, high, usize::try_from(bytes_max).unwrap_or(usize::MAX)) {
             Ok(entries) => entries,
             // These entries were being read only to send them to a peer, so report the read failure

@@ -1,79 +1,54 @@
-//! Detects a leader whose log contradicts an entry that this member has committed.
+//! Detects a leader whose log contradicts this member's.
 //!
-//! This happens only if disks lost acknowledged entries unnoticed. The majority continues without the entry,
-//! so this member stops serving and replaces its history. See `docs/src/design/0006-divergence-detection.md`.
+//! Raft overwrites uncommitted entries by itself. A contradicted *committed* entry means that the
+//! replica set has continued without it, after a forced reconfiguration or an undetected rollback
+//! of a disk. Once the leader has confirmed the conflict, the member replaces its whole history.
+//! See `docs/src/design/0006-divergence-detection.md`.
 
-use crate::core::{Core, ELECTION_TICKS};
-use quire_log::LogIndex;
+use super::forced_reconfiguration::has_superseded_log;
+use crate::core::Core;
+use crate::message::{Consensus, ConsensusKind, LeaderClaim};
+use quire_log::{LogError, LogIndex, LogStore, Term};
 
-#[derive(Default)]
-pub(super) struct DivergenceDetector {
-    suspected: Option<Divergence>,
+/// The first position that a leader's message and this member's log disagree about.
+pub(super) struct LogConflict {
+    pub(super) claim: LeaderClaim,
+    /// The logs are known to be equal before this index.
+    pub(super) differs_from: LogIndex,
 }
 
-struct Divergence {
-    leader: u64,
-    /// This member's log and the leader's differ at or before this index.
-    at: LogIndex,
-    age_ticks: usize,
-}
-
-impl DivergenceDetector {
-    pub(super) fn is_suspected(&self) -> bool {
-        self.suspected.is_some()
+/// Compares an append or a snapshot offer of a current leader with this member's log. Uncommitted
+/// entries are compared only if a forced reconfiguration may have abandoned them.
+pub(super) fn find_conflict(
+    message: &Consensus,
+    log: &dyn LogStore,
+    core: &Core,
+) -> Option<LogConflict> {
+    let has_position = matches!(message.kind, ConsensusKind::Append | ConsensusKind::SnapshotOffer);
+    if !has_position || message.term < core.term() {
+        return None;
     }
 
-    /// Records that the leader contradicts a committed entry, and returns whether the divergence is
-    /// confirmed.
-    ///
-    /// One message may be forged or corrupt. Confirmation needs a second conflict an election
-    /// timeout later, with no matching message in between.
-    pub(super) fn record_conflict(&mut self, leader: u64, first: LogIndex, core: &Core) -> bool {
-        if core.leader() != Some(leader) || core.agreed_with(leader, core.term()) >= first {
-            return false;
-        }
-        let Some(known) = self.suspected.as_ref().filter(|known| known.leader == leader) else {
-            tracing::warn!(
-                target: "REPL",
-                id = 7_200_002,
-                peer = leader,
-                entry = first.0,
-                "Leader's log conflicts with a locally committed entry; not serving requests \
-                 until the conflict is resolved"
-            );
-            self.suspected = Some(Divergence { leader, at: first, age_ticks: 0 });
-            return false;
-        };
-        if known.age_ticks < ELECTION_TICKS {
-            return false;
-        }
-        tracing::error!(
-            target: "REPL",
-            id = 7_200_083,
-            leader,
-            entry = first.0,
-            "This member's history has diverged from the replica set; archiving the divergent log \
-             entries and replacing the data with a snapshot"
-        );
-        self.clear();
-        true
+    // A log with an entry of the leader's incarnation already continues the new history, and its
+    // entries may be part of a majority.
+    let is_superseded = has_superseded_log(core, message.term);
+    let differs = |index: LogIndex, term: Term| match log.term(index) {
+        Ok(own) => own.is_some_and(|own| own != term),
+        // Terms never decrease along a log, so no purged entry has a later term than the last one.
+        Err(LogError::Compacted(_)) => is_superseded || term > core.last_term(),
+        Err(_) => false,
+    };
+    let conflict = |index, log_term, differs_from| LogConflict {
+        claim: LeaderClaim { term: message.term, index, log_term },
+        differs_from,
+    };
+
+    if message.index <= core.committed() && differs(message.index, message.log_term) {
+        return Some(conflict(message.index, message.log_term, LogIndex::ZERO));
     }
 
-    /// Clears a suspected log divergence if the logs have since been seen to match, or the leader
-    /// has changed.
-    pub(super) fn clear_if_refuted(&mut self, core: &Core) {
-        self.suspected.take_if(|Divergence { leader, at, .. }| {
-            core.agreed_with(*leader, core.term()) >= *at || core.leader() != Some(*leader)
-        });
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.suspected = None;
-    }
-
-    pub(super) fn tick(&mut self) {
-        if let Some(known) = &mut self.suspected {
-            known.age_ticks = known.age_ticks.saturating_add(1);
-        }
-    }
+    let compared_through = if is_superseded { core.last() } else { core.committed() };
+    let mut compared = message.entries.iter().take_while(|entry| entry.index <= compared_through);
+    let entry = compared.find(|entry| differs(entry.index, entry.term))?;
+    Some(conflict(entry.index, entry.term, entry.index))
 }

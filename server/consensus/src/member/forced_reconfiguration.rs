@@ -7,7 +7,6 @@
 use crate::Membership;
 use crate::core::Core;
 use crate::incarnation::{first_term, incarnation_of};
-use crate::message::{Consensus, ConsensusKind};
 use quire_log::{Entry, HardState, LogError, LogIndex, LogStore, Term};
 use std::sync::Arc;
 
@@ -43,15 +42,6 @@ impl DiscardArchive {
             next = last.next();
         }
     }
-
-    /// Archives the log before a snapshot replaces it. Needed only after a forced reconfiguration,
-    /// which may have discarded any of the entries.
-    pub(super) fn save_if_superseded(&self, term: Term, log: &dyn LogStore) {
-        let last = log.term(log.last_index()).ok().flatten().unwrap_or_default();
-        if incarnation_of(term) > incarnation_of(last) {
-            self.save_from(LogIndex::ZERO, log);
-        }
-    }
 }
 
 /// Persists the Raft term that a forced reconfiguration starts. Returns the new membership, in
@@ -79,38 +69,7 @@ pub(super) fn has_stale_incarnation(core: &Core) -> bool {
     incarnation_of(core.term()) > core.membership().incarnation
 }
 
-/// Tags an outgoing append message with `incarnation`, the number of forced reconfigurations that
-/// the sender has seen.
-pub(super) fn mark(message: &mut Consensus, incarnation: u64) {
-    if message.kind == ConsensusKind::Append && incarnation > 0 {
-        message.context = incarnation.to_be_bytes().to_vec();
-    }
-}
-
-/// Removes the sender's incarnation (its count of forced reconfigurations) from an append message
-/// and returns it. Returns zero if the message carries none.
-pub(super) fn take_mark(message: &mut Consensus) -> u64 {
-    if message.kind != ConsensusKind::Append {
-        return 0;
-    }
-    <[u8; 8]>::try_from(std::mem::take(&mut message.context)).map_or(0, u64::from_be_bytes)
-}
-
-/// Returns the first index at which an append message conflicts with this log, or zero if the logs
-/// diverge before the message's first entry.
-pub(super) fn first_difference(
-    message: &Consensus,
-    log: &dyn LogStore,
-    committed: LogIndex,
-) -> Option<LogIndex> {
-    let differs = |index: LogIndex, term: Term| match log.term(index) {
-        Ok(own) => own.is_some_and(|own| own != term),
-        // An entry that was compacted out of the log cannot be compared, so assume that it differs.
-        // That leads to a snapshot install, which is always safe.
-        Err(error) => matches!(error, LogError::Compacted(_)),
-    };
-    if message.index <= committed && differs(message.index, message.log_term) {
-        return Some(LogIndex::ZERO);
-    }
-    message.entries.iter().find(|entry| differs(entry.index, entry.term)).map(|e| e.index)
+/// Whether this member's whole log precedes the forced reconfiguration that `term` follows.
+pub(super) fn has_superseded_log(core: &Core, term: Term) -> bool {
+    incarnation_of(term) > incarnation_of(core.last_term())
 }

@@ -60,6 +60,8 @@ impl LogWriter {
             return Ok(());
         }
         let hard_state = work.hard_state.unwrap_or_else(|| core.hard_state());
+        self.assert_keeps_promises(&work.entries, hard_state);
+
         let bytes = payload_bytes(&work.entries);
         meter.begin_step(bytes);
         self.unapplied_bytes = self.unapplied_bytes.saturating_add(bytes);
@@ -67,6 +69,28 @@ impl LogWriter {
         let carries_effects = work.entries.iter().any(|entry| entry.kind == EntryKind::Effects);
         self.group_commits += u64::from(carries_effects);
         Ok(())
+    }
+
+    /// Checks, in debug builds, that a write revokes no term, vote or committed entry.
+    fn assert_keeps_promises(&self, entries: &[Entry], next: HardState) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let stored = self.log.hard_state();
+
+        debug_assert!(next.term >= stored.term, "the term decreases: {stored:?}, {next:?}");
+        debug_assert!(
+            next.term > stored.term || stored.vote == 0 || next.vote == stored.vote,
+            "the vote changes within a term: {stored:?}, {next:?}"
+        );
+        for entry in entries {
+            debug_assert!(
+                entry.index > stored.commit,
+                "overwriting committed entry {}",
+                entry.index
+            );
+            debug_assert!(entry.term <= next.term, "entry {} has a future term", entry.index);
+        }
     }
 
     /// Persists the commit index immediately. Otherwise a restart could restore an outdated

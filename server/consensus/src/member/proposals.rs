@@ -46,6 +46,11 @@ impl Proposals {
         bytes: usize,
         waiter: Waiter,
     ) {
+        debug_assert!(
+            self.in_flight.back().is_none_or(|last| last.index < index),
+            "proposals must be in log order"
+        );
+
         self.in_flight_bytes = self.in_flight_bytes.saturating_add(bytes);
         self.in_flight.push_back(InFlight { index, timestamp, bytes, waiter });
     }
@@ -76,6 +81,7 @@ impl Proposals {
     ) {
         while let Some(InFlight { index, timestamp, waiter, .. }) = self.pop_through(applied.index)
         {
+            debug_assert_eq!(applied.term, term, "acknowledging an entry of another leader");
             settled.answers.push((waiter, Ok(Committed { index, term, timestamp })));
         }
         let AppliedPosition { term, timestamp, .. } = applied;

@@ -1,7 +1,8 @@
-//! Fault recovery of a Raft member: after a failed log write, lost Raft state, a corrupt or
+//! Fault recovery of a Raft member: after a failed log write, a corrupt or
 //! outdated state machine, or a log that has diverged from the replica set's.
 
-use super::forced_reconfiguration::{begin_incarnation, first_difference, take_mark};
+use super::divergence::{LogConflict, find_conflict};
+use super::forced_reconfiguration::{begin_incarnation, has_superseded_log};
 use super::log_writer::PendingReopen;
 use super::{Member, ReadyOutcome};
 use crate::Role;
@@ -78,22 +79,6 @@ impl Member {
 }
 
 impl Member {
-    pub(super) fn conclude_state_recovery(&mut self) {
-        if !self.state_recovery.has_quorum(self.core.membership()) {
-            return;
-        }
-        let saved =
-            self.state_recovery.conclude(&*self.log, &self.core).map_err(RecoveryError::from);
-        if let Err(error) = saved.and_then(|()| self.restart_core(self.core.membership().clone())) {
-            tracing::warn!(
-                target: "REPL",
-                id = 7_200_084,
-                error = %error,
-                "Failed to persist the term and log position recovered from peers; will retry"
-            );
-        }
-    }
-
     /// Makes the member resynchronise, as if it had found the corruption while applying an entry.
     pub fn report_corruption(&mut self, reason: String) {
         self.resync.reported = Some(reason);
@@ -138,7 +123,7 @@ impl Member {
             return;
         }
         // Treat the snapshot offer as a heartbeat; otherwise this member would start an election.
-        let _ = self.core.step(Consensus {
+        self.core.step(Consensus {
             kind: ConsensusKind::Heartbeat,
             commit: self.core.committed(),
             index: LogIndex::ZERO,
@@ -173,7 +158,11 @@ impl Member {
     }
 
     pub(super) fn finish_install(&mut self, from: u64, token: u64) {
-        self.archive.save_if_superseded(self.core.term(), &*self.log);
+        // A forced reconfiguration may have abandoned any of the entries that the snapshot replaces.
+        if has_superseded_log(&self.core, self.core.term()) {
+            self.archive.save_from(LogIndex::ZERO, &*self.log);
+        }
+
         let Some(applied) = self.receiver.finish() else { return };
         if let Err(error) = self.adopt_snapshot() {
             return self.adoption_failed(&error);
@@ -218,47 +207,49 @@ impl Member {
         if let Some(reason) = self.resync.corruption() {
             return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
         }
-        // Stop waiting for lost log entries, because no leader is left to resend them.
-        self.log.set_gap(None)?;
-        self.lost_entries.clear_claimed_gap();
-        self.divergence.clear();
         self.restart_core(Arc::new(begin_incarnation(self.node, &*self.log, &self.core)?))?;
         self.core.campaign();
         Ok(())
     }
 
-    /// Handles an append message from a leader that was installed by a forced reconfiguration.
-    /// Archives the local log entries that conflict with the message. If any of those entries is
-    /// committed, discards this member's log and data and returns true.
-    pub(super) fn yields_to_incarnation(&mut self, message: &mut Consensus) -> bool {
-        if take_mark(message) <= self.core.membership().incarnation || self.receiver.is_partial() {
-            return false;
-        }
-        let committed = self.core.committed();
-        let Some(first) = first_difference(message, &*self.log, committed) else { return false };
-        self.archive.save_from(first, &*self.log);
-        if first > committed {
-            // The logs differ only in uncommitted entries, which Raft overwrites by itself.
-            return false;
-        }
-        tracing::warn!(
-            target: "REPL",
-            id = 7_200_005,
-            from = message.from,
-            "A forced reconfiguration replaced the replica set's history; replacing this member's \
-             data with a snapshot"
-        );
-        self.replace_history(message.term, message.from);
-        true
-    }
+    /// Resolves a conflict between a leader's message and this member's log. Returns whether the
+    /// message may be passed to Raft.
+    pub(super) fn reconcile_history(&mut self, message: &Consensus) -> bool {
+        let Some(conflict) = find_conflict(message, &*self.log, &self.core) else { return true };
+        let LogConflict { claim, differs_from } = conflict;
+        let leader = message.from;
 
-    /// Handles a peer's log entry that conflicts with a locally committed one. May replace the
-    /// local data with a snapshot.
-    pub(super) fn committed_entry_contradicted(&mut self, from: u64, first: LogIndex) {
-        if !self.receiver.is_partial() && self.divergence.record_conflict(from, first, &self.core) {
-            self.archive.save_from(first, &*self.log);
-            self.replace_history(self.core.term(), from);
+        if claim.index > self.core.committed() {
+            // Raft overwrites these entries, but the previous incarnation may have committed them.
+            self.archive.save_from(differs_from, &*self.log);
+            return true;
         }
+        if !self.confirmations.is_confirmed(leader, claim) {
+            self.confirmations.challenge(leader, claim, &mut self.outbox);
+            return false;
+        }
+
+        if has_superseded_log(&self.core, claim.term) {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_005,
+                leader,
+                "A forced reconfiguration replaced the replica set's history; replacing this \
+                 member's data with a snapshot"
+            );
+        } else {
+            tracing::error!(
+                target: "REPL",
+                id = 7_200_083,
+                leader,
+                entry = claim.index.0,
+                "This member's history has diverged from the replica set; archiving the divergent \
+                 log entries and replacing the data with a snapshot"
+            );
+        }
+        self.archive.save_from(differs_from, &*self.log);
+        self.replace_history(claim.term, leader);
+        false
     }
 
     /// Discards this member's data, commit index and log, and starts installing a snapshot from the
@@ -272,7 +263,7 @@ impl Member {
                 "Failed to reset the Raft commit index before replacing this member's data with a \
                  snapshot; halting this member"
             );
-            self.halted = true;
+            return self.halt(error.into());
         }
         self.begin_install(leader);
         if !self.receiver.is_partial() {

@@ -7,7 +7,7 @@ use super::{InstallProgress, Member, ReadyOutcome};
 use crate::options::StartMode;
 use crate::proposal::LostCause;
 use crate::{Membership, Role};
-use quire_log::{Gap, LogIndex, Term};
+use quire_log::{LogIndex, Term};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
@@ -24,11 +24,6 @@ pub struct MemberView {
     /// installed.
     pub partial: bool,
     pub installing: Option<InstallProgress>,
-    /// Log entries that this member acknowledged, then lost from disk, and has not yet received
-    /// again.
-    pub missing: Option<Gap>,
-    /// Whether the leader's log conflicts with a locally committed entry.
-    pub diverged: bool,
     /// Whether a [`crate::Stall`] bars this member from leading. Never set for the only voter.
     pub stalled: bool,
     /// The data corruption that stopped this member from applying entries. Its data must be
@@ -86,7 +81,6 @@ impl Member {
         let leader = self.core.leader();
         let (stalled, partial) = (self.stalled, self.receiver.is_partial());
         let installing = self.receiver.progress();
-        let (missing, diverged) = (self.missing(), self.divergence.is_suspected());
         let corruption = self.resync.corruption().cloned();
         let now = &mut self.view;
         let membership_changed = !Arc::ptr_eq(&now.membership, self.core.membership());
@@ -96,7 +90,6 @@ impl Member {
             && now.writable == writable
             && now.partial == partial
             && now.installing == installing
-            && (now.missing, now.diverged) == (missing, diverged)
             && now.stalled == stalled
             && now.corruption == corruption
             && now.halted == self.halted
@@ -109,7 +102,6 @@ impl Member {
         (now.role, now.term, now.leader, now.writable) = (role, term, leader, writable);
         (now.partial, now.installing, now.stalled) = (partial, installing, stalled);
         (now.halted, now.corruption) = (self.halted, corruption);
-        (now.missing, now.diverged) = (missing, diverged);
         if membership_changed {
             now.membership = self.core.membership().clone();
         }

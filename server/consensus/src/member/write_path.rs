@@ -1,10 +1,10 @@
 //! The write path of a Raft member: propose, append and sync, commit, apply, reply.
 
 use super::log_writer::payload_bytes;
-use super::{Member, ReadyOutcome, forced_reconfiguration};
+use super::{Member, ReadyOutcome};
 use crate::Membership;
 use crate::core::{CoreWork, Synced};
-use crate::message::{Consensus, Message, Transport};
+use crate::message::{Consensus, ConsensusKind, Message, Transport};
 use crate::options::StartMode;
 use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
@@ -148,10 +148,28 @@ impl Member {
     }
 
     fn send(&self, transport: &dyn Transport, messages: Vec<Consensus>) {
-        for mut message in messages {
-            forced_reconfiguration::mark(&mut message, self.core.membership().incarnation);
+        for message in messages {
+            debug_assert!(self.is_durable(&message), "sent before the sync: {message:?}");
             transport.send(message.to, Message::Consensus(message));
         }
+    }
+
+    /// Returns whether the log has the vote or the entries that a message promises. A later term
+    /// may have replaced them in the same batch of work.
+    fn is_durable(&self, message: &Consensus) -> bool {
+        let stored = self.log.hard_state();
+        let has_promise = match message.kind {
+            ConsensusKind::Vote => stored.vote == self.node,
+            ConsensusKind::VoteResponse if !message.reject => stored.vote == message.to,
+            ConsensusKind::AppendResponse if !message.reject => {
+                message.index <= self.log.last_index()
+            }
+            _ => return true,
+        };
+
+        // A restart also recovers the term of the last entry, which may come from a snapshot.
+        let term = stored.term.max(self.core.last_term());
+        term > message.term || (term == message.term && has_promise)
     }
 
     /// Applies committed entries, up to `MAX_BYTES_PER_CALL` and `MAX_ENTRIES_PER_CALL`.
@@ -178,6 +196,8 @@ impl Member {
                 Err(fatal) => return self.apply_failed(Vec::new(), fatal, settled),
             };
             let Some(last) = step.last().map(|entry| entry.index) else { break };
+            debug_assert!(last <= self.core.committed(), "applying uncommitted entry {last}");
+            debug_assert!(last <= self.log.last_index(), "applying unsynced entry {last}");
             if !self.arbiters.includes_self()
                 && let Some(job) = self.applier.defer_if_cold(&mut step, &*self.machine)
             {

@@ -2,7 +2,7 @@
 //!
 //! All lengths are validated against the input. Malformed bytes yield `None`, never a panic.
 
-use super::{Consensus, ConsensusKind, Message, PeerLogPosition};
+use super::{Consensus, ConsensusKind, LeaderClaim, Message};
 use quire_log::{Entry, EntryKind, LogIndex, Term, Timestamp};
 
 /// Maximum encoded message size: the largest entry or snapshot chunk plus its headers.
@@ -18,8 +18,8 @@ const SNAPSHOT_CHUNK: u8 = 4;
 const SNAPSHOT_REJECTED: u8 = 5;
 const SNAPSHOT_DONE: u8 = 6;
 const GOSSIP: u8 = 7;
-const POSITION_REQUEST: u8 = 8;
-const POSITION_REPORT: u8 = 9;
+const CHALLENGE: u8 = 8;
+const CONFIRMATION: u8 = 9;
 const RESYNC_REQUEST: u8 = 10;
 const RESYNC_GRANT: u8 = 11;
 
@@ -87,17 +87,15 @@ impl Message {
                 out.push(RESYNC_GRANT);
                 put(&mut out, through.0);
             }
-            Message::PositionRequest { token } => {
-                out.push(POSITION_REQUEST);
-                put(&mut out, *token);
+            Message::Challenge { nonce, claim } => {
+                out.push(CHALLENGE);
+                put(&mut out, *nonce);
+                claim.encode(&mut out);
             }
-            Message::PositionReport { token, position } => {
-                out.push(POSITION_REPORT);
-                let (index, term) = position.last;
-                for number in [*token, position.term.0, index.0, term.0] {
-                    put(&mut out, number);
-                }
-                out.push(u8::from(position.is_sure));
+            Message::Confirmation { nonce, claim } => {
+                out.push(CONFIRMATION);
+                put(&mut out, *nonce);
+                claim.encode(&mut out);
             }
             Message::Gossip(bytes) => {
                 out.push(GOSSIP);
@@ -125,17 +123,34 @@ impl Message {
             SNAPSHOT_DONE => Message::SnapshotDone { token: input.number()? },
             RESYNC_REQUEST => Message::ResyncRequest { through: LogIndex(input.number()?) },
             RESYNC_GRANT => Message::ResyncGrant { through: LogIndex(input.number()?) },
-            POSITION_REQUEST => Message::PositionRequest { token: input.number()? },
-            POSITION_REPORT => {
-                let (token, term) = (input.number()?, Term(input.number()?));
-                let last = (LogIndex(input.number()?), Term(input.number()?));
-                let position = PeerLogPosition { term, last, is_sure: input.flag()? };
-                Message::PositionReport { token, position }
-            }
+            CHALLENGE => Message::Challenge {
+                nonce: input.number()?,
+                claim: LeaderClaim::decode(&mut input)?,
+            },
+            CONFIRMATION => Message::Confirmation {
+                nonce: input.number()?,
+                claim: LeaderClaim::decode(&mut input)?,
+            },
             GOSSIP => Message::Gossip(input.rest().to_vec()),
             _ => return None,
         };
         input.0.is_empty().then_some(message)
+    }
+}
+
+impl LeaderClaim {
+    fn encode(&self, out: &mut Vec<u8>) {
+        put(out, self.term.0);
+        put(out, self.index.0);
+        put(out, self.log_term.0);
+    }
+
+    fn decode(input: &mut Input<'_>) -> Option<LeaderClaim> {
+        Some(LeaderClaim {
+            term: Term(input.number()?),
+            index: LogIndex(input.number()?),
+            log_term: Term(input.number()?),
+        })
     }
 }
 
@@ -253,6 +268,8 @@ impl<'a> Input<'a> {
 mod tests {
     use super::*;
 
+    const CLAIM: LeaderClaim = LeaderClaim { term: Term(3), index: LogIndex(2), log_term: Term(1) };
+
     fn samples() -> Vec<Message> {
         let entry = |n: u64, kind| Entry {
             index: LogIndex(n),
@@ -292,15 +309,8 @@ mod tests {
                 Message::SnapshotDone { token: 4 },
                 Message::ResyncRequest { through: LogIndex(7) },
                 Message::ResyncGrant { through: LogIndex(8) },
-                Message::PositionRequest { token: 5 },
-                Message::PositionReport {
-                    token: 6,
-                    position: PeerLogPosition {
-                        term: Term(1),
-                        last: (LogIndex(2), Term(3)),
-                        is_sure: true,
-                    },
-                },
+                Message::Challenge { nonce: 5, claim: CLAIM },
+                Message::Confirmation { nonce: 6, claim: CLAIM },
                 Message::Gossip(b"opaque".to_vec()),
             ])
             .collect()

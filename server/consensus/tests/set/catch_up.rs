@@ -1,9 +1,9 @@
 //! Tests for catch-up by snapshot, including log and storage failures.
 
 use crate::fixture::{RaftTestCluster, members};
-use quire_consensus::{Consensus, ConsensusKind, Message};
-use quire_engine::{EngineCall, EngineError, EngineFault};
-use quire_log::{FileFault, LogIndex, StateMachine, Term};
+use quire_consensus::{Consensus, ConsensusKind, ELECTION_TICKS, Message};
+use quire_engine::{EngineCall, EngineError, EngineFault, FailedCallEffect};
+use quire_log::{FileFault, LogIndex, LogStore, StateMachine, Term};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -70,6 +70,49 @@ fn failed_install_start_leaves_state_partial() {
     assert!(set.node(3).member.force().is_err(), "a member without state must not be forced");
     set.node(3).data_faults.heal();
     assert!(set.within(10, |set| set.is_in_sync(3, 1)));
+}
+
+#[test]
+fn unwritable_member_backs_off_before_retrying() {
+    let mut set = with_partitioned_voter();
+    let full = FileFault::once(1, ErrorKind::StorageFull);
+    set.node(3).log_files.fail(FileFault { times: u64::MAX, ..full });
+
+    let transfers = Rc::new(Cell::new(0));
+    let counter = transfers.clone();
+    set.drops = Box::new(move |_, _, message| {
+        if matches!(message, Message::SnapshotFetch { token: 0, .. }) {
+            counter.set(counter.get() + 1);
+            assert!(counter.get() <= 3, "the member retries without a pause");
+        }
+        false
+    });
+    assert!(set.within(2, |_| transfers.get() > 0));
+
+    let broken = EngineFault::once(EngineCall::Write, 1, EngineError::Io("planned".to_owned()));
+    set.node(3).data_faults.fail(EngineFault { persistent: true, ..broken });
+    set.tick(2 * ELECTION_TICKS);
+
+    set.node(3).log_files.heal();
+    set.node(3).data_faults.heal();
+    assert!(set.within(10, |set| set.is_in_sync(3, 1)));
+}
+
+#[test]
+fn log_is_not_purged_beyond_a_failed_apply() {
+    let mut set = RaftTestCluster::of_voters(3);
+    let applied = LogIndex(set.applied(3));
+
+    // The write reports an error, but takes effect.
+    let broken = EngineFault::once(EngineCall::Write, 1, EngineError::Io("planned".to_owned()));
+    let effect = FailedCallEffect::Complete;
+    set.node(3).data_faults.fail(EngineFault { persistent: true, effect, ..broken });
+    (0..3).for_each(|_| set.commit(1));
+
+    set.node(3).data_faults.heal();
+    set.compact(3);
+    assert!(set.node(3).log.first_index() <= applied.next());
+    assert!(set.within(2, |set| set.is_in_sync(3, 1)));
 }
 
 #[test]

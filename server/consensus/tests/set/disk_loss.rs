@@ -1,92 +1,110 @@
-//! Tests for members whose disks lost acknowledged entries.
+//! Tests for members that detect the loss of acknowledged entries or votes.
 
-use crate::fixture::{RaftTestCluster, members};
-use quire_consensus::{ELECTION_TICKS, Message};
-use quire_log::{FileDamage, Gap, LogIndex, LogStore};
-
-fn with_lagging_voter() -> RaftTestCluster {
-    let mut set = RaftTestCluster::new(3);
-    set.change(1, &members(&[1, 2, 3], &[1], &[]));
-    set.change(1, &members(&[1, 2, 3], &[], &[]));
-    set.tick(2);
-    set.drops = Box::new(|from, to, _| [from, to].contains(&3));
-    for _ in 0..5 {
-        assert!(set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()));
-    }
-    set
-}
+use crate::fixture::{NEW_ID_OFFSET, RaftTestCluster, has_succeeded, members};
+use quire_consensus::{ELECTION_TICKS, Member, RecoveryError, ReplicaOptions, Role, StartMode};
+use quire_log::{FileDamage, LogStore, SegmentLog};
+use std::sync::Arc;
 
 #[test]
-fn member_with_gap_rejects_lagging_candidate() {
+fn member_that_lost_entries_elects_no_lagging_candidate() {
     for damage in [FileDamage::AllGone, FileDamage::LastSectorZero] {
-        let mut set = with_lagging_voter();
-        let acknowledged = set.nodes[&2].log.last_index();
+        let mut set = RaftTestCluster::of_voters(3);
+        set.connect_only(&[1, 2]);
+        set.commit(1);
+        let acknowledged = set.applied(1);
+
         set.node(2).crash_and_corrupt(|files| files.damage(damage));
-        let gap = set.nodes[&2].member.view().missing;
-        set.drops = Box::new(|from, to, _| [from, to].contains(&1));
+        set.connect_only(&[2, 3]);
         assert!(!set.within(5, |set| set.leader().is_some_and(|leader| leader != 1)), "{damage:?}");
-        let gap =
-            gap.or(set.nodes[&2].member.view().missing).expect("the member must detect the gap");
-        assert_eq!(gap.through, acknowledged, "{damage:?}");
 
-        // Node 1 still has the entries that node 2 lost, so it wins node 2's vote and resends them.
-        set.node(1).member.resign();
-        set.drops = Box::new(|from, to, _| [from, to].contains(&3));
-        assert!(set.within(5, |set| set.leader() == Some(1)), "{damage:?}");
+        // The intact majority elects the member that has the entry, which replaces the old id.
+        set.connect_only(&[1, 2, 3]);
+        assert!(set.within(5, |set| set.nodes[&1].member.view().writable), "{damage:?}");
+        let new_id = 2 + NEW_ID_OFFSET;
+        set.change(1, &members(&[1, 3], &[1, 2, 3], &[new_id]));
+        set.change(1, &members(&[1, 3], &[], &[new_id]));
+        set.change(1, &members(&[1, 3, new_id], &[], &[]));
+
         assert!(set.within(5, |set| set.is_in_sync(2, 1)), "{damage:?}");
-        assert_eq!(set.nodes[&2].member.view().missing, None, "{damage:?}");
+        assert!(set.campaign(2), "{damage:?}");
+        assert!(set.applied(2) > acknowledged);
     }
 }
 
+/// The leader completes a majority with an acknowledgement that its sender has since forgotten.
 #[test]
-fn leader_resends_entries_lost_by_follower() {
-    let mut set = with_lagging_voter();
-    let older = set.nodes[&2].log_files.copy();
-    for _ in 0..5 {
-        set.write(1);
-    }
-    // Roll back the whole disk, including the file that records the last acknowledged index, so
-    // that the member cannot detect the loss.
-    set.node(2).replace_disk(older);
-    assert_eq!(set.node(2).log.gap(), None, "the rollback must be undetectable locally");
-    assert!(set.within(2, |set| set.is_in_sync(2, 1)));
-    assert_eq!(set.nodes[&2].member.view().missing, None);
+fn forgotten_acknowledgement_loses_no_write() {
+    let mut set = RaftTestCluster::of_voters(5);
+    let copy = set.node(2).log_files.copy();
+    set.connect_only(&[1, 2]);
+    let mut write = set.write(1);
+    let index = set.node(1).member.last();
+    let term = set.node(1).member.term();
+
+    set.node(2).replace_disk(copy);
+    set.connect_only(&[2, 3, 4, 5]);
+    set.tick(4);
+
+    set.connect_only(&[1, 3]);
+    set.deliver_dropped(1, 3);
+    assert!(has_succeeded(&mut write));
+
+    set.connect_only(&[2, 4, 5]);
+    set.tick(5 * ELECTION_TICKS);
+    assert_eq!(set.leader(), None);
+
+    set.connect_only(&[2, 3, 4, 5]);
+    assert!(set.within(9, |set| set.applied(5) > index.0));
+    assert_eq!(set.node(5).log.term(index).unwrap(), Some(term));
 }
 
 #[test]
-fn unknown_gap_blocks_voting_until_recovered() {
-    let mut set = with_lagging_voter();
-    set.node(2).log.set_gap(Some(Gap::UNKNOWN)).unwrap();
-    set.node(2).restart();
-    set.drops = Box::new(|from, to, _| [from, to].contains(&1));
-    assert!(!set.within(5, |set| set.leader().is_some_and(|leader| leader != 1)));
-    set.drops = Box::new(|_, _, _| false);
-    assert!(set.within(5, |set| {
-        set.leader().is_some() && set.nodes[&2].member.view().missing.is_none()
-    }));
+fn forgotten_vote_elects_no_second_leader() {
+    let mut set = RaftTestCluster::of_voters(5);
+    let copy = set.node(2).log_files.copy();
+    set.connect_only(&[2, 3]);
+    assert!(!set.campaign(3));
+
+    // None of these peers knows of the election.
+    set.node(2).replace_disk(copy);
+    set.connect_only(&[1, 2, 4, 5]);
+    set.tick(4);
+
+    set.connect_only(&[1, 3]);
+    set.deliver_dropped(3, 1);
+    assert_eq!(set.node(3).member.view().role, Role::Leader);
+
+    set.connect_only(&[2, 4, 5]);
+    assert!(!set.campaign(4));
+    assert_eq!(set.node(4).member.term(), set.node(3).member.term());
 }
 
 #[test]
-fn diverged_member_adopts_leader_history() {
-    let mut set = with_lagging_voter();
-    // Roll back node 2's disk undetectably, so that nodes 2 and 3 continue without the committed
-    // entries.
-    let last = set.nodes[&3].log.last_index();
-    let older = set.nodes[&3].log_files.copy();
-    set.node(2).replace_disk(older);
-    set.drops = Box::new(|from, to, _| [from, to].contains(&1));
-    assert!(set.within(5, |set| set.leader().is_some_and(|leader| leader != 1)));
-    let leader = if set.nodes[&2].member.view().writable { 2 } else { 3 };
-    for _ in 0..2 {
-        assert!(set.write(leader).outcome().is_some_and(|outcome| outcome.is_ok()));
-    }
-    assert!(set.nodes[&1].member.committed() > LogIndex(last.0 + 2));
+fn forgotten_term_confirms_no_stale_read() {
+    let mut set = RaftTestCluster::of_voters(3);
+    let copy = set.node(2).log_files.copy();
+    set.connect_only(&[2, 3]);
+    assert!(set.campaign(3));
+    set.commit(3);
 
-    set.drops = Box::new(|_, _, message| matches!(message, Message::SnapshotChunk { .. }));
-    assert!(set.within(2, |set| set.nodes[&1].member.view().diverged));
-    set.drops = Box::new(|_, _, _| false);
-    assert!(set.within(10, |set| set.is_in_sync(1, leader)));
-    assert!(!set.nodes[&1].member.view().diverged);
-    set.tick(ELECTION_TICKS);
-    assert!(set.write(leader).outcome().is_some_and(|outcome| outcome.is_ok()));
+    set.node(2).replace_disk(copy);
+    set.connect_only(&[1, 2]);
+    let mut read = set.node(1).member.read_barrier().unwrap();
+    set.tick(4);
+    assert!(!has_succeeded(&mut read));
+}
+
+#[test]
+fn copy_cannot_be_opened_under_its_old_id() {
+    let mut set = RaftTestCluster::of_voters(3);
+    let log = SegmentLog::open(Arc::new(set.node(1).log_files.copy()), 64 << 10).unwrap();
+    let documents = set.node(1).documents.clone();
+
+    let opened = Member::open(
+        Arc::new(log),
+        documents,
+        ReplicaOptions::default(),
+        StartMode::ReplicaSetMember,
+    );
+    assert!(matches!(opened, Err(RecoveryError::UntrustedState)));
 }

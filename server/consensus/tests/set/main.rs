@@ -6,7 +6,10 @@
 mod catch_up;
 mod commit_broadcast;
 mod disk_loss;
+mod divergence;
 mod fixture;
 mod forced_reconfig;
 mod membership;
+mod reads;
+mod resync;
 mod term_guard;

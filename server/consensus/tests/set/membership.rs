@@ -1,6 +1,7 @@
 //! Tests for membership changes and quorums.
 
 use crate::fixture::{RaftTestCluster, members};
+use quire_bson::{DocBuf, doc};
 use quire_consensus::{ELECTION_TICKS, LostCause, Role};
 use quire_log::{LogStore as _, Timestamp};
 
@@ -75,4 +76,39 @@ fn membership_change_persists_commit_index() {
         // The commit index must be on disk even though no later log append has persisted it.
         assert_eq!(node.log.hard_state().commit, node.member.committed());
     }
+}
+
+/// A member that is two memberships behind could be elected by voters that have been removed.
+#[test]
+fn unapplied_membership_change_prevents_election() {
+    for backlog_mib in [1, 20] {
+        let mut set = RaftTestCluster::of_voters(3);
+        set.node(2).member.set_delay(3_600);
+        set.advance_cluster_time();
+        for _ in 0..backlog_mib {
+            set.write_note(1, DocBuf::from(&doc! { "filler": "x".repeat(1 << 20) }));
+        }
+        set.change(1, &members(&[1, 2], &[], &[]));
+        set.change(1, &members(&[1], &[], &[]));
+        assert_eq!(set.node(2).member.view().membership.voters.len(), 3);
+
+        set.connect_only(&[2, 3]);
+        set.commit(1);
+        let term = set.node(2).member.term();
+        set.campaign(2);
+        assert_eq!(set.node(2).member.term(), term, "with a backlog of {backlog_mib} MiB");
+    }
+}
+
+#[test]
+fn arbiter_protects_the_writes_that_it_acknowledged() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.make_arbiter(3);
+    set.connect_only(&[1, 3]);
+    set.commit(1);
+
+    set.connect_only(&[2, 3]);
+    assert!(!set.campaign(2));
+    assert!(set.campaign(3));
+    assert!(set.applied(2) > set.applied(1));
 }

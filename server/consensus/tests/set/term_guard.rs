@@ -1,17 +1,8 @@
 //! Tests that Raft messages with forged terms or log positions cannot disrupt the replica set.
 
-use crate::fixture::{RaftTestCluster, members};
-use quire_consensus::{Consensus, ConsensusKind, Message};
+use crate::fixture::RaftTestCluster;
+use quire_consensus::{Consensus, ConsensusKind, ELECTION_TICKS, LeaderClaim, Message};
 use quire_log::{Entry, EntryKind, HardState, LogIndex, LogStore, Term, Timestamp};
-
-fn three() -> RaftTestCluster {
-    let mut set = RaftTestCluster::new(3);
-    set.change(1, &members(&[1, 2, 3], &[1], &[]));
-    set.change(1, &members(&[1, 2, 3], &[], &[]));
-    set.write(1);
-    set.tick(1);
-    set
-}
 
 const KINDS: [ConsensusKind; 10] = [
     ConsensusKind::Append,
@@ -31,7 +22,7 @@ fn forged_terms_cannot_block_elections() {
     let numbers = [u64::MAX, 1 << 63, 1 << 40, 1 << 24, (1 << 24) - 1];
     for kind in KINDS {
         for number in numbers {
-            let mut set = three();
+            let mut set = RaftTestCluster::of_voters(3);
             let before = set.node(2).member.term();
             let forged = Consensus {
                 kind,
@@ -68,7 +59,7 @@ fn forged_terms_cannot_block_elections() {
 
 #[test]
 fn restart_and_force_recover_from_impossible_term() {
-    let mut set = three();
+    let mut set = RaftTestCluster::of_voters(3);
     for id in 1..=3 {
         let node = set.node(id);
         let poisoned = HardState { term: Term(u64::MAX), ..node.log.hard_state() };
@@ -108,7 +99,7 @@ fn append_with_zero_log_term_is_rejected() {
             payload: Vec::new().into(),
         }],
     };
-    let mut set = three();
+    let mut set = RaftTestCluster::of_voters(3);
     let (term, last) = (set.node(2).member.term(), set.node(2).member.last());
     for forged in [
         append_after_term_zero(1 << 40, term, term),
@@ -127,7 +118,7 @@ fn append_with_zero_log_term_is_rejected() {
 /// inflated commit index must not commit them.
 #[test]
 fn forged_heartbeat_cannot_commit_entries() {
-    let mut set = three();
+    let mut set = RaftTestCluster::of_voters(3);
     let (committed, last) = (set.node(2).member.committed(), set.node(2).member.last());
     set.drops = Box::new(|_, to, _| to == 1);
     assert!(set.write(1).outcome().is_none());
@@ -151,4 +142,53 @@ fn forged_heartbeat_cannot_commit_entries() {
     assert_eq!(set.node(2).member.committed(), committed);
     set.drops = Box::new(|_, _, _| false);
     assert!(set.within(2, |set| set.is_in_sync(2, 1) && set.applied(1) == last.0 + 1));
+}
+
+#[test]
+fn repeated_forged_term_is_not_adopted() {
+    let mut set = RaftTestCluster::of_voters(3);
+    let before = set.node(2).member.term();
+    let claim = LeaderClaim { term: Term(1 << 40), index: LogIndex::ZERO, log_term: Term(0) };
+
+    for kind in KINDS.into_iter().flat_map(|kind| [kind; 3]) {
+        set.deliver(1, 2, Message::Consensus(Consensus::bare(kind, (1, 2), claim.term)));
+        set.deliver(1, 2, Message::Confirmation { nonce: 12_345, claim });
+        set.run();
+        assert_eq!(set.node(2).member.term(), before, "{kind:?}");
+    }
+}
+
+#[test]
+fn repeated_forged_conflict_discards_nothing() {
+    let mut set = RaftTestCluster::of_voters(3);
+    assert!(set.campaign(3));
+    set.node(2).restart();
+    let last = set.node(2).member.last();
+    let forged = Consensus {
+        index: last,
+        log_term: Term(1),
+        ..Consensus::bare(ConsensusKind::Append, (3, 2), set.node(3).member.term())
+    };
+
+    for _ in 0..3 * ELECTION_TICKS {
+        set.deliver(3, 2, Message::Consensus(forged.clone()));
+        assert_eq!(set.node(2).member.last(), last);
+        set.tick(1);
+    }
+}
+
+/// Such heartbeats once made a member wait for ever for entries that did not exist.
+#[test]
+fn repeated_forged_commit_index_does_not_block_elections() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.connect_only(&[2, 3]);
+    let forged = Consensus {
+        commit: LogIndex(1 << 40),
+        ..Consensus::bare(ConsensusKind::Heartbeat, (1, 2), set.node(2).member.term())
+    };
+    for _ in 0..3 {
+        set.deliver(1, 2, Message::Consensus(forged.clone()));
+    }
+
+    assert!(set.within(5, |set| set.leader().is_some_and(|leader| leader != 1)));
 }

@@ -188,7 +188,9 @@ impl ReplicaSetHost for PeerLinksHost {
                 set_name: hello.set_name,
                 process: hello.process,
                 configuration: age.map(|age| (age.version, age.term)),
+                set_id: hello.status.set_id,
                 is_empty: hello.status.empty,
+                waiting_copy: hello.status.waiting_copy,
             })
         });
         Box::pin(async move { probe_task.await.unwrap_or_else(|error| Err(error.to_string())) })
@@ -272,12 +274,17 @@ impl LocalMember for LocalReplica {
         self.set.peer_is_dead(node);
     }
 
+    fn link_requested(&self) {
+        self.set.note_peer_contact();
+    }
+
     fn is_in_configuration(&self) -> bool {
-        self.set.local_status().own_member().is_some()
+        self.set.bound_config().is_some_and(|detail| detail.member_of(self.set.node()).is_some())
     }
 
     fn status(&self) -> PeerStatus {
         let detail = self.set.bound_config();
+        let set_id = detail.as_ref().and_then(|detail| detail.config.settings.replica_set_id);
         let configuration = detail.map(|detail| ConfigurationVersion {
             version: detail.config.version,
             term: detail.config.term,
@@ -286,7 +293,7 @@ impl LocalMember for LocalReplica {
         let empty = catalog
             .collections()
             .all(|collection| SYSTEM_DATABASES.contains(&collection.namespace.database()));
-        PeerStatus { configuration, empty }
+        PeerStatus { configuration, set_id, empty, waiting_copy: self.set.waiting_copy() }
     }
 }
 

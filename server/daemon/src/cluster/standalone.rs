@@ -8,6 +8,7 @@
 use crate::storage::stores;
 use quire_consensus::{
     Candidacy, Membership, RecoveryError, Replica, ReplicaContext, ReplicaOptions, Retention,
+    StartMode, establish_identity,
 };
 use quire_log::{Completeness, EntryKind, Fatal, FatalKind, LogStore, StateMachine};
 use std::sync::Arc;
@@ -31,8 +32,11 @@ pub(crate) fn open(
     machine: Arc<dyn StateMachine>,
     retention: Retention,
 ) -> Result<Replica, RecoveryError> {
-    let node = stores::node_id(log.as_ref())?;
-    if machine.configuration().is_none() && !has_initial_configuration(log.as_ref())? {
+    let is_member = is_member(&*log, &*machine)?;
+    let start = if is_member { StartMode::ReplicaSetMember } else { StartMode::Standalone };
+    let node = establish_identity(&*log, &*machine, start, stores::new_node_id())?;
+
+    if !is_member {
         let options = ReplicaOptions { node, retention, ..ReplicaOptions::default() };
         return Replica::open(log, machine, options);
     }
@@ -58,9 +62,16 @@ pub(crate) fn open(
     Ok(replica)
 }
 
-/// Returns whether the data belongs to a replica set, by looking for a configuration among the
-/// first log entries. This works even if the log has not been applied yet.
-pub(crate) fn has_initial_configuration(log: &dyn LogStore) -> Result<bool, RecoveryError> {
+/// Returns whether the data belongs to a replica set.
+pub(crate) fn is_member(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+) -> Result<bool, RecoveryError> {
+    if machine.configuration().is_some() || machine.completeness() == Completeness::Partial {
+        return Ok(true);
+    }
+
+    // The first configuration may not have been applied yet.
     let first = log.first_index().0;
     let entries = log.read(first..=first.saturating_add(INITIAL_ENTRIES), INITIAL_BYTES)?;
     Ok(entries.iter().any(|entry| entry.kind == EntryKind::Configuration))
@@ -73,7 +84,7 @@ fn wait_until(condition: impl Fn() -> bool) {
     }
 }
 
-fn is_only_voter(machine: &dyn StateMachine, node: u64) -> bool {
+pub(crate) fn is_only_voter(machine: &dyn StateMachine, node: u64) -> bool {
     let membership = machine.configuration().and_then(|payload| Membership::decode(&payload));
     membership
         .is_some_and(|membership| !membership.is_joint() && membership.voters.iter().eq([&node]))

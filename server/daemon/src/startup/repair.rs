@@ -9,7 +9,7 @@ use crate::process::exit::FatalError;
 use crate::process::wall_clock::WallClock;
 use crate::storage::discarded::DiscardedEntryFiles;
 use crate::storage::oplog_size;
-use crate::storage::stores::Stores;
+use crate::storage::stores::{Stores, new_node_id};
 use quire_config::exit::ABRUPT;
 use quire_config::{Oplog, Storage};
 use quire_consensus::{RecoveryError, StartMode};
@@ -123,6 +123,13 @@ fn discard_log(
         discarded.write(&entries).map_err(LogError::from)?;
         next = entries.last().ok_or(LogError::Compacted(next))?.index.next();
     }
+
+    // Other members may have counted these entries towards a majority.
+    let is_alone = log.identity().is_some_and(|node| standalone::is_only_voter(machine, node));
+    if standalone::is_member(log, machine)? && !is_alone {
+        log.reset_identity(new_node_id())?;
+    }
+
     log.reopen(LogIndex(first.0 - 1))?;
     tracing::warn!(
         target: "STORAGE",
@@ -146,7 +153,7 @@ fn replay(
     let applied = machine.applied();
     let follows = log.term(applied.index).is_ok_and(|term| term == Some(applied.term));
     if !follows
-        || log.gap().is_some()
+        || log.state_loss().is_some()
         || machine.completeness() != Completeness::Complete
         || machine.has_no_data()
     {
@@ -155,8 +162,7 @@ fn replay(
     let path = directory.join(POSITION_FILE);
     let position = File::create(&path).map_err(LogError::from)?;
     // Without a replica set, every entry in the log counts as committed.
-    let is_member =
-        machine.configuration().is_some() || standalone::has_initial_configuration(log)?;
+    let is_member = standalone::is_member(log, machine)?;
     let last = if is_member { log.hard_state().commit } else { log.last_index() };
     while machine.applied().index < last {
         let next = machine.applied().index.next();

@@ -42,7 +42,7 @@ use quire_compat::parameters::Parameters;
 use quire_compat::server_info::ServerInfo;
 use quire_config::exit::{ABRUPT, BAD_OPTIONS, NET_ERROR, UNCAUGHT};
 use quire_config::{AccessMode, ClusterAuth, Net, ProfileMode, Settings, Tree};
-use quire_consensus::{Retention, StartMode};
+use quire_consensus::{Retention, StartMode, establish_identity};
 use quire_context::{Server, ServerParts};
 use quire_execution::{Clock, FailPointStateMachine};
 use quire_javascript::JavaScript;
@@ -291,7 +291,7 @@ fn open_stores(
             let retention = oplog_size::decide_single_node(&settings.oplog, storage.on_disk());
             return standalone::open(log, machine, retention);
         };
-        let node = stores::node_id(log.as_ref())?;
+        let node = establish_identity(&*log, &*machine, start_mode, stores::new_node_id())?;
         let address = HostPort::new(server_info.host.clone(), server_info.port);
         let process = server_info.process;
         let member = Replication::new(setting, keys, tls, address, process, node, points.clone());

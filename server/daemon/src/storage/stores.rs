@@ -19,7 +19,7 @@ use quire_execution::{Clock, NotifyingStateMachine, Sequencer};
 use quire_failpoints::FailPoints;
 use quire_groups::RaftGroup;
 use quire_log::{
-    DiskFiles, FatalKind, LogError, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog,
+    DiskFiles, FatalKind, LogError, LogIndex, LogStore, SEGMENT_BYTES, SegmentFiles, SegmentLog,
     StateMachine, VOLATILE_SEGMENT_BYTES, VolatileFiles,
 };
 use std::path::Path;
@@ -57,9 +57,9 @@ impl Stores {
             data_store::options(path, storage.cache_bytes, Some(Arc::new(DiskWaits::new(points))))
                 .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
         let (data, tiering) = data_store::open(options, storage.bucket.as_ref()).map_err(failed)?;
-        let data = FailingDisk::wrap_engine(data, points);
-        let log = open_log(path, start_mode, points)?;
-        let group = start_group(data, log, clock, start)?;
+        let documents = open_documents(FailingDisk::wrap_engine(data, points))?;
+        let log = open_log(path, start_mode, documents.applied().index, points)?;
+        let group = start_group(documents, log, clock, start)?;
         tiering.map_or(Ok(()), |it| bucket::start(it, &group)).map_err(failed)?;
         Ok(Stores { group, directory })
     }
@@ -70,23 +70,26 @@ impl Stores {
         backup: &QueryableBackupSettings,
         clock: Arc<dyn Clock>,
     ) -> Result<Stores, FatalError> {
-        let log = open_log(None, StartMode::Standalone, None)?;
+        let log = open_log(None, StartMode::Standalone, LogIndex::ZERO, None)?;
         let (directory, data) = queryable_backup::open(storage, backup, log.as_ref())?;
-        let group = start_group(data, log, clock, |log, machine| {
-            let options = ReplicaOptions { node: node_id(&*log)?, ..ReplicaOptions::default() };
+        let group = start_group(open_documents(data)?, log, clock, |log, machine| {
+            let options = ReplicaOptions { node: new_node_id(), ..ReplicaOptions::default() };
             Replica::join(log, machine, options, ReplicaContext::default())
         })?;
         Ok(Stores { group, directory: Some(directory) })
     }
 }
 
+fn open_documents(data: Arc<dyn Engine>) -> Result<Arc<Documents>, FatalError> {
+    Documents::open(data).map(Arc::new).map_err(|error| open_failure(&error))
+}
+
 fn start_group(
-    data: Arc<dyn Engine>,
+    documents: Arc<Documents>,
     log: Arc<dyn LogStore>,
     clock: Arc<dyn Clock>,
     start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
 ) -> Result<RaftGroup, FatalError> {
-    let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
     check_unapplied_entries(&*log, &documents).map_err(|e| open_failure(&e))?;
     let applied = Arc::new(Signal::default());
     let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
@@ -125,14 +128,9 @@ fn check_unapplied_entries(log: &dyn LogStore, documents: &Documents) -> Result<
     Ok(())
 }
 
-/// Returns the data directory's Raft node id, generating and persisting a random one on first use.
-pub(crate) fn node_id(log: &dyn LogStore) -> Result<u64, LogError> {
-    if let Some(node) = log.identity() {
-        return Ok(node);
-    }
-    let node = (random::bits() & i64::MAX.unsigned_abs()).max(1);
-    log.set_identity(node)?;
-    Ok(node)
+/// Returns a random Raft node id.
+pub(crate) fn new_node_id() -> u64 {
+    (random::bits() & i64::MAX.unsigned_abs()).max(1)
 }
 
 /// Opens the Raft log, on disk or in memory. The log uses plain segment files, which sync faster
@@ -140,6 +138,7 @@ pub(crate) fn node_id(log: &dyn LogStore) -> Result<u64, LogError> {
 fn open_log(
     directory: Option<&Path>,
     start_mode: StartMode,
+    applied: LogIndex,
     points: Option<&Arc<FailPoints>>,
 ) -> Result<Arc<dyn LogStore>, FatalError> {
     let (files, segment_bytes): (Arc<dyn SegmentFiles>, u64) = match directory {
@@ -152,7 +151,9 @@ fn open_log(
     let files = FailingDisk::wrap_files(files, points);
     let opened = match start_mode {
         StartMode::Standalone => SegmentLog::open(files, segment_bytes).map(|log| (log, None)),
-        StartMode::ReplicaSetMember => SegmentLog::open_or_quarantine(&files, segment_bytes),
+        StartMode::ReplicaSetMember => {
+            SegmentLog::open_or_quarantine(&files, segment_bytes, applied)
+        }
     };
     let (log, damage) = opened.map_err(|error| log_failure(&error))?;
     if let Some(damage) = damage {

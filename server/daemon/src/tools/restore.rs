@@ -48,7 +48,9 @@ fn restore(
         data_store::open(data_store::options(Some(path), None, None)?, settings.as_ref())
             .map_err(unusable)?;
     if let Some(tiering) = tiering {
-        bucket::start_alone(&tiering, stores::node_id(&log)?).map_err(unusable)?;
+        let node = stores::new_node_id();
+        log.set_identity(node)?;
+        bucket::start_alone(&tiering, node).map_err(unusable)?;
     }
     let documents = Documents::open(engine).map_err(BackupError::local)?;
     let point = plan.run(&documents, &mut |phase, fraction| bar.update(phase, fraction))?;

@@ -45,6 +45,22 @@ impl ReplicaSet {
         Ok(ConfigChangeGuard(self))
     }
 
+    /// Acquires the right to make a change that was derived from `base`. Fails if the configuration
+    /// has changed since.
+    pub(super) fn begin_configuring_from(
+        &self,
+        base: &BoundConfig,
+    ) -> Result<ConfigChangeGuard<'_>> {
+        let guard = self.begin_configuring(false)?;
+        if self.bound_config().as_deref() != Some(base) {
+            return Err(CommandError::new(
+                Code::ConfigurationInProgress,
+                "the replica set configuration changed concurrently",
+            ));
+        }
+        Ok(guard)
+    }
+
     async fn try_initiate(&self, provided: Option<RawDoc<'_>>) -> Result<Initiated> {
         let made = match provided {
             Some(provided) if !provided.is_empty() => DocBuf::from(provided),

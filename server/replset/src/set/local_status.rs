@@ -46,9 +46,9 @@ impl Inner {
             let member = bound_config.member_of(node)?.id;
             bound_config.config.members.iter().position(|m| m.id == member)
         };
-        let own = position(node);
-        let is_writable = self.may_lead(own) && view.writable && !self.stepping_down;
-        let state = self.state(own);
+        let own = position(node).or_else(|| self.position_by_address());
+        let is_writable = self.may_lead(position(node)) && view.writable && !self.stepping_down;
+        let state = self.state(node, own);
         let primary = match state {
             MemberState::Primary => own,
             _ => view.leader.filter(|leader| *leader != node).and_then(position),
@@ -64,7 +64,22 @@ impl Inner {
         }
     }
 
-    fn state(&self, own: Option<usize>) -> MemberState {
+    fn position_by_address(&self) -> Option<usize> {
+        let own_host = self.own_host.as_ref()?;
+        self.bound_config
+            .as_ref()?
+            .config
+            .members
+            .iter()
+            .position(|member| member.host == *own_host)
+    }
+
+    /// Returns whether the configuration has this server's address, but not its node id.
+    pub(super) fn is_awaiting_admission(&self, node: u64) -> bool {
+        self.position_by_address().is_some() && self.own_member(node).is_none()
+    }
+
+    fn state(&self, node: u64, own: Option<usize>) -> MemberState {
         let view = &self.view;
         let Some(bound_config) = &self.bound_config else {
             return if view.partial { MemberState::Startup2 } else { MemberState::Startup };
@@ -75,14 +90,16 @@ impl Inner {
         if self.logged_config().is_none() {
             return MemberState::Startup2;
         }
+        if self.is_awaiting_admission(node) {
+            return MemberState::Recovering;
+        }
         if member.arbiter_only {
             return MemberState::Arbiter;
         }
         if view.partial {
             return MemberState::Startup2;
         }
-        let lacks_entries = view.missing.is_some() || view.diverged;
-        if lacks_entries || view.stalled || view.corruption.is_some() || self.maintenance > 0 {
+        if view.stalled || view.corruption.is_some() || self.maintenance > 0 {
             return MemberState::Recovering;
         }
         if view.role == Role::Leader && view.writable && self.may_lead(own) {
@@ -234,7 +251,8 @@ impl ReplicaSet {
 
     pub(super) fn apply_member_config(&self, now: &LocalStatus) {
         let Some(bound_config) = &now.bound_config else { return };
-        let own = now.own_member().map(|member| member.host.clone());
+        let own_member = bound_config.member_of(self.startup.node);
+        let own = own_member.map(|member| member.host.clone());
         let others = bound_config.nodes.iter().filter(|(_, node)| **node != self.startup.node);
         let others = others.filter_map(|(member, node)| {
             Some((*node, bound_config.config.member(*member)?.host.clone()))
@@ -246,9 +264,9 @@ impl ReplicaSet {
         self.host_env.set_members(own.as_ref(), others);
         if let Some(parts) = self.parts.get() {
             parts.replica.set_tick(tick(bound_config.config.settings.election_timeout_millis));
-            let delay = now.own_member().map_or(0, |member| member.delay_secs);
+            let delay = own_member.map_or(0, |member| member.delay_secs);
             parts.replica.set_delay(u32::try_from(delay).unwrap_or(0));
-            let own = now.own_member().map(|own| own.arbiter_only);
+            let own = own_member.map(|own| own.arbiter_only);
             parts.replica.set_witnesses(bound_config.arbiters().collect(), own);
         }
     }

@@ -4,17 +4,13 @@
 //! disk was replaced, and performs priority takeover.
 
 use super::ReplicaSet;
-use super::quorum_check::PROBE_TIMEOUT;
-use crate::{BoundConfig, HostPort, MemberId, MemberState, RaftId, election};
+use crate::{BoundConfig, MemberState, RaftId, election};
 use quire_consensus::Role;
 use quire_errors::Result;
 use std::time::{Duration, Instant};
 
 /// The interval at which the periodic maintenance task must be run.
 pub const PERIODIC_TASK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Interval between attempts to ask unreachable members for their Raft node id.
-const PROBE_INTERVAL: Duration = Duration::from_millis(1_000);
 
 /// Maximum lag, in entries, at which a member counts as caught up.
 const LAG_MAX: u64 = 1_000;
@@ -27,6 +23,17 @@ impl ReplicaSet {
         let Some(detail) = self.bound_config() else { return };
         let Some(parts) = self.parts.get() else { return };
         let view = parts.replica.view();
+        if view.leader.is_none()
+            && detail.member_of(self.startup.node).is_none()
+            && let Err(error) = self.await_admission(&detail).await
+        {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_046,
+                error = %error,
+                "Failed to restart the replica set from copied data directories; will retry"
+            );
+        }
         if view.role != Role::Leader || !view.writable || view.halted {
             return;
         }
@@ -42,6 +49,9 @@ impl ReplicaSet {
             // This leader is not in the `PRIMARY` state, so hand over leadership.
             if let Some(node) = self.successor() {
                 self.parts()?.replica.transfer(node);
+            } else {
+                // The only electable member may be waiting to be added again.
+                self.maintain_membership(detail).await?;
             }
             return Ok(());
         }
@@ -97,61 +107,10 @@ impl ReplicaSet {
                 voters = sets.voters.len(),
                 "Promoting caught-up members to voters"
             );
-            return self.configure(&next, sets).await;
+            let _guard = self.begin_configuring_from(detail)?;
+            return self.install(&next, sets).await;
         }
         self.bind_replaced_nodes(detail).await
-    }
-
-    async fn configure(&self, next: &BoundConfig, sets: crate::RaftSets) -> Result<()> {
-        let _guard = self.begin_configuring(false)?;
-        self.install(next, sets).await
-    }
-
-    /// Contacts unreachable members, and records the Raft node id of any that responds for the
-    /// first time or with a new id.
-    async fn bind_replaced_nodes(&self, detail: &BoundConfig) -> Result<()> {
-        let away = {
-            let mut inner = self.inner.lock();
-            if inner.last_probe.is_some_and(|at| at.elapsed() < PROBE_INTERVAL) {
-                return Ok(());
-            }
-            inner.last_probe = Some(Instant::now());
-            let is_away = |id: &MemberId| {
-                let node = detail.node_of(*id);
-                node.is_none_or(|node| {
-                    node != self.startup.node
-                        && !inner.view.peers.iter().any(|peer| peer.node == node && peer.active)
-                })
-            };
-            let members = detail.config.members.iter();
-            let away = members.filter(|member| is_away(&member.id));
-            away.map(|member| (member.id, member.host.clone())).collect::<Vec<_>>()
-        };
-        if away.is_empty() {
-            return Ok(());
-        }
-        let hosts: Vec<HostPort> = away.iter().map(|(_, host)| host.clone()).collect();
-        let found = self.probe_hosts(hosts, PROBE_TIMEOUT).await;
-        for (member, host) in away {
-            let Some(identity) = found.at(&host) else { continue };
-            let is_ours = identity.set_name == self.startup.name
-                && identity.process != self.startup.process
-                && (identity.configuration.is_none() || identity.is_empty);
-            if !is_ours || detail.node_of(member) == Some(identity.node) {
-                continue;
-            }
-            if let Ok(Some((next, sets))) = detail.bound(member, identity.node, &self.voters()) {
-                tracing::warn!(
-                    target: "REPL",
-                    id = 7_200_043,
-                    host = host.to_string(),
-                    "A server with a new node id responded at a member's address; adding it as a \
-                     Raft learner until it catches up"
-                );
-                return self.configure(&next, sets).await;
-            }
-        }
-        Ok(())
     }
 
     /// Priority takeover: steps down once a higher-priority member has been ready to take over for

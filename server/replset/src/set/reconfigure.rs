@@ -84,6 +84,18 @@ impl ReplicaSet {
     async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
         let force = Force::Forced(self.host_env.random() as u32);
         let detail = self.check_next(proposed, force).await?;
+        self.install_by_force(detail).await
+    }
+
+    /// Starts a new incarnation with this configuration, in which this member is at first the only
+    /// voter.
+    pub(super) async fn install_by_force(&self, mut detail: BoundConfig) -> Result<()> {
+        // No other member could promote this one.
+        let own = detail.member_of(self.startup.node).map(|member| member.id);
+        if let Some(own) = own.and_then(|own| detail.config.member_mut(own)) {
+            own.newly_added = false;
+        }
+
         let parts = self.parts()?;
         // No write may be acknowledged before the new configuration is in the log.
         let _pause = ProposalPause::begin(&parts.replica);

@@ -21,13 +21,14 @@ impl ReplicaSet {
         };
         let Some(own) = local_status.own_member() else { return Err(status::not_a_member()) };
         let point = point(applied);
+        let is_awaiting_admission = inner.is_awaiting_admission(self.startup.node);
         let members = detail.config.members.iter().map(|member| {
             if member.id == own.id {
                 return MemberStatus::SelfStatus(SelfStatus {
                     member,
                     uptime_secs: seconds(self.started.elapsed()),
                     elected: inner.elected_at(local_status.state),
-                    info: super::info_message::info_message(&inner.view),
+                    info: super::info_message::info_message(&inner.view, is_awaiting_admission),
                 });
             }
             let node = detail.node_of(member.id);

@@ -154,6 +154,10 @@ impl Tiering {
         if self.objects.id.get().is_none() || set.confirm_members().is_none() {
             return Ok(RETRY_DELAY);
         }
+        // After a change of node id, only an expired holder may protect this store's objects.
+        if self.files()?.registration.lock().is_none() {
+            return Ok(RETRY_DELAY);
+        }
         self.objects.probe()?;
         let expiry = (self.options.clock)().saturating_sub(self.options.grace.as_millis() as i64);
         let is_done = collect_garbage(&*self.objects.bucket, expiry, || set.confirm_members())?;

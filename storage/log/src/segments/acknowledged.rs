@@ -1,155 +1,144 @@
-//! The acknowledgement file: detects the loss of acknowledged log entries.
+//! The acknowledgement file: detects the loss of acknowledged log entries and votes.
 //!
 //! A log that has lost its tail (a zeroed sector, a deleted segment, a restored old copy) looks
-//! like a valid shorter log. So after each append, the last position is also written to a small
-//! file next to the log. That write is not synced: it survives a process crash, and a power failure
-//! at worst leaves an older record, which is still a valid lower bound.
+//! like a valid shorter log. So after each append, its end is also recorded in a small file next to
+//! the log. That write is not synced: a power failure at worst leaves an older record.
+//!
+//! Invariant: the record is never ahead of an intact log, even after a crash, because a false alarm
+//! costs the replica set a voter. It is therefore raised after an append is synced, and lowered and
+//! synced before a truncation. See `docs/src/design/0005-lost-log-entries.md`.
 
 use super::files::{SegmentFile, SegmentFiles};
-use super::format::{ALIGN, AckRecord};
+use super::format::{ALIGN, AckRecord, FramePosition};
 use super::segment::SegmentEnd;
-use super::{SegmentLog, Writer, corruption, decode_error};
-use crate::{Gap, HardState, LogError};
+use super::{corruption, decode_error};
+use crate::encoding::LogDecodeError;
+use crate::{HardState, LogError, StateLoss};
 use std::sync::Arc;
 
 pub(super) struct AckFile {
     file: Arc<dyn SegmentFile>,
-}
-
-pub(super) enum AckFileContents {
-    Nothing,
-    Unreadable,
-    All(AckRecord),
+    /// While this is set, the record is not updated, so that a restart finds the same evidence.
+    state_loss: Option<StateLoss>,
+    began_as_copy: bool,
 }
 
 impl AckFile {
-    pub(super) fn in_file(file: Arc<dyn SegmentFile>) -> AckFile {
-        AckFile { file }
+    /// Opens the file, and compares its record with the recovered log.
+    pub(super) fn open(
+        files: &dyn SegmentFiles,
+        log_end: &SegmentEnd,
+    ) -> Result<AckFile, LogError> {
+        let file = files.ack_file()?;
+        let record = read_record(file.as_ref())?;
+
+        let known_loss = match &record {
+            Some(record) => compare(record, log_end)?,
+            None => None,
+        };
+        let may_be_outdated =
+            log_end.mark.identity != 0 && (record.is_none() || files.is_copy()?);
+        let state_loss = known_loss.or(may_be_outdated.then_some(StateLoss::Copy));
+
+        let began_as_copy = record.is_some_and(|record| record.began_as_copy);
+        let ack_file = AckFile { file, state_loss, began_as_copy };
+        ack_file.write_and_sync(log_end)?;
+        Ok(ack_file)
     }
 
-    pub(super) fn read(&self) -> Result<AckFileContents, LogError> {
-        let mut bytes = [0; ALIGN];
-        if self.file.bytes()? < ALIGN as u64 {
-            return Ok(AckFileContents::Unreadable);
+    pub(super) fn state_loss(&self) -> Option<StateLoss> {
+        self.state_loss
+    }
+
+    pub(super) fn began_as_copy(&self) -> bool {
+        self.began_as_copy
+    }
+
+    /// Prepares for a log write that moves the end from `current` to `next`.
+    pub(super) fn lower(&self, current: &SegmentEnd, next: &SegmentEnd) -> Result<(), LogError> {
+        if is_behind(next.last, current.last) {
+            self.write_and_sync(&SegmentEnd { last: next.last, ..*current })?;
         }
-        self.file.read_at(0, &mut bytes)?;
-        match AckRecord::read(&bytes) {
-            Ok(None) => Ok(AckFileContents::Nothing),
-            Ok(Some(all)) => Ok(AckFileContents::All(all)),
-            Err(crate::encoding::LogDecodeError::Corrupt(_)) => Ok(AckFileContents::Unreadable),
-            Err(newer) => Err(decode_error("the log acknowledgement file", newer)),
-        }
+        Ok(())
     }
 
-    /// Returns whether the acknowledgement file holds a valid record with a node id. If so, a
-    /// corrupt log can be discarded safely, because the record identifies the last acknowledged
-    /// entry.
-    pub(super) fn has_complete_record(&self) -> Result<bool, LogError> {
-        Ok(matches!(self.read()?, AckFileContents::All(all) if all.identity != 0))
+    /// Records a synced log write.
+    pub(super) fn raise(&self, log_end: &SegmentEnd) {
+        // After a failure, the previous record is still a valid lower bound.
+        let _ = self.write(log_end);
     }
 
-    /// Records the last acknowledged log position, including lost entries. Returns false on
-    /// failure; the previous record remains a valid lower bound.
-    pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
-        let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
-        let HardState { term, vote, .. } = log_end.mark.hard_state;
-        let all = AckRecord { identity: log_end.mark.identity, term, vote, last };
-        self.file.write_at(0, &all.write()).is_ok()
-    }
-
-    pub(super) fn sync(&self) -> Result<(), LogError> {
+    /// Erases the record before the node id changes, so that a crash cannot leave two ids.
+    pub(super) fn erase(&self) -> Result<(), LogError> {
+        self.file.write_at(0, &[0; ALIGN])?;
         Ok(self.file.sync()?)
+    }
+
+    /// Accepts the log as complete, and resumes recording its end.
+    pub(super) fn reset(&mut self, log_end: &SegmentEnd) -> Result<(), LogError> {
+        self.began_as_copy = self.state_loss == Some(StateLoss::Copy);
+        self.state_loss = None;
+        self.write_and_sync(log_end)
+    }
+
+    fn write_and_sync(&self, log_end: &SegmentEnd) -> Result<(), LogError> {
+        self.write(log_end)?;
+        Ok(self.file.sync()?)
+    }
+
+    fn write(&self, log_end: &SegmentEnd) -> Result<(), LogError> {
+        if self.state_loss.is_some() {
+            return Ok(());
+        }
+        let HardState { term, vote, .. } = log_end.mark.hard_state;
+        let record = AckRecord {
+            identity: log_end.mark.identity,
+            term,
+            vote,
+            last: log_end.last,
+            began_as_copy: self.began_as_copy,
+        };
+        Ok(self.file.write_at(0, &record.write())?)
     }
 }
 
-/// Restores the recovered log's term, vote and node id from the acknowledgement file. Also returns
-/// the range of acknowledged entries that the log has lost, if any.
-pub(super) fn reconcile(
-    recorded: &AckFileContents,
-    mut found: SegmentEnd,
-) -> Result<(SegmentEnd, Option<Gap>), LogError> {
-    let has_identity = found.mark.identity != 0;
-    let all = match recorded {
-        AckFileContents::All(all) => *all,
-        // The log was written by a version that kept no acknowledgement file, so its absence is
-        // expected.
-        AckFileContents::Nothing if !found.mark.has_ack_file => return Ok((found, None)),
-        AckFileContents::Nothing | AckFileContents::Unreadable => {
-            return Ok((found, has_identity.then_some(Gap::UNKNOWN)));
-        }
-    };
-    let AckRecord { identity, term, vote, last } = all;
-    if has_identity && identity != 0 && identity != found.mark.identity {
+/// Returns the file's record, or `None` if it is absent or corrupt.
+fn read_record(file: &dyn SegmentFile) -> Result<Option<AckRecord>, LogError> {
+    if file.bytes()? < ALIGN as u64 {
+        return Ok(None);
+    }
+    let mut bytes = [0; ALIGN];
+    file.read_at(0, &mut bytes)?;
+
+    match AckRecord::read(&bytes) {
+        Ok(record) => Ok(record),
+        Err(LogDecodeError::Corrupt(_)) => Ok(None),
+        Err(newer) => Err(decode_error("the log acknowledgement file", newer)),
+    }
+}
+
+/// Returns the state that the record has and the log lacks.
+fn compare(record: &AckRecord, log_end: &SegmentEnd) -> Result<Option<StateLoss>, LogError> {
+    let identity = log_end.mark.identity;
+    if identity != 0 && record.identity != 0 && record.identity != identity {
         return Err(corruption(
             "the Raft log belongs to a different node than its acknowledgement file \
              'log.acknowledged'"
                 .to_owned(),
         ));
     }
-    if !has_identity {
-        found.mark.identity = identity;
+
+    if is_behind(log_end.last, record.last) {
+        let (acknowledged, _) = record.last;
+        return Ok(Some(StateLoss::Entries { acknowledged }));
     }
-    let kept = &mut found.mark.hard_state;
-    if term > kept.term || (term == kept.term && kept.vote == 0) {
-        (kept.term, kept.vote) = (term, vote);
-    }
-    let gap = Gap { through: last.0, term: last.1 };
-    Ok((found, (!gap.is_closed_by(found.last)).then_some(gap)))
+
+    let HardState { term, vote, .. } = log_end.mark.hard_state;
+    let lost_vote = term < record.term || (term == record.term && vote == 0 && record.vote != 0);
+    Ok(lost_vote.then_some(StateLoss::Vote))
 }
 
-impl SegmentLog {
-    /// Opens a member's log. A corrupt log is quarantined and replaced with an empty one, and the
-    /// corruption message is returned too. Fails if the acknowledgement file cannot identify the
-    /// lost entries.
-    pub fn open_or_quarantine(
-        files: &Arc<dyn SegmentFiles>,
-        segment_bytes: u64,
-    ) -> Result<(SegmentLog, Option<String>), LogError> {
-        let corruption = match SegmentLog::open(Arc::clone(files), segment_bytes) {
-            Err(LogError::Corruption(corruption)) => corruption,
-            opened => return Ok((opened?, None)),
-        };
-        if !AckFile::in_file(files.ack_file()?).has_complete_record()? {
-            return Err(LogError::Corruption(corruption));
-        }
-        files.quarantine()?;
-        Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
-    }
-
-    /// Writes any term, vote or node id recovered from the acknowledgement file to the log, then
-    /// resumes updating that file.
-    pub(super) fn persist_reconciled_state(
-        &self,
-        mut reconciled: SegmentEnd,
-    ) -> Result<(), LogError> {
-        let mut writer = self.writer.lock();
-        let found = self.log_end().mark;
-        let has_lost = reconciled.mark != found;
-        reconciled.mark.has_ack_file = true;
-        self.state.write().log_end.mark.has_ack_file = true;
-        if has_lost {
-            return self.write(&mut writer, &[], reconciled);
-        }
-        self.record_acknowledged(&mut writer);
-        self.ack_file.sync()
-    }
-
-    /// Writes the acknowledgement record. Must be called after the log is synced and before the
-    /// append is acknowledged.
-    pub(super) fn record_acknowledged(&self, writer: &mut Writer) {
-        let (log_end, gap) = {
-            let state = self.state.read();
-            (state.log_end, state.gap)
-        };
-        let recorded = Gap { through: writer.last_recorded.0, term: writer.last_recorded.1 };
-        if self.ack_file.write(&log_end, gap) {
-            writer.last_recorded = log_end.last;
-        }
-        if !recorded.is_closed_by(log_end.last) {
-            // Sync after a truncation, or a crash could make the truncated entries look lost.
-            // Ignore a sync failure: a false report of lost entries ends once a leader replaces
-            // them.
-            let _ = self.ack_file.sync();
-        }
-    }
+/// Raft's comparison of log ends: by term, and then by index.
+fn is_behind((index, term): FramePosition, (other_index, other_term): FramePosition) -> bool {
+    (term, index) < (other_term, other_index)
 }

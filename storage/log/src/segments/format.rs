@@ -41,9 +41,6 @@ pub(super) struct LogMetadata {
     pub(super) compacted: FramePosition,
     /// The node id, or zero if not yet assigned.
     pub(super) identity: u64,
-    /// Whether the log also records its last acknowledged position in a separate file. Stored last
-    /// in each header, where older logs have zeros.
-    pub(super) has_ack_file: bool,
 }
 
 /// The record in the acknowledgement file: node id, term, vote and last acknowledged position.
@@ -53,6 +50,8 @@ pub(super) struct AckRecord {
     pub(super) term: Term,
     pub(super) vote: u64,
     pub(super) last: FramePosition,
+    /// Whether the node received its id because its files were a copy.
+    pub(super) began_as_copy: bool,
 }
 
 /// The header of a segment file.
@@ -98,7 +97,6 @@ impl SegmentHeader {
         out.push_position(self.last);
         out.push_metadata(&self.metadata);
         out.push(self.time.0);
-        out.push(u64::from(self.metadata.has_ack_file));
         out.end()
     }
 
@@ -107,7 +105,7 @@ impl SegmentHeader {
         let Some(mut numbers) = HeaderReader::begin(SEGMENT_MAGIC, bytes, SECTOR)? else {
             return Ok(None);
         };
-        let mut head = SegmentHeader {
+        Ok(Some(SegmentHeader {
             number: numbers.take()?,
             previous: numbers.take()?,
             previous_first: numbers.take()?,
@@ -117,9 +115,7 @@ impl SegmentHeader {
             last: numbers.take_position()?,
             metadata: numbers.take_metadata()?,
             time: Timestamp(numbers.take()?),
-        };
-        head.metadata.has_ack_file = numbers.take()? != 0;
-        Ok(Some(head))
+        }))
     }
 }
 
@@ -130,7 +126,6 @@ impl FrameHeader {
         out.push(u64::from(self.body_bytes) << 32 | u64::from(self.entries));
         out.push(self.first);
         out.push_metadata(&self.metadata);
-        out.push(u64::from(self.metadata.has_ack_file));
         out.end()
     }
 
@@ -141,15 +136,13 @@ impl FrameHeader {
         };
         let number = numbers.take()?;
         let lengths = numbers.take()?;
-        let mut head = FrameHeader {
+        Ok(Some(FrameHeader {
             number,
             body_bytes: (lengths >> 32) as u32,
             entries: lengths as u32,
             first: numbers.take()?,
             metadata: numbers.take_metadata()?,
-        };
-        head.metadata.has_ack_file = numbers.take()? != 0;
-        Ok(Some(head))
+        }))
     }
 
     pub(super) fn stride(&self) -> usize {
@@ -164,6 +157,7 @@ impl AckRecord {
         out.push(self.term.0);
         out.push(self.vote);
         out.push_position(self.last);
+        out.push(u64::from(self.began_as_copy));
         out.end()
     }
 
@@ -177,6 +171,7 @@ impl AckRecord {
             term: Term(numbers.take()?),
             vote: numbers.take()?,
             last: numbers.take_position()?,
+            began_as_copy: numbers.take()? != 0,
         }))
     }
 }
@@ -247,7 +242,7 @@ impl<const BYTES: usize> HeaderWriter<BYTES> {
         self.push(term.0);
     }
 
-    fn push_metadata(&mut self, LogMetadata { hard_state, compacted, identity, .. }: &LogMetadata) {
+    fn push_metadata(&mut self, LogMetadata { hard_state, compacted, identity }: &LogMetadata) {
         self.push(hard_state.term.0);
         self.push(hard_state.vote);
         self.push(hard_state.commit.0);
@@ -307,6 +302,6 @@ impl<'a> HeaderReader<'a> {
             commit: LogIndex(self.take()?),
         };
         let (compacted, identity) = (self.take_position()?, self.take()?);
-        Ok(LogMetadata { hard_state, compacted, identity, has_ack_file: false })
+        Ok(LogMetadata { hard_state, compacted, identity })
     }
 }

@@ -9,7 +9,7 @@ use super::corruption;
 use super::files::SegmentFile;
 use super::format::{FramePosition, SegmentHeader};
 use super::segment::{ActiveSegment, ClosedSegment, Segment, SegmentEnd};
-use crate::{Gap, LogError, LogIndex, Term, Timestamp};
+use crate::{LogError, LogIndex, Term, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -24,8 +24,6 @@ pub(super) struct SegmentsState {
     /// The closed segments whose table of entry offsets is cached, in eviction order.
     known: VecDeque<u64>,
     pub(super) log_end: SegmentEnd,
-    /// Acknowledged entries that are missing from the log.
-    pub(super) gap: Option<Gap>,
 }
 
 pub(super) enum SegmentQueryResult<Found> {
@@ -66,18 +64,10 @@ impl SegmentsState {
         older: Vec<Segment>,
         newest: ActiveSegment,
         log_end: SegmentEnd,
-        gap: Option<Gap>,
     ) -> SegmentsState {
         let closed =
             older.into_iter().map(|segment| ClosedSegment { segment, contents: None }).collect();
-        SegmentsState { closed, newest, known: VecDeque::new(), log_end, gap }
-    }
-
-    /// Updates the log's end position, and clears the record of lost entries once the log has
-    /// regained them.
-    pub(super) fn set_log_end(&mut self, log_end: SegmentEnd) {
-        self.log_end = log_end;
-        self.gap = self.gap.filter(|gap| !gap.is_closed_by(log_end.last));
+        SegmentsState { closed, newest, known: VecDeque::new(), log_end }
     }
 
     pub(super) fn newest(&self) -> &ActiveSegment {

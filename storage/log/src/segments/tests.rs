@@ -2,10 +2,10 @@
 
 mod bit_flips;
 mod counting_files;
-mod gaps;
 mod io_errors;
 mod many_segments;
 mod power_cuts;
+mod state_loss;
 
 use super::{DiskFiles, MemorySegments, SEGMENT_BYTES, SegmentLog};
 use crate::conformance::LogModel;

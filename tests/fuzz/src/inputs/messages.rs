@@ -3,7 +3,7 @@
 use super::Choices;
 use crate::state::entry;
 use quire_bson::DocBuf;
-use quire_consensus::{Consensus, ConsensusKind, Membership, Message, PeerLogPosition};
+use quire_consensus::{Consensus, ConsensusKind, LeaderClaim, Membership, Message};
 use quire_documents::Effect;
 use quire_log::{Entry, EntryKind, LogIndex, Term};
 use std::collections::BTreeSet;
@@ -30,6 +30,11 @@ pub fn message(
     last: LogIndex,
 ) -> Message {
     let near = |choices: &mut Choices<'_>| number(choices, last.0);
+    let claim = |choices: &mut Choices<'_>| LeaderClaim {
+        term: Term(number(choices, term.0)),
+        index: LogIndex(near(choices)),
+        log_term: Term(number(choices, term.0)),
+    };
     match choices.below(16) {
         9 => Message::Progress { applied: LogIndex(near(choices)) },
         10 => Message::SnapshotFetch {
@@ -44,15 +49,8 @@ pub fn message(
         },
         12 => Message::SnapshotRejected { token: choices.below(3) as u64 },
         13 => Message::SnapshotDone { token: choices.below(3) as u64 },
-        14 => Message::PositionRequest { token: choices.byte().into() },
-        15 => Message::PositionReport {
-            token: choices.byte().into(),
-            position: PeerLogPosition {
-                term: Term(number(choices, term.0)),
-                last: (LogIndex(near(choices)), Term(number(choices, term.0))),
-                is_sure: choices.one_in(2),
-            },
-        },
+        14 => Message::Challenge { nonce: choices.byte().into(), claim: claim(choices) },
+        15 => Message::Confirmation { nonce: choices.below(3) as u64, claim: claim(choices) },
         _ => Message::Consensus(consensus(choices, (from, to), term, last)),
     }
 }

@@ -49,6 +49,11 @@ impl StateMachineSafety {
         let AppliedPosition { index, term, timestamp } = documents.applied();
         // Skip the comparison if an injected read error prevents hashing the data.
         let Ok(hash) = documents.state_hash() else { return Ok(()) };
+        if self.states.get(&(index, term)) == Some(&hash) {
+            // The hash covers all keys, so these contents have passed the checks below.
+            return Ok(());
+        }
+
         let known = *self.states.entry((index, term)).or_insert(hash);
         self.times.insert(timestamp);
         if known == hash {

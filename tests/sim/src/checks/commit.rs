@@ -1,5 +1,6 @@
 //! Raft commit rule and leader completeness: an entry is committed only when a majority has synced
-//! it in the leader's own term, and every later leader has it.
+//! it in the leader's own term, it stays on the disks of a majority, and every later leader
+//! has it.
 
 use super::durable::Durable;
 use super::{MemberObservation, RuleVerdict};
@@ -12,6 +13,8 @@ pub struct CommitRule {
     /// The last committed entry's index and term, before (`[0]`) and after (`[1]`) a forced
     /// reconfiguration.
     last: [(LogIndex, Term); 2],
+    /// The membership that committed the last entry of the current history.
+    committed_by: Membership,
     known: BTreeMap<u64, LogIndex>,
     leaders: BTreeSet<Term>,
     /// Whether a forced reconfiguration has happened, so that members may follow two different
@@ -24,7 +27,18 @@ impl CommitRule {
     /// member that survived.
     pub fn forced(&mut self, commit: LogIndex, term: Term) {
         self.last[1] = (commit, term);
+        self.committed_by = Membership::default();
         self.diverged = true;
+    }
+
+    /// Checks that the last committed entry, and with it every acknowledged write, is still on the
+    /// disks of a majority.
+    pub fn is_on_majority(&self, durable: &Durable) -> RuleVerdict {
+        let (index, term) = self.last[usize::from(self.diverged)];
+        if has_majority(&self.committed_by, |voter| durable.acknowledged(*voter, index, term)) {
+            return Ok(());
+        }
+        Err(format!("committed entry {index} of term {term} is no longer synced on a majority"))
     }
 
     /// Checks that a new leader has every committed entry.
@@ -60,19 +74,24 @@ impl CommitRule {
             true => durable.ever_held(*voter, commit, term),
             false => durable.acknowledged(*voter, commit, term),
         };
-        let counted = memberships.iter().any(|members| {
-            let Membership { voters, outgoing, .. } = members;
-            [voters, outgoing].iter().all(|half| {
-                half.is_empty() || half.iter().filter(|voter| holds(voter)).count() * 2 > half.len()
-            })
-        });
-        if !counted {
+        let Some(counted) = memberships.into_iter().find(|members| has_majority(members, holds))
+        else {
             return Err(format!(
                 "{node}, leader of term {term}, commits entry {commit}, which no majority has \
                  synced in that term"
             ));
+        };
+
+        if forced == self.diverged && self.committed_by != *counted {
+            self.committed_by = counted.clone();
         }
         self.last[usize::from(forced)] = (commit, term);
         Ok(())
     }
+}
+
+fn has_majority(members: &Membership, holds: impl Fn(&u64) -> bool) -> bool {
+    [&members.voters, &members.outgoing].iter().all(|voters| {
+        voters.is_empty() || voters.iter().filter(|voter| holds(voter)).count() * 2 > voters.len()
+    })
 }

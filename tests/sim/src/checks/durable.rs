@@ -15,10 +15,11 @@ struct SyncedState {
 
 #[derive(Default)]
 pub struct Durable {
+    /// The state of a retired id remains, like that of a member that has crashed for ever.
     synced: BTreeMap<u64, SyncedState>,
     discarded: BTreeSet<(u64, LogIndex, Term)>,
-    /// Acknowledged entries lost to disk damage. The member still votes as if it had them.
-    taken: BTreeSet<(u64, LogIndex, Term)>,
+    /// For each member that was rolled back undetectably, the last index that it may have forgotten.
+    excused: BTreeMap<u64, LogIndex>,
 }
 
 impl Durable {
@@ -33,11 +34,8 @@ impl Durable {
         self.synced.insert(node, SyncedState { base: before, entries, term: hard.term });
     }
 
-    /// Marks all of the member's synced entries as lost to disk damage.
-    pub fn damaged(&mut self, node: u64) {
-        let Some(promise) = self.synced.get_mut(&node) else { return };
-        let taken = std::mem::take(&mut promise.entries);
-        self.taken.extend(taken.into_iter().map(|(index, term)| (node, index, term)));
+    pub fn excuse(&mut self, node: u64, through: LogIndex) {
+        self.excused.insert(node, through);
     }
 
     /// Stops expecting the member's synced entries and term to survive a crash.
@@ -99,9 +97,9 @@ impl Durable {
         index <= promise.base || promise.entries.get(&index) == Some(&term)
     }
 
-    /// Returns whether the member acknowledged the entry, even if its disk has since lost it.
+    /// Returns whether the member holds the entry, or is excused for having forgotten it.
     pub fn acknowledged(&self, node: u64, index: LogIndex, term: Term) -> bool {
-        self.holds(node, index, term) || self.taken.contains(&(node, index, term))
+        self.holds(node, index, term) || self.excused.get(&node).is_some_and(|last| index <= *last)
     }
 
     /// Returns whether the member ever held the entry, even if it has since been discarded.

@@ -1,13 +1,18 @@
 //! Planted bugs in the log: lost votes, lost terms and untruncated tails.
 
 use super::Planted;
-use quire_log::{Entry, Gap, HardState, LogError, LogIndex, LogStats, LogStore, Term, Timestamp};
+use quire_log::{
+    Entry, HardState, LogError, LogIndex, LogStats, LogStore, StateLoss, Term, Timestamp,
+};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) struct BadLog {
     pub(super) inner: Arc<dyn LogStore>,
     pub(super) rule: Planted,
+    /// Whether the hard state has been written since the restart.
+    pub(super) is_written: AtomicBool,
 }
 
 impl BadLog {
@@ -53,6 +58,7 @@ impl LogStore for BadLog {
     fn hard_state(&self) -> HardState {
         let kept = self.inner.hard_state();
         match self.rule {
+            _ if self.is_written.load(Ordering::Relaxed) => kept,
             Planted::ForgetVote => HardState { vote: 0, ..kept },
             Planted::ForgetTerm => {
                 let last = self.inner.term(self.inner.last_index()).ok().flatten();
@@ -62,12 +68,16 @@ impl LogStore for BadLog {
         }
     }
 
-    fn gap(&self) -> Option<Gap> {
-        self.inner.gap()
+    fn state_loss(&self) -> Option<StateLoss> {
+        self.inner.state_loss()
     }
 
-    fn set_gap(&self, gap: Option<Gap>) -> Result<(), LogError> {
-        self.inner.set_gap(gap)
+    fn reset_identity(&self, identity: u64) -> Result<(), LogError> {
+        self.inner.reset_identity(identity)
+    }
+
+    fn began_as_copy(&self) -> bool {
+        self.inner.began_as_copy()
     }
 
     fn identity(&self) -> Option<u64> {
@@ -79,6 +89,7 @@ impl LogStore for BadLog {
     }
 
     fn append(&self, entries: &[Entry], hard_state: Option<HardState>) -> Result<(), LogError> {
+        self.is_written.store(true, Ordering::Relaxed);
         match self.rule {
             Planted::KeepTail => self.inner.append(&self.only_new(entries), hard_state),
             _ => self.inner.append(entries, hard_state),

@@ -32,6 +32,8 @@ pub enum Planted {
     ForgetVote,
     /// A restart loses the term.
     ForgetTerm,
+    /// A member that has lost state keeps its id, and recovers from a quorum of its peers.
+    RecoverFromPeers,
     /// The leader commits entries of earlier terms by counting replicas.
     CountOldTerms,
     /// Two entries of one batch are applied in the wrong order.
@@ -91,7 +93,7 @@ impl Planted {
     pub fn log(self, inner: Arc<dyn LogStore>) -> Arc<dyn LogStore> {
         match self {
             Planted::KeepTail | Planted::ForgetVote | Planted::ForgetTerm => {
-                Arc::new(BadLog { inner, rule: self })
+                Arc::new(BadLog { inner, rule: self, is_written: false.into() })
             }
             _ => inner,
         }

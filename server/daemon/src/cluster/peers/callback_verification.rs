@@ -26,13 +26,13 @@ pub(super) enum PeerTrust {
 }
 
 impl PeerTrust {
-    /// Returns whether the message is accepted on this link. A non-member may only send pre-votes,
-    /// position requests and gossip, which at most trigger a reply.
+    /// Returns whether the message is accepted on this link. A non-member may only send pre-votes
+    /// and gossip, which at most trigger a reply.
     pub(super) fn allows(self, message: &Message) -> bool {
         match message {
             _ if self == PeerTrust::Member => true,
             Message::Consensus(message) => message.kind == ConsensusKind::PreVote,
-            Message::PositionRequest { .. } | Message::Gossip(_) => true,
+            Message::Gossip(_) => true,
             _ => false,
         }
     }
@@ -90,8 +90,7 @@ impl LinksShared {
         if has_proven || !is_set_up {
             return Some(PeerTrust::Member);
         }
-        let named =
-            self.registry.get(opening.node).filter(|_| self.registry.is_configured(opening.node));
+        let named = self.registry.find_configured(opening.node, &opening.host);
         let stream = match &named {
             Some(peer) => self.connect_peer(&mut HostResolver::of(&peer.host), &self.timing).await,
             None => self.call_back(opening, caller).await,

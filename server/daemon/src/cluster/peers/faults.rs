@@ -79,7 +79,7 @@ fn kind_of(message: &Message) -> PeerMessage {
         | Message::ResyncRequest { .. }
         | Message::ResyncGrant { .. }
         | Message::SnapshotDone { .. } => return PeerMessage::Copy,
-        Message::PositionRequest { .. } | Message::PositionReport { .. } => {
+        Message::Challenge { .. } | Message::Confirmation { .. } => {
             return PeerMessage::Vote;
         }
         Message::Gossip(_) => return PeerMessage::Gossip,

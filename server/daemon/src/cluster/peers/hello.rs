@@ -12,7 +12,9 @@
 use super::proof::{NONCE_BYTES, Nonce, Proof};
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, DocBuilder, ObjectId, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
+use quire_log::{LogIndex, Term};
 use quire_protocol::Request;
+use quire_replset::set::LogEnd;
 
 const OPEN: &str = "quirePeer";
 const PROVE: &str = "quirePeerProof";
@@ -34,6 +36,10 @@ pub(crate) struct PeerStatus {
     pub(crate) configuration: Option<ConfigurationVersion>,
     /// Whether the member holds no user data.
     pub(crate) empty: bool,
+    /// The `replicaSetId` of the member's configuration.
+    pub(crate) set_id: Option<ObjectId>,
+    /// The end of the log, if the member runs on a copy and waits to be added again.
+    pub(crate) waiting_copy: Option<LogEnd>,
 }
 
 /// The version and term that order replica set configurations.
@@ -213,6 +219,15 @@ impl PeerHello {
                 doc.append_i64("term", configuration.term);
             });
         }
+        if let Some(set_id) = self.status.set_id {
+            doc.append_bson("setId", &Bson::ObjectId(set_id));
+        }
+        if let Some(log_end) = self.status.waiting_copy {
+            doc.append_with("waitingCopy", |doc| {
+                doc.append_i64("term", log_end.term.0.cast_signed());
+                doc.append_i64("index", log_end.index.0.cast_signed());
+            });
+        }
         doc.append_bool("empty", self.status.empty);
         doc.append_bool("opens", self.attestation.opened_link);
         doc.append_bool("names", self.attestation.in_configuration);
@@ -227,11 +242,17 @@ impl PeerHello {
             }),
             None => None,
         };
-        let process = match answer.get("process").map(RawValue::to_bson) {
-            Some(Bson::ObjectId(process)) => process,
-            _ => return Err(missing("process")),
+        let waiting_copy = match answer.get("waitingCopy").and_then(RawValue::as_document) {
+            Some(log_end) => Some(LogEnd {
+                term: Term(integer(log_end, "term")?.cast_unsigned()),
+                index: LogIndex(integer(log_end, "index")?.cast_unsigned()),
+            }),
+            None => None,
         };
-        let status = PeerStatus { configuration, empty: boolean(answer, "empty")? };
+        let object_id = |name| answer.get(name)?.to_bson().as_object_id();
+        let process = object_id("process").ok_or_else(|| missing("process"))?;
+        let empty = boolean(answer, "empty")?;
+        let status = PeerStatus { configuration, empty, set_id: object_id("setId"), waiting_copy };
         let set_name = text(answer, "setName", SET_NAME_BYTES_MAX)?.to_owned();
         let attestation = PeerAttestation {
             opened_link: boolean(answer, "opens")?,
@@ -301,7 +322,12 @@ mod tests {
         challenge.append(&mut doc);
         assert_eq!(Challenge::parse(doc.finish().as_raw()).expect("understood"), challenge);
         for configuration in [None, Some(ConfigurationVersion { version: 3, term: -1 })] {
-            let status = PeerStatus { configuration, empty: configuration.is_none() };
+            let status = PeerStatus {
+                configuration,
+                empty: configuration.is_none(),
+                set_id: configuration.map(|_| ObjectId::new()),
+                waiting_copy: configuration.map(|_| LogEnd { term: Term(2), index: LogIndex(9) }),
+            };
             let process = ObjectId::new();
             let attestation =
                 PeerAttestation { opened_link: configuration.is_some(), in_configuration: false };

@@ -70,11 +70,22 @@ impl PeerLinks {
         (remote, caller): (&str, Option<IpAddr>),
     ) {
         let shared = &self.shared;
-        let opener = Opening::parse(first.body())
-            .map(|it| shared.registry.get(it.node).map_or(it.host, |peer| peer.host.clone()));
-        if opener.is_ok_and(|host| shared.faults.cut(TrafficDirection::In, &host)) {
-            return;
+        if let Ok(opening) = Opening::parse(first.body()) {
+            let peer = shared.registry.get(opening.node);
+            let host = peer.as_ref().map_or(&opening.host, |peer| &peer.host);
+            if shared.faults.cut(TrafficDirection::In, host) {
+                return;
+            }
+
+            // A peer that expects another node id here ends the handshake before it authenticates.
+            if opening.purpose != Purpose::Probe
+                && opening.set_name == shared.identity.set_name
+                && let Some(member) = shared.member()
+            {
+                member.link_requested();
+            }
         }
+
         let us = (&shared.identity, shared.status());
         let attest = |opening: &Opening| shared.attest(opening);
         let timing = &shared.timing;

@@ -42,6 +42,9 @@ pub(crate) trait LocalMember: Send + Sync {
     /// Reports that a peer's process is known to be dead. May block.
     fn peer_is_dead(&self, node: u64);
 
+    /// Reports that a peer, which is not yet authenticated, wants to open a link to this replica set.
+    fn link_requested(&self) {}
+
     /// Returns this member's status, which it reports to peers in handshakes.
     fn status(&self) -> PeerStatus;
 

@@ -128,6 +128,16 @@ impl Registry {
         self.entries.read().get(&node).is_some_and(|entry| !entry.peer.is_guest())
     }
 
+    /// Returns the configured peer with this node id, or else the one at this address, which may
+    /// have a new id that this member has not learned yet.
+    pub(super) fn find_configured(&self, node: u64, host: &str) -> Option<Arc<Peer>> {
+        let mut peers = self.all();
+        peers.retain(|peer| !peer.is_guest());
+
+        let by_node = peers.iter().find(|peer| peer.node == node);
+        by_node.or_else(|| peers.iter().find(|peer| peer.host == host)).cloned()
+    }
+
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
         self.entries.read().values().map(|entry| entry.peer.clone()).collect()
     }

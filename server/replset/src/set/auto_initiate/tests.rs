@@ -55,7 +55,15 @@ impl ReplicaSetHost for FakeNetwork {
 
 fn new(node: RaftId, process: ObjectId) -> PeerIdentity {
     let set_name = "rs0".to_owned();
-    PeerIdentity { node, set_name, process, configuration: None, is_empty: true }
+    PeerIdentity {
+        node,
+        set_name,
+        process,
+        set_id: None,
+        configuration: None,
+        is_empty: true,
+        waiting_copy: None,
+    }
 }
 
 fn member(own: ObjectId, rounds: Vec<Answers>) -> (ReplicaSet, Arc<FakeNetwork>) {

@@ -17,7 +17,8 @@ async fn member(id: u64) -> HarnessNode {
 async fn configured(setup: Setup) -> HarnessNode {
     let node = setup.start().await;
     let configuration = Some(ConfigurationVersion { version: 1, term: 1 });
-    *node.received.status.lock() = PeerStatus { configuration, empty: false };
+    *node.received.status.lock() =
+        PeerStatus { configuration, empty: false, ..PeerStatus::default() };
     node
 }
 

@@ -139,10 +139,10 @@ async fn probe_identifies_peer_or_self() {
     let a = Setup { keys: &["secret"], ..Setup::of(1) }.start().await;
     let b = Setup { keys: &["secret"], set_name: "other", ..Setup::of(2) }.start().await;
     let configuration = Some(ConfigurationVersion { version: 4, term: 2 });
-    *b.received.status.lock() = PeerStatus { configuration, empty: true };
+    *b.received.status.lock() = PeerStatus { configuration, empty: true, ..PeerStatus::default() };
     let hello = a.links.probe(&b.host, TEST_TIMEOUT).await.expect("an answer");
     assert_eq!((hello.node, hello.set_name.as_str()), (2, "other"));
-    assert_eq!(hello.status, PeerStatus { configuration, empty: true });
+    assert_eq!(hello.status, PeerStatus { configuration, empty: true, ..PeerStatus::default() });
     assert_eq!(hello.process, b.links.shared.identity.process);
     let own = a.links.probe(&a.host, TEST_TIMEOUT).await.expect("an answer");
     assert_eq!((own.node, own.process), (1, a.links.shared.identity.process));

@@ -1,0 +1,83 @@
+//! Tests for the replacement of corrupt data with a snapshot.
+
+use crate::fixture::RaftTestCluster;
+use quire_consensus::Message;
+use quire_log::LogIndex;
+use std::cell::Cell;
+use std::rc::Rc;
+
+/// Makes a node find corruption. Snapshots are held back, so that a deletion of data stays visible.
+pub fn corrupt(set: &mut RaftTestCluster, id: u64) {
+    set.also_drop(|message| matches!(message, Message::SnapshotChunk { .. }));
+    set.node(id).member.report_corruption("planned".to_owned());
+    set.run();
+}
+
+#[test]
+fn corrupt_members_keep_their_data_without_a_grant() {
+    let mut set = RaftTestCluster::of_voters(3);
+    (1..=3).for_each(|id| corrupt(&mut set, id));
+
+    assert!(!set.within(5, |set| (1..=3).any(|id| set.is_partial(id))));
+    assert_eq!(set.leader(), None);
+}
+
+#[test]
+fn leader_grants_no_resync_beyond_its_applied_index() {
+    let mut set = RaftTestCluster::of_voters(3);
+    let grants = Rc::new(Cell::new(0));
+    let counter = grants.clone();
+    set.also_drop(move |message| {
+        counter.set(counter.get() + u32::from(matches!(message, Message::ResyncGrant { .. })));
+        false
+    });
+
+    let applied = LogIndex(set.applied(1));
+    for (through, expected_grants) in [(applied.next(), 0), (applied, 1)] {
+        set.deliver(2, 1, Message::ResyncRequest { through });
+        set.run();
+        assert_eq!(grants.get(), expected_grants);
+    }
+}
+
+#[test]
+fn arbiter_grants_no_resync() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.make_arbiter(1);
+    set.commit(1);
+    corrupt(&mut set, 2);
+
+    assert!(!set.within(5, |set| set.is_partial(2)));
+    assert_eq!(set.leader(), Some(1));
+}
+
+#[test]
+fn grant_of_a_former_leader_is_ignored() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.also_drop(|message| matches!(message, Message::ResyncGrant { .. }));
+    corrupt(&mut set, 2);
+    set.tick(2);
+    assert!(set.campaign(3));
+    set.tick(2);
+
+    set.deliver_dropped(1, 2);
+    assert!(!set.is_partial(2));
+    set.deliver_dropped(3, 2);
+    assert!(set.is_partial(2));
+}
+
+#[test]
+fn snapshot_keeps_later_acknowledged_entries() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.connect_only(&[1, 2]);
+    corrupt(&mut set, 2);
+    assert!(set.within(1, |set| set.is_partial(2)));
+    set.commit(1);
+
+    set.drops = Box::new(|_, _, message| matches!(message, Message::Consensus(_)));
+    set.deliver_dropped(1, 2);
+    assert!(!set.is_partial(2));
+
+    set.connect_only(&[2, 3]);
+    assert!(!set.campaign(3));
+}
