@@ -135,7 +135,7 @@ fmt: ## Format the code
 # ---- The long run
 
 test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
-	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket long-release evicted-suites sim chaos fuzz \
+	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket long-release evicted-suites models sim chaos fuzz \
 		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) MEMBERS=5 SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -160,6 +160,9 @@ evicted-suites:
 long-backup: build
 	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \
 		cargo test --locked --workspace --test system -- backup::history
+
+models: ## Model-check the replication protocol in all scenarios, and with each guard removed
+	QUIRE_LONG=1 cargo test --locked -p quire-models --test models -- --nocapture
 
 sim: rocksdb ## Simulate a replica set with fresh seeds (SIM_SECONDS=), one SEED=, or SIM_SEEDS= from SIM_FROM=
 	$(TEST_PROGRAM) quire-sim
