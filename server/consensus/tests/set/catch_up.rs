@@ -1,7 +1,7 @@
 //! Tests for catch-up by snapshot, including log and storage failures.
 
 use crate::fixture::{RaftTestCluster, members};
-use quire_consensus::{Consensus, ConsensusKind, ELECTION_TICKS, Message};
+use quire_consensus::{Consensus, ConsensusKind, ELECTION_TICKS, Message, NoPeers};
 use quire_engine::{EngineCall, EngineError, EngineFault, FailedCallEffect};
 use quire_log::{FileFault, LogIndex, LogStore, StateMachine, Term};
 use std::cell::Cell;
@@ -103,13 +103,17 @@ fn log_is_not_purged_beyond_a_failed_apply() {
     let mut set = RaftTestCluster::of_voters(3);
     let applied = LogIndex(set.applied(3));
 
+    set.node(3).member.set_delay(3_600);
+    set.advance_cluster_time();
+    (0..3).for_each(|_| set.commit(1));
+
     // The write reports an error, but takes effect.
     let broken = EngineFault::once(EngineCall::Write, 1, EngineError::Io("planned".to_owned()));
     let effect = FailedCallEffect::Complete;
-    set.node(3).data_faults.fail(EngineFault { persistent: true, effect, ..broken });
-    (0..3).for_each(|_| set.commit(1));
+    set.node(3).data_faults.fail(EngineFault { effect, ..broken });
+    set.node(3).member.set_delay(0);
+    set.node(3).member.process_ready(&NoPeers).answer();
 
-    set.node(3).data_faults.heal();
     set.compact(3);
     assert!(set.node(3).log.first_index() <= applied.next());
     assert!(set.within(2, |set| set.is_in_sync(3, 1)));
