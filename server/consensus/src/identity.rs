@@ -40,7 +40,9 @@ pub(crate) fn check_nothing_lost(
         Some(StateLoss::Entries { acknowledged }) => {
             Err(RecoveryError::Missing { log_last, acknowledged })
         }
-        Some(StateLoss::Vote | StateLoss::Copy) => Err(RecoveryError::UntrustedState),
+        Some(StateLoss::Vote | StateLoss::Copy | StateLoss::MissingRecord) => {
+            Err(RecoveryError::UntrustedState)
+        }
         None if is_impossible_term(log.hard_state().term) => Err(RecoveryError::UntrustedState),
         None => Ok(()),
     }

@@ -13,10 +13,21 @@ const INCARNATION_TERMS: u64 = 1 << 24;
 /// year.
 const ELECTIONS_MISSED_MAX: u64 = 1 << 20;
 
-/// Upper bound on forced reconfigurations, chosen so that terms stay far from overflow.
+/// Upper bound on incarnations, chosen so that terms stay far from overflow.
 const INCARNATIONS_MAX: u64 = 1 << 32;
 
-/// Returns the number of forced reconfigurations that preceded a term.
+/// The start of 2026 in Unix time. Counting from there keeps terms small.
+const EPOCH_SECONDS: u32 = 1_767_225_600;
+
+/// Returns the incarnation that a forced reconfiguration starts at this time.
+///
+/// A member may not know of an earlier forced reconfiguration, for example if the same copy is
+/// restored twice. The clock keeps the two histories from using the same terms.
+pub(crate) fn next_incarnation(known: u64, wall_seconds: u32) -> u64 {
+    known.saturating_add(1).max(wall_seconds.saturating_sub(EPOCH_SECONDS).into())
+}
+
+/// Returns the incarnation of a term, which is zero before the first forced reconfiguration.
 pub fn incarnation_of(term: Term) -> u64 {
     term.0 / INCARNATION_TERMS
 }

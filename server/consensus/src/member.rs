@@ -98,6 +98,8 @@ pub struct Member {
 
     // Extensions to Raft; each is described in `docs/src/design`.
     confirmations: Confirmations,
+    /// Whether the log must be discarded before this member follows a leader.
+    has_standalone_log: bool,
     archive: DiscardArchive,
     resync: Resync,
 }
@@ -152,6 +154,9 @@ impl Member {
         start: StartMode,
     ) -> Result<Member, RecoveryError> {
         let partial = recovery::check(log.as_ref(), machine.as_ref())?;
+        let has_standalone_log = start == StartMode::ReplicaSetMember
+            && !partial
+            && recovery::has_standalone_log(log.as_ref(), machine.as_ref())?;
         let membership = recovery::membership(machine.as_ref(), start, options.node)?;
         let core = Core::start(CoreStart {
             node: options.node,
@@ -189,6 +194,7 @@ impl Member {
             seeders: Vec::new(),
             is_seeding: false,
             confirmations: Confirmations::new(seed),
+            has_standalone_log,
             archive: DiscardArchive::default(),
             resync: Resync::default(),
             log,
@@ -394,6 +400,7 @@ impl Member {
         if self.is_seeding {
             return Err(RecoveryError::Partial);
         }
+        self.has_standalone_log = false;
         self.restart_core(Arc::new(Membership::alone(self.node)))?;
         self.core.campaign();
         Ok(())

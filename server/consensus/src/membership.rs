@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 /// The voters and learners of a Raft group, by node id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// The number of forced reconfigurations so far. Each one starts a new log history.
+    /// Increases with each forced reconfiguration, which starts a new log history.
     pub incarnation: u64,
     pub voters: BTreeSet<u64>,
     /// The previous voters during joint consensus; otherwise empty.

@@ -68,6 +68,12 @@ pub struct LeaderClaim {
     pub log_term: Term,
 }
 
+impl LeaderClaim {
+    pub(crate) fn of_term(term: Term) -> LeaderClaim {
+        LeaderClaim { term, index: LogIndex::ZERO, log_term: Term(0) }
+    }
+}
+
 /// Estimated memory overhead per message and per entry.
 const BARE_WEIGHT: usize = 128;
 

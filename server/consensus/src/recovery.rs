@@ -8,7 +8,8 @@ use crate::identity::check_nothing_lost;
 use crate::incarnation::incarnation_of;
 use crate::options::StartMode;
 use quire_log::{
-    AppliedPosition, Completeness, Fatal, HardState, LogError, LogIndex, LogStore, StateMachine,
+    AppliedPosition, Completeness, EntryKind, Fatal, HardState, LogError, LogIndex, LogStore,
+    StateMachine,
 };
 
 /// Why a node cannot start from its data directory.
@@ -119,6 +120,31 @@ pub(crate) fn restart_log_after_snapshot(
     }
     machine.log_restarted()?;
     Ok(())
+}
+
+/// Returns whether the log has entries, but none that ties it to a replica set. Such a log was
+/// written by a standalone server, with the same indexes and terms as every other history.
+pub(crate) fn has_standalone_log(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+) -> Result<bool, RecoveryError> {
+    const READ_BYTES: usize = 4 << 20;
+
+    // The first entry is the same in all histories.
+    let last = log.last_index();
+    if last <= LogIndex(1) || machine.configuration().is_some() {
+        return Ok(false);
+    }
+
+    let mut next = machine.applied().index.next();
+    while next <= last {
+        let entries = log.read(next.0..=last.0, READ_BYTES)?;
+        if entries.iter().any(|entry| entry.kind == EntryKind::Configuration) {
+            return Ok(false);
+        }
+        next = entries.last().ok_or(LogError::Compacted(next))?.index.next();
+    }
+    Ok(true)
 }
 
 pub(crate) fn membership(

@@ -25,5 +25,5 @@ pub use segments::{
     MemorySegments, SEGMENT_BYTES, SegmentFile, SegmentFiles, SegmentLog, VOLATILE_SEGMENT_BYTES,
     VolatileFiles,
 };
-pub use state_loss::StateLoss;
+pub use state_loss::{IdentityOrigin, StateLoss};
 pub use store::{LogError, LogStats, LogStore};

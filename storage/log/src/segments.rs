@@ -49,7 +49,8 @@ pub use volatile::{VOLATILE_SEGMENT_BYTES, VolatileFiles};
 
 use crate::encoding::LogDecodeError;
 use crate::{
-    Entry, HardState, LogError, LogIndex, LogStats, LogStore, StateLoss, Term, Timestamp, rules,
+    Entry, HardState, IdentityOrigin, LogError, LogIndex, LogStats, LogStore, StateLoss, Term,
+    Timestamp, rules,
 };
 use acknowledged::AckFile;
 use format::{ALIGN, FrameHeader, LogMetadata, SECTOR, SegmentHeader};
@@ -502,8 +503,8 @@ impl LogStore for SegmentLog {
         writer.ack_file.reset(&log_end)
     }
 
-    fn began_as_copy(&self) -> bool {
-        self.writer.lock().ack_file.began_as_copy()
+    fn identity_origin(&self) -> IdentityOrigin {
+        self.writer.lock().ack_file.identity_origin()
     }
 
     fn bytes_from(&self, first: LogIndex) -> u64 {

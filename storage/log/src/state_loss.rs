@@ -9,6 +9,17 @@ pub enum StateLoss {
     Entries { acknowledged: LogIndex },
     /// The log has all acknowledged entries, but not the latest term or vote.
     Vote,
-    /// The files may be outdated: they are a copy, or the acknowledgement file is missing.
+    /// The files are a copy, which may be outdated.
     Copy,
+    /// The acknowledgement file is unreadable, or the operator has deleted it after a restore.
+    MissingRecord,
+}
+
+/// Why a log received its current node id. The numbers are stored on disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum IdentityOrigin {
+    #[default]
+    Other = 0,
+    Copy = 1,
+    LostEntries = 2,
 }

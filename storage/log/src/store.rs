@@ -1,6 +1,6 @@
 //! The `LogStore` trait: durable storage for the Raft log.
 
-use crate::{Entry, HardState, LogIndex, StateLoss, Term, Timestamp};
+use crate::{Entry, HardState, IdentityOrigin, LogIndex, StateLoss, Term, Timestamp};
 use std::io;
 use std::ops::RangeInclusive;
 
@@ -96,8 +96,8 @@ pub trait LogStore: Send + Sync {
     /// `state_loss`. A node with peers must pass an id that has never been used.
     fn reset_identity(&self, identity: u64) -> Result<(), LogError>;
 
-    /// Returns whether the last `reset_identity` cleared a [`StateLoss::Copy`].
-    fn began_as_copy(&self) -> bool;
+    /// Returns the kind of loss that the last `reset_identity` has cleared.
+    fn identity_origin(&self) -> IdentityOrigin;
 
     fn stats(&self) -> LogStats;
 

@@ -30,8 +30,8 @@ pub enum Guard {
     KeepLogOfNewIncarnation,
     /// 0004: a node that learns of a new incarnation cancels a snapshot transfer from the old one.
     CancelSnapshotOfOldIncarnation,
-    /// 0004: the operator does not force two members independently. The server cannot enforce this.
-    OperatorForcesOneMember,
+    /// 0004: the clock orders forced reconfigurations that do not know of each other.
+    IncarnationFromClock,
     /// 0005: a heartbeat commits only entries that were seen to match the leader's.
     VerifyHeartbeatCommit,
     /// 0006: an append never overwrites a committed entry.

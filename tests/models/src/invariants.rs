@@ -23,7 +23,7 @@ pub enum Invariant {
 impl SetState {
     /// Checks the invariants that concern a state. The others are checked by the relevant steps.
     pub fn find_violation(&self, scenario: &Scenario) -> Option<Invariant> {
-        let newest_term = self.histories().last().map_or(0, |(term, _)| term);
+        let newest_term = self.newest_term();
         let has_real_term =
             |node: &NodeState| incarnation_of(node.term) <= incarnation_of(newest_term);
         let has_data = |node: &NodeState| {

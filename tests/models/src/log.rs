@@ -10,7 +10,7 @@ pub type ConfigId = u8;
 
 /// Each incarnation owns this many consecutive terms.
 pub const INCARNATION_TERMS: ModelTerm = 5;
-pub const TERMS: ModelTerm = 2 * INCARNATION_TERMS;
+pub const TERMS: ModelTerm = 3 * INCARNATION_TERMS;
 
 pub fn incarnation_of(term: ModelTerm) -> u8 {
     term / INCARNATION_TERMS

@@ -17,6 +17,7 @@ pub const SMALL: &[Scenario] = &[
     CORRUPT_MESSAGES,
     FORCE_IDLE,
     FORCE,
+    FORCE_TWICE,
     FORCE_DURING_RESYNC,
     ROLLBACK,
     SHORT_ROLLBACK,
@@ -138,6 +139,14 @@ pub const FORCE: Scenario = Scenario {
     voters: 3,
     has_corrupt_messages: true,
     budget: Budget { elections: 1, writes: 1, forces: 1, changes: 1, ..NO_EVENTS },
+    ..PLAIN
+};
+
+/// Two forced reconfigurations, which may not know of each other.
+pub const FORCE_TWICE: Scenario = Scenario {
+    name: "force twice",
+    voters: 3,
+    budget: Budget { writes: 1, forces: 2, changes: 1, ..NO_EVENTS },
     ..PLAIN
 };
 

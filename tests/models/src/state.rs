@@ -213,6 +213,11 @@ impl SetState {
         (0..TERMS).filter_map(|term| Some((term, self.leaderships[usize::from(term)]?)))
     }
 
+    /// Returns the last term that had a leader.
+    pub fn newest_term(&self) -> ModelTerm {
+        self.histories().last().map_or(0, |(term, _)| term)
+    }
+
     /// Returns the history of a term, which is empty if the term had no leader.
     pub fn history(&self, term: ModelTerm) -> TermHistory {
         self.leaderships[usize::from(term)].unwrap_or_default()

@@ -120,6 +120,12 @@ const MUTATIONS: &[Mutation] = &[
         test: "snapshot_of_the_old_incarnation_is_cancelled",
     },
     Mutation {
+        guard: Guard::IncarnationFromClock,
+        scenario: FORCE_TWICE,
+        violates: Invariant::OneLeaderPerTerm,
+        test: "independent_forces_use_different_terms",
+    },
+    Mutation {
         guard: Guard::VerifyHeartbeatCommit,
         scenario: SHORT_ROLLBACK,
         violates: Invariant::DataIsValid,
@@ -214,15 +220,6 @@ fn removing_any_guard_violates_an_invariant() {
 fn recovery_from_peers_is_safe_with_three_voters() {
     let report = check(LOSS_OF_THREE, Some(Guard::NoRecoveryFromPeers));
     assert!(report.counterexample.is_none(), "{:#?}", report.counterexample);
-}
-
-#[test]
-fn forcing_two_members_is_unsafe() {
-    let mut scenario = FORCE_IDLE;
-    scenario.budget.forces = 2;
-
-    let report = check(scenario, Some(Guard::OperatorForcesOneMember));
-    assert_eq!(report.counterexample.unwrap().invariant, Invariant::OneLeaderPerTerm);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use crate::checks::Checks;
 use parking_lot::Mutex;
 use quire_documents::Documents;
 use quire_log::{
-    AppliedPosition, Completeness, Entry, Fatal, FatalKind, HardState, LogError, LogIndex,
-    LogStats, LogStore, SnapshotExport, StateLoss, StateMachine, Term, Timestamp,
+    AppliedPosition, Completeness, Entry, Fatal, FatalKind, HardState, IdentityOrigin, LogError,
+    LogIndex, LogStats, LogStore, SnapshotExport, StateLoss, StateMachine, Term, Timestamp,
 };
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -113,8 +113,8 @@ impl LogStore for InstrumentedLog {
         self.inner.reset_identity(identity)
     }
 
-    fn began_as_copy(&self) -> bool {
-        self.inner.began_as_copy()
+    fn identity_origin(&self) -> IdentityOrigin {
+        self.inner.identity_origin()
     }
 
     fn stats(&self) -> LogStats {

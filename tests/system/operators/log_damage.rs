@@ -76,11 +76,11 @@ fn fill(set: &TestReplicaSet, primary: usize) {
     }
 }
 
-/// Asserts that neither member becomes primary during a wait of more than two election timeouts.
-fn assert_no_primary(set: &TestReplicaSet, slots: [usize; 2], what: &str) {
+/// Asserts that none of these members becomes primary during a wait of more than two election timeouts.
+fn assert_no_primary(set: &TestReplicaSet, slots: &[usize], what: &str) {
     let since = Instant::now();
     while since.elapsed() < Duration::from_secs(7) {
-        for place in slots {
+        for &place in slots {
             let leads = set.hello(place).get_bool("isWritablePrimary").unwrap_or(false);
             assert!(!leads, "{what}: elected a primary that lacks acknowledged writes");
         }
@@ -123,10 +123,10 @@ fn damaged_log_loses_no_majority_writes() {
         // acknowledged writes, so they must not elect a primary.
         set.wait_until(&format!("{what}: the damaged member reports the damage"), |set| {
             own_status(set, damaged)
-                .is_some_and(|own| !own.get_str("infoMessage").unwrap_or("").is_empty())
+                .is_some_and(|own| own.get_str("infoMessage").unwrap_or("").contains("lost part"))
         });
         assert_ne!(set.state(damaged), "SECONDARY", "{what}");
-        assert_no_primary(&set, [damaged, behind], what);
+        assert_no_primary(&set, &[damaged, behind], what);
         set.start(primary);
         set.wait_until_healthy();
         for place in 0..3 {
@@ -161,7 +161,7 @@ fn restored_backup_cannot_elect_stale_primary() {
     copy(&backup, set.data(older));
     set.start(older);
     set.start(behind);
-    assert_no_primary(&set, [older, behind], "an older copy");
+    assert_no_primary(&set, &[older, behind], "an older copy");
     assert_eq!(set.state(older), "RECOVERING");
 
     set.start(primary);
@@ -203,4 +203,34 @@ fn single_member_survives_copying_its_directory() {
     copy(&place.path().join("copy"), set.data(0));
     set.start(0);
     assert_eq!((set.primary(), set.count_on(0)), (0, 10));
+}
+
+#[test]
+fn copy_marked_as_outdated_does_not_restart_the_set() {
+    let mut set = TestReplicaSet::started(1);
+    set.insert(0, 0..10, 1);
+    assert_eq!(set.stop(0).code, Some(0));
+    fs::remove_file(set.data(0).join("log.acknowledged")).expect("removed");
+
+    set.start(0);
+    assert_no_primary(&set, &[0], "an outdated copy");
+    set.admin(0, doc! { "replSetReconfig": set.config(0), "force": true });
+    assert_eq!(set.count_on(set.primary()), 10);
+}
+
+#[test]
+fn lost_log_prevents_automatic_initiation() {
+    let mut set = TestReplicaSet::started(1);
+    set.insert(0, 0..10, 1);
+    set.kill(0);
+    remove_the_log(set.data(0));
+    fs::remove_dir_all(set.data(0).join("data")).expect("removed");
+
+    set.set_extra_args(0, &["--replSetInitiate".to_owned(), set.host(0)]);
+    for _ in 0..2 {
+        set.start(0);
+        set.daemon(0).logged(7_200_052);
+        assert!(set.hello(0).get("setName").is_none());
+        set.kill(0);
+    }
 }

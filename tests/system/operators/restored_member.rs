@@ -335,3 +335,17 @@ fn restored_arbiter_votes_again() {
     set.kill(set.primary());
     assert_eq!(set.count_on(set.primary()), 10);
 }
+
+#[test]
+fn member_of_another_set_with_the_same_name_is_not_added() {
+    let set = TestReplicaSet::started(1);
+    let other = TestReplicaSet::started(1);
+
+    let mut config = set.config(set.primary());
+    let members = config.get_array_mut("members").expect("members");
+    members.push(doc! { "_id": 1, "host": other.host(0) }.into());
+    config.insert("version", 9);
+
+    let (code, message) = set.connect(0).fails("admin", doc! { "replSetReconfig": config });
+    assert!(code == 103 && message.contains("another replica set"), "{code} {message}");
+}

@@ -46,8 +46,7 @@ impl Confirmations {
             if self.confirmed.is_some_and(|(leader, claim)| leader == from && claim.term == term) {
                 return true;
             }
-            let claim = LeaderClaim { term, index: LogIndex::ZERO, log_term: Term(0) };
-            self.challenge(from, claim, outbox);
+            self.challenge(from, LeaderClaim::of_term(term), outbox);
         }
 
         if self.logged_term != term {

@@ -6,7 +6,7 @@
 
 use crate::Membership;
 use crate::core::Core;
-use crate::incarnation::{first_term, incarnation_of};
+use crate::incarnation::{first_term, incarnation_of, next_incarnation};
 use quire_log::{Entry, HardState, LogError, LogIndex, LogStore, Term};
 use std::sync::Arc;
 
@@ -50,9 +50,11 @@ pub(super) fn begin_incarnation(
     node: u64,
     log: &dyn LogStore,
     core: &Core,
+    wall_seconds: u32,
 ) -> Result<Membership, LogError> {
     let HardState { term, commit, .. } = core.hard_state();
-    let incarnation = core.membership().incarnation.max(incarnation_of(term)).saturating_add(1);
+    let known = core.membership().incarnation.max(incarnation_of(term));
+    let incarnation = next_incarnation(known, wall_seconds);
     log.append(&[], Some(HardState { term: first_term(incarnation), vote: 0, commit }))?;
     tracing::warn!(
         target: "REPL",

@@ -7,7 +7,7 @@ use super::log_writer::PendingReopen;
 use super::{Member, ReadyOutcome};
 use crate::Role;
 use crate::core::CoreWork;
-use crate::message::{Consensus, ConsensusKind, Message};
+use crate::message::{Consensus, ConsensusKind, LeaderClaim, Message};
 use crate::options::StartMode;
 use crate::proposal::LostCause;
 use crate::recovery::{self, RecoveryError};
@@ -201,13 +201,15 @@ impl Member {
     /// Forces a reconfiguration that makes this member the only voter. The caller then proposes the
     /// new configuration.
     pub fn force(&mut self) -> Result<(), RecoveryError> {
-        if self.receiver.is_partial() {
+        if self.receiver.is_partial() || self.machine.has_no_data() {
             return Err(RecoveryError::Partial);
         }
         if let Some(reason) = self.resync.corruption() {
             return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
         }
-        self.restart_core(Arc::new(begin_incarnation(self.node, &*self.log, &self.core)?))?;
+
+        let alone = begin_incarnation(self.node, &*self.log, &self.core, self.wall_seconds)?;
+        self.restart_core(Arc::new(alone))?;
         self.core.campaign();
         Ok(())
     }
@@ -215,6 +217,12 @@ impl Member {
     /// Resolves a conflict between a leader's message and this member's log. Returns whether the
     /// message may be passed to Raft.
     pub(super) fn reconcile_history(&mut self, message: &Consensus) -> bool {
+        // An outdated message is passed on, so that its sender learns the term.
+        if self.has_standalone_log && message.term >= self.core.term() {
+            self.discard_standalone_log(message);
+            return false;
+        }
+
         let Some(conflict) = find_conflict(message, &*self.log, &self.core) else { return true };
         let LogConflict { claim, differs_from } = conflict;
         let leader = message.from;
@@ -250,6 +258,25 @@ impl Member {
         self.archive.save_from(differs_from, &*self.log);
         self.replace_history(claim.term, leader);
         false
+    }
+
+    /// Replaces the history of a standalone server, once the sender has confirmed that it leads.
+    fn discard_standalone_log(&mut self, message: &Consensus) {
+        let leader = message.from;
+        let claim = LeaderClaim::of_term(message.term);
+        if !self.confirmations.is_confirmed(leader, claim) {
+            return self.confirmations.challenge(leader, claim, &mut self.outbox);
+        }
+
+        tracing::warn!(
+            target: "REPL",
+            id = 7_200_088,
+            leader,
+            "This server has joined a replica set; replacing its standalone data with a snapshot"
+        );
+        self.archive.save_from(LogIndex::ZERO, &*self.log);
+        self.replace_history(claim.term, leader);
+        self.has_standalone_log = self.log.last_index() > LogIndex::ZERO;
     }
 
     /// Discards this member's data, commit index and log, and starts installing a snapshot from the

@@ -1,7 +1,8 @@
-//! Tests that limit the harm of a disk rollback that no member can detect at startup.
+//! Tests for members with another history: after an undetected rollback, or as a standalone server.
 
-use crate::fixture::{RaftTestCluster, is_kind};
+use crate::fixture::{RaftTestCluster, is_kind, members};
 use quire_consensus::ConsensusKind;
+use quire_log::LogStore;
 
 /// Nodes 1 and 2 commit entries, and node 2 forgets them. Node 1 is then cut off.
 fn with_forgotten_commits() -> RaftTestCluster {
@@ -66,4 +67,23 @@ fn heartbeat_commits_no_rolled_back_entry() {
     set.node(1).roll_back(with_abandoned_entry);
     set.also_drop(|message| is_kind(message, ConsensusKind::Append));
     assert!(!set.within(1, |set| set.applied(1) > applied));
+}
+
+#[test]
+fn standalone_history_is_not_mistaken_for_the_leaders() {
+    for standalone_terms in 1..=3 {
+        let mut set = RaftTestCluster::new(2);
+        for _ in 0..standalone_terms {
+            set.node(2).member.bootstrap().unwrap();
+            set.run();
+            set.commit(2);
+            set.node(2).restart();
+        }
+
+        set.change(1, &members(&[1], &[], &[]));
+        (0..5).for_each(|_| set.commit(1));
+        set.change(1, &members(&[1], &[], &[2]));
+        assert!(set.within(9, |set| set.is_in_sync(2, 1)), "{standalone_terms}");
+        assert!(set.node(2).log.first_index().0 > 2, "the standalone's write remains");
+    }
 }

@@ -112,3 +112,29 @@ fn snapshot_of_the_old_incarnation_is_cancelled() {
     assert!(set.within(1, |set| set.nodes[&3].member.view().leader == Some(2)));
     assert_eq!(set.node(3).member.view().installing.unwrap().from, 2);
 }
+
+#[test]
+fn independent_forces_use_different_terms() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.connect_only(&[]);
+    for (id, wall_seconds) in [(3, 1_800_000_000), (2, 1_800_000_060)] {
+        set.node(id).member.tick(wall_seconds);
+        set.node(id).member.force().unwrap();
+        set.run();
+        set.commit(id);
+    }
+    assert!(set.node(2).member.term() > set.node(3).member.term());
+
+    let incarnation = set.node(2).member.view().membership.incarnation;
+    set.connect_only(&[2, 3]);
+    set.change(2, &Membership { incarnation, ..members(&[2], &[], &[3]) });
+    assert!(set.within(5, |set| set.is_in_sync(3, 2)));
+}
+
+#[test]
+fn member_without_data_cannot_be_forced() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.make_arbiter(3);
+    set.commit(1);
+    assert!(set.node(3).member.force().is_err());
+}

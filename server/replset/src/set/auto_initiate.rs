@@ -9,6 +9,7 @@ use crate::HostPort;
 use crate::config::initiate::default_document;
 use quire_bson::DocBuf;
 use quire_errors::Code;
+use quire_log::IdentityOrigin;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -22,6 +23,19 @@ impl ReplicaSet {
     /// first host or already has a configuration.
     pub async fn auto_initiate(&self, hosts: &[HostPort]) {
         let Some(first) = hosts.first() else { return };
+
+        // The lost entries may include the configuration, and a new replica set would hide the loss.
+        if self.bound_config().is_none()
+            && self.identity_origin() == Some(IdentityOrigin::LostEntries)
+        {
+            return tracing::warn!(
+                target: "REPL",
+                id = 7_200_052,
+                "Not initiating a replica set, because this server has lost log entries. If no \
+                 other member has them, restore a backup, or run replSetInitiate to accept the loss"
+            );
+        }
+
         let config = default_document(self.name(), first, hosts, &|_| false);
         let config = DocBuf::from(&config);
         let mut logged = BTreeSet::new();

@@ -99,7 +99,7 @@ impl Inner {
         if view.partial {
             return MemberState::Startup2;
         }
-        if view.stalled || view.corruption.is_some() || self.maintenance > 0 {
+        if view.halted || view.stalled || view.corruption.is_some() || self.maintenance > 0 {
             return MemberState::Recovering;
         }
         if view.role == Role::Leader && view.writable && self.may_lead(own) {

@@ -3,6 +3,7 @@
 use super::ReplicaSet;
 use super::initiate::{ConfigChangeGuard, POLL_INTERVAL, SELF_ELECTION_TIMEOUT, hosts_of};
 use super::quorum_check::PROBE_TIMEOUT;
+use super::rejoin::may_join;
 use super::wait::not_primary;
 use crate::config::reconfig::{Force, Reconfig};
 use crate::{BoundConfig, HostPort, ReplicaSetConfig};
@@ -75,7 +76,7 @@ impl ReplicaSet {
         let mut detail = current.with_config(next);
         detail.nodes.retain(|_, node| *node != self.startup.node);
         detail.nodes.extend(own.map(|own| (own, self.startup.node)));
-        self.bind_new_members(&mut detail, &current.config, &found);
+        self.bind_new_members(&mut detail, &current.config, &found)?;
         Ok(detail)
     }
 
@@ -114,13 +115,13 @@ impl ReplicaSet {
     }
 
     /// Assigns each new member the Raft node id reported by the server at its address. Unreachable
-    /// members get theirs later.
+    /// members get theirs later. Fails if a new member has unrelated data.
     fn bind_new_members(
         &self,
         detail: &mut BoundConfig,
         before: &ReplicaSetConfig,
         found: &super::quorum_check::QuorumAnswers,
-    ) {
+    ) -> Result<()> {
         let unbound: Vec<_> = detail
             .config
             .members
@@ -133,8 +134,17 @@ impl ReplicaSet {
                 identity.set_name == self.startup.name && identity.process != self.startup.process
             });
             match identity {
-                Some(identity) => {
+                Some(identity) if may_join(identity, &detail.config) => {
                     detail.nodes.insert(id, identity.node);
+                }
+                Some(_) if before.member(id).is_none() => {
+                    return Err(CommandError::new(
+                        Code::NewReplicaSetConfigurationIncompatible,
+                        format!(
+                            "{host} has the data of another replica set or of a standalone server; \
+                             restart it with an empty data directory"
+                        ),
+                    ));
                 }
                 None if before.member(id).is_none() => tracing::info!(
                     target: "REPL",
@@ -142,9 +152,10 @@ impl ReplicaSet {
                     host = host.to_string(),
                     "New member is not reachable yet; it will be added when it responds"
                 ),
-                None => {}
+                _ => {}
             }
         }
+        Ok(())
     }
 }
 

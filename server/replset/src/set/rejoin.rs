@@ -11,7 +11,7 @@ use super::quorum_check::{PROBE_TIMEOUT, QuorumAnswers};
 use super::{PeerIdentity, ReplicaSet};
 use crate::{BoundConfig, MemberConfig, ReplicaSetConfig};
 use quire_errors::Result;
-use quire_log::{LogIndex, Term};
+use quire_log::{IdentityOrigin, LogIndex, Term};
 use std::time::{Duration, Instant};
 
 /// Interval between attempts to ask members for their Raft node id.
@@ -48,10 +48,18 @@ impl ReplicaSet {
             }
         }
 
+        self.log_end().filter(|_| self.identity_origin() == Some(IdentityOrigin::Copy))
+    }
+
+    pub(super) fn identity_origin(&self) -> Option<IdentityOrigin> {
+        Some(self.parts.get()?.replica.log().identity_origin())
+    }
+
+    pub(super) fn log_end(&self) -> Option<LogEnd> {
         let log = self.parts.get()?.replica.log();
         let index = log.last_index();
         let term = log.required_term(index).ok()?;
-        log.began_as_copy().then_some(LogEnd { term, index })
+        Some(LogEnd { term, index })
     }
 
     /// On the leader: contacts the inactive members, and records the node id of one that responds
@@ -143,10 +151,10 @@ impl ReplicaSet {
     }
 }
 
-/// Returns whether a server is new, or has data of this replica set. Raft cannot tell the logs of
-/// two replica sets apart, because they use the same indexes and terms.
-fn may_join(identity: &PeerIdentity, config: &ReplicaSetConfig) -> bool {
-    let is_new = identity.configuration.is_none();
+/// Returns whether a server has no user data, or has data of this replica set. Raft cannot
+/// distinguish the logs of two replica sets, because they use the same indexes and terms.
+pub(super) fn may_join(identity: &PeerIdentity, config: &ReplicaSetConfig) -> bool {
+    let is_new = identity.configuration.is_none() && identity.is_empty;
     identity.set_name == config.name
         && (is_new || identity.set_id == config.settings.replica_set_id)
 }

@@ -14,6 +14,7 @@ impl ReplicaSet {
     pub fn status(&self) -> Result<Document> {
         let parts = self.parts()?;
         let applied = super::cluster_time::op_time(parts.replica.applied());
+        let log_end = self.log_end();
         let inner = self.inner.lock();
         let local_status = inner.local_status(self.startup.node);
         let Some(detail) = local_status.bound_config.clone() else {
@@ -28,7 +29,11 @@ impl ReplicaSet {
                     member,
                     uptime_secs: seconds(self.started.elapsed()),
                     elected: inner.elected_at(local_status.state),
-                    info: super::info_message::info_message(&inner.view, is_awaiting_admission),
+                    info: super::info_message::info_message(
+                        &inner.view,
+                        is_awaiting_admission,
+                        log_end,
+                    ),
                 });
             }
             let node = detail.node_of(member.id);

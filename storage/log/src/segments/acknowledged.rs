@@ -13,14 +13,14 @@ use super::format::{ALIGN, AckRecord, FramePosition};
 use super::segment::SegmentEnd;
 use super::{corruption, decode_error};
 use crate::encoding::LogDecodeError;
-use crate::{HardState, LogError, StateLoss};
+use crate::{HardState, IdentityOrigin, LogError, StateLoss};
 use std::sync::Arc;
 
 pub(super) struct AckFile {
     file: Arc<dyn SegmentFile>,
     /// While this is set, the record is not updated, so that a restart finds the same evidence.
     state_loss: Option<StateLoss>,
-    began_as_copy: bool,
+    identity_origin: IdentityOrigin,
 }
 
 impl AckFile {
@@ -32,16 +32,15 @@ impl AckFile {
         let file = files.ack_file()?;
         let record = read_record(file.as_ref())?;
 
-        let known_loss = match &record {
-            Some(record) => compare(record, log_end)?,
-            None => None,
+        let has_identity = log_end.mark.identity != 0;
+        let is_copy = has_identity && files.is_copy()?;
+        let state_loss = match &record {
+            Some(record) => compare(record, log_end)?.or(is_copy.then_some(StateLoss::Copy)),
+            None => has_identity.then_some(StateLoss::MissingRecord),
         };
-        let may_be_outdated =
-            log_end.mark.identity != 0 && (record.is_none() || files.is_copy()?);
-        let state_loss = known_loss.or(may_be_outdated.then_some(StateLoss::Copy));
 
-        let began_as_copy = record.is_some_and(|record| record.began_as_copy);
-        let ack_file = AckFile { file, state_loss, began_as_copy };
+        let identity_origin = record.map_or(IdentityOrigin::Other, |record| record.identity_origin);
+        let ack_file = AckFile { file, state_loss, identity_origin };
         ack_file.write_and_sync(log_end)?;
         Ok(ack_file)
     }
@@ -50,8 +49,8 @@ impl AckFile {
         self.state_loss
     }
 
-    pub(super) fn began_as_copy(&self) -> bool {
-        self.began_as_copy
+    pub(super) fn identity_origin(&self) -> IdentityOrigin {
+        self.identity_origin
     }
 
     /// Prepares for a log write that moves the end from `current` to `next`.
@@ -76,7 +75,11 @@ impl AckFile {
 
     /// Accepts the log as complete, and resumes recording its end.
     pub(super) fn reset(&mut self, log_end: &SegmentEnd) -> Result<(), LogError> {
-        self.began_as_copy = self.state_loss == Some(StateLoss::Copy);
+        self.identity_origin = match self.state_loss {
+            Some(StateLoss::Copy) => IdentityOrigin::Copy,
+            Some(StateLoss::Entries { .. }) => IdentityOrigin::LostEntries,
+            Some(StateLoss::Vote | StateLoss::MissingRecord) | None => IdentityOrigin::Other,
+        };
         self.state_loss = None;
         self.write_and_sync(log_end)
     }
@@ -96,7 +99,7 @@ impl AckFile {
             term,
             vote,
             last: log_end.last,
-            began_as_copy: self.began_as_copy,
+            identity_origin: self.identity_origin,
         };
         Ok(self.file.write_at(0, &record.write())?)
     }

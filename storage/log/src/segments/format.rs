@@ -13,7 +13,7 @@
 //! payload from imitating a frame header.
 
 use crate::encoding::LogDecodeError;
-use crate::{HardState, LogIndex, Term, Timestamp};
+use crate::{HardState, IdentityOrigin, LogIndex, Term, Timestamp};
 
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR: usize = 512;
@@ -50,8 +50,7 @@ pub(super) struct AckRecord {
     pub(super) term: Term,
     pub(super) vote: u64,
     pub(super) last: FramePosition,
-    /// Whether the node received its id because its files were a copy.
-    pub(super) began_as_copy: bool,
+    pub(super) identity_origin: IdentityOrigin,
 }
 
 /// The header of a segment file.
@@ -157,7 +156,7 @@ impl AckRecord {
         out.push(self.term.0);
         out.push(self.vote);
         out.push_position(self.last);
-        out.push(u64::from(self.began_as_copy));
+        out.push(self.identity_origin as u64);
         out.end()
     }
 
@@ -171,7 +170,11 @@ impl AckRecord {
             term: Term(numbers.take()?),
             vote: numbers.take()?,
             last: numbers.take_position()?,
-            began_as_copy: numbers.take()? != 0,
+            identity_origin: match numbers.take()? {
+                1 => IdentityOrigin::Copy,
+                2 => IdentityOrigin::LostEntries,
+                _ => IdentityOrigin::Other,
+            },
         }))
     }
 }

@@ -57,12 +57,7 @@ impl Protocol {
             return;
         }
 
-        let is_first = state.budget.forces == self.scenario.budget.forces;
-        if state.budget.forces > 0
-            && node.data == DataState::Intact
-            && incarnation_of(node.term) == 0
-            && self.passes(Guard::OperatorForcesOneMember, is_first)
-        {
+        if state.budget.forces > 0 && node.data == DataState::Intact {
             enable(HistoryStep::Force);
         }
 
@@ -110,9 +105,12 @@ impl Protocol {
         state.last_config += 1;
         let config = state.last_config;
 
+        let newest_term = state.newest_term();
         let node = &mut state.nodes[position];
+        let known_term =
+            if self.has(Guard::IncarnationFromClock) { newest_term } else { node.term };
         node.term = match self.has(Guard::SeparateTermsPerIncarnation) {
-            true => INCARNATION_TERMS + 1,
+            true => (incarnation_of(known_term) + 1) * INCARNATION_TERMS + 1,
             false => node.term + 1,
         };
         node.has_voted = true;

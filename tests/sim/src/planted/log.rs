@@ -2,7 +2,8 @@
 
 use super::Planted;
 use quire_log::{
-    Entry, HardState, LogError, LogIndex, LogStats, LogStore, StateLoss, Term, Timestamp,
+    Entry, HardState, IdentityOrigin, LogError, LogIndex, LogStats, LogStore, StateLoss, Term,
+    Timestamp,
 };
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -76,8 +77,8 @@ impl LogStore for BadLog {
         self.inner.reset_identity(identity)
     }
 
-    fn began_as_copy(&self) -> bool {
-        self.inner.began_as_copy()
+    fn identity_origin(&self) -> IdentityOrigin {
+        self.inner.identity_origin()
     }
 
     fn identity(&self) -> Option<u64> {

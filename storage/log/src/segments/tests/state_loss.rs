@@ -2,7 +2,10 @@
 
 use super::{MemorySegments, entry, hard_state, open};
 use crate::segments::{FileDamage, FileEffect, FileFault};
-use crate::{HardState, LogError, LogIndex, LogStore, SegmentFiles, SegmentLog, StateLoss, Term};
+use crate::{
+    HardState, IdentityOrigin, LogError, LogIndex, LogStore, SegmentFiles, SegmentLog, StateLoss,
+    Term,
+};
 use std::sync::Arc;
 
 const LAST: u64 = 40;
@@ -39,7 +42,8 @@ fn assert_loss_detected(files: &Arc<MemorySegments>, what: &str) {
     let log = open(&Arc::new(files.after_crash(1))).unwrap();
     assert_eq!(log.state_loss(), None, "{what}");
     assert_eq!(log.identity(), Some(NODE + 1), "{what}");
-    assert!(!log.began_as_copy(), "{what}");
+    let lost_entries = log.last_index() < LogIndex(LAST);
+    assert_eq!(log.identity_origin() == IdentityOrigin::LostEntries, lost_entries, "{what}");
 }
 
 #[test]
@@ -91,16 +95,19 @@ fn copy_and_missing_ack_file_are_reported() {
     let without_ack_file = MemorySegments::default();
     without_ack_file.restore_from(&filled());
 
-    for files in [filled().copy(), without_ack_file].map(Arc::new) {
+    for (files, loss) in
+        [(filled().copy(), StateLoss::Copy), (without_ack_file, StateLoss::MissingRecord)]
+    {
+        let files = Arc::new(files);
         for _ in 0..2 {
-            assert_eq!(open(&files).unwrap().state_loss(), Some(StateLoss::Copy));
+            assert_eq!(open(&files).unwrap().state_loss(), Some(loss));
         }
         open(&files).unwrap().reset_identity(NODE + 1).unwrap();
 
         let log = open(&files).unwrap();
         assert_eq!(log.state_loss(), None);
         assert_eq!(log.last_index(), LogIndex(LAST));
-        assert!(log.began_as_copy());
+        assert_eq!(log.identity_origin() == IdentityOrigin::Copy, loss == StateLoss::Copy);
     }
 }
 
