@@ -11,7 +11,7 @@ use crate::{RecoveryError, StartMode};
 use quire_log::{Completeness, HardState, LogIndex, LogStore, StateLoss, StateMachine};
 
 /// Returns the id under which this log and data may be opened. `unused_id` becomes the id of a new
-/// log, and of a member that may have forgotten something. It must never have been used before.
+/// log, and of one that may have forgotten something. It must never have been used before.
 ///
 /// Fails for a standalone server that has lost entries, because no peer can resend them.
 pub fn establish_identity(
@@ -48,7 +48,8 @@ pub(crate) fn check_nothing_lost(
     }
 }
 
-/// A standalone server keeps its id, because no other node has counted its votes.
+/// A copy of a standalone server also takes a new id, because its original may have become a
+/// member of a replica set since.
 fn standalone_identity(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
@@ -66,7 +67,8 @@ fn standalone_identity(
                  is missing or was copied, so lost writes cannot be detected; the log itself is \
                  consistent"
             );
-            log.reset_identity(node)?;
+            log.reset_identity(unused_id)?;
+            return Ok(unused_id);
         }
         Err(lost_entries) => return Err(lost_entries),
     }

@@ -36,7 +36,7 @@ pub use message::{
 };
 pub use options::{ReplicaOptions, StartMode};
 pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
-pub use recovery::RecoveryError;
+pub use recovery::{RecoveryError, belongs_to_replica_set};
 pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};
 pub use retention::{LogHold, Retention};
 pub use watchdog::{ClientProbe, Stall};

@@ -155,7 +155,6 @@ impl Member {
     ) -> Result<Member, RecoveryError> {
         let partial = recovery::check(log.as_ref(), machine.as_ref())?;
         let has_standalone_log = start == StartMode::ReplicaSetMember
-            && !partial
             && recovery::has_standalone_log(log.as_ref(), machine.as_ref())?;
         let membership = recovery::membership(machine.as_ref(), start, options.node)?;
         let core = Core::start(CoreStart {

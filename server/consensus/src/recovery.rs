@@ -128,23 +128,32 @@ pub(crate) fn has_standalone_log(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
 ) -> Result<bool, RecoveryError> {
+    // The first entry is the same in all histories.
+    Ok(log.last_index() > LogIndex(1) && !belongs_to_replica_set(log, machine)?)
+}
+
+/// Returns whether the data or the unapplied log has a replica set configuration, or a snapshot was
+/// being installed.
+pub fn belongs_to_replica_set(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+) -> Result<bool, RecoveryError> {
     const READ_BYTES: usize = 4 << 20;
 
-    // The first entry is the same in all histories.
-    let last = log.last_index();
-    if last <= LogIndex(1) || machine.configuration().is_some() {
-        return Ok(false);
+    if machine.configuration().is_some() || machine.completeness() != Completeness::Complete {
+        return Ok(true);
     }
 
-    let mut next = machine.applied().index.next();
+    let last = log.last_index();
+    let mut next = machine.applied().index.next().max(log.first_index());
     while next <= last {
         let entries = log.read(next.0..=last.0, READ_BYTES)?;
         if entries.iter().any(|entry| entry.kind == EntryKind::Configuration) {
-            return Ok(false);
+            return Ok(true);
         }
         next = entries.last().ok_or(LogError::Compacted(next))?.index.next();
     }
-    Ok(true)
+    Ok(false)
 }
 
 pub(crate) fn membership(

@@ -65,6 +65,8 @@ ELSEWHERE = {
     "Restart or upgrade the pods": ["drivers/release/test_helm.py::test_pods_form_a_set_and_restart_without_errors"],
     "Collect metrics": ["drivers/release/test_monitoring.py::test_queries_and_alerts"],
     "A member is overloaded": ["drivers/release/test_monitoring.py::test_every_alert_links_to_a_runbook_section"],
+    "A member is stalled": ["system/stalls.rs::primary_with_hung_log_steps_down"],
+    "Move all members": ["system/operators/log_damage.rs::replica_set_survives_copying_all_directories"],
     "Corrupt files": [
         "system/corruption.rs::corrupt_sst_is_reported_by_name"
     ],

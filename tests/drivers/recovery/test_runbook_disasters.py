@@ -53,6 +53,24 @@ def rebuild_from(cluster: Cluster, first: Quired, member_id: int | None) -> None
     cluster.assert_replicated()
 
 
+@executes("Copy the data", "Restore or move one member")
+def test_every_member_is_restored_in_turn(cluster: Cluster, backup: str) -> None:
+    with cluster.application():
+        for member in cluster.members:
+            assert member.stop() == 0
+            shutil.rmtree(member.directory)
+            shutil.copytree(backup, member.directory)
+            Path(member.directory, "log.acknowledged").unlink()
+            member.start()
+
+            admin = cluster.direct(member).admin
+            eventually(lambda admin=admin: admin.command("hello")["secondary"], "the member to rejoin")
+            cluster.wait_until_healthy()
+
+    cluster.assert_replicated()
+    assert cluster.direct(cluster.primary()).shop.after.count_documents({}) == 1
+
+
 @executes("Copy the data", "Restore a copy")
 def test_restore_at_new_addresses(cluster: Cluster, backup: str) -> None:
     for member in cluster.members:

@@ -1,6 +1,6 @@
 //! Decides whether a leader may become the writer, and so keeps a second cluster out.
 //!
-//! An unrelated or restored cluster has different node ids. A copy of a data directory has the same
+//! An unrelated or restored cluster has different node ids. A volume snapshot has the same
 //! ids. It is detected because its log differs from the archive, or because the original keeps
 //! renewing its lease.
 

@@ -1,7 +1,13 @@
 //! Tests for members that detect the loss of acknowledged entries or votes.
 
 use crate::fixture::{NEW_ID_OFFSET, RaftTestCluster, has_succeeded, members};
-use quire_consensus::{ELECTION_TICKS, Member, RecoveryError, ReplicaOptions, Role, StartMode};
+use quire_consensus::{
+    ELECTION_TICKS, Member, RecoveryError, ReplicaOptions, Role, StartMode, belongs_to_replica_set,
+    establish_identity,
+};
+use quire_documents::Documents;
+use quire_engine::MemoryEngine;
+use quire_keys::KeySpace;
 use quire_log::{FileDamage, LogStore, SegmentLog};
 use std::sync::Arc;
 
@@ -107,4 +113,19 @@ fn copy_cannot_be_opened_under_its_old_id() {
         StartMode::ReplicaSetMember,
     );
     assert!(matches!(opened, Err(RecoveryError::UntrustedState)));
+}
+
+#[test]
+fn copy_from_before_a_conversion_does_not_regain_the_voters_id() {
+    let mut set = RaftTestCluster::new(1);
+    (0..20).for_each(|_| set.commit(1));
+    let copy = SegmentLog::open(Arc::new(set.node(1).log_files.copy()), 64 << 10).unwrap();
+    set.change(1, &members(&[1], &[], &[]));
+
+    let unflushed = Documents::open(Arc::new(MemoryEngine::new(KeySpace::ALL.len()))).unwrap();
+    assert!(belongs_to_replica_set(&*set.node(1).log, &unflushed).unwrap());
+    assert!(!belongs_to_replica_set(&copy, &unflushed).unwrap());
+
+    establish_identity(&copy, &unflushed, StartMode::Standalone, 7).unwrap();
+    assert_ne!(establish_identity(&copy, &unflushed, StartMode::ReplicaSetMember, 8).unwrap(), 1);
 }

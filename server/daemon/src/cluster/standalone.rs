@@ -8,9 +8,9 @@
 use crate::storage::stores;
 use quire_consensus::{
     Candidacy, Membership, RecoveryError, Replica, ReplicaContext, ReplicaOptions, Retention,
-    StartMode, establish_identity,
+    StartMode, belongs_to_replica_set, establish_identity,
 };
-use quire_log::{Completeness, EntryKind, Fatal, FatalKind, LogStore, StateMachine};
+use quire_log::{Completeness, Fatal, FatalKind, LogStore, StateMachine};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,10 +21,6 @@ const RETAIN_ALL: Retention = Retention::Size { bytes: u64::MAX, seconds: 0 };
 /// Timeout for replaying the log, and for the single-node election, on a heavily loaded machine.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Number of entries at the start of the log to search for a replica set's initial configuration.
-const INITIAL_ENTRIES: u64 = 8;
-const INITIAL_BYTES: usize = 1 << 20;
-
 /// Opens the replica without contacting other members. `retention` applies only if the data does
 /// not belong to a replica set.
 pub(crate) fn open(
@@ -32,7 +28,7 @@ pub(crate) fn open(
     machine: Arc<dyn StateMachine>,
     retention: Retention,
 ) -> Result<Replica, RecoveryError> {
-    let is_member = is_member(&*log, &*machine)?;
+    let is_member = belongs_to_replica_set(&*log, &*machine)?;
     let start = if is_member { StartMode::ReplicaSetMember } else { StartMode::Standalone };
     let node = establish_identity(&*log, &*machine, start, stores::new_node_id())?;
 
@@ -60,21 +56,6 @@ pub(crate) fn open(
     }
     log_startup_warning(accepts_writes);
     Ok(replica)
-}
-
-/// Returns whether the data belongs to a replica set.
-pub(crate) fn is_member(
-    log: &dyn LogStore,
-    machine: &dyn StateMachine,
-) -> Result<bool, RecoveryError> {
-    if machine.configuration().is_some() || machine.completeness() == Completeness::Partial {
-        return Ok(true);
-    }
-
-    // The first configuration may not have been applied yet.
-    let first = log.first_index().0;
-    let entries = log.read(first..=first.saturating_add(INITIAL_ENTRIES), INITIAL_BYTES)?;
-    Ok(entries.iter().any(|entry| entry.kind == EntryKind::Configuration))
 }
 
 fn wait_until(condition: impl Fn() -> bool) {

@@ -12,7 +12,7 @@ use crate::storage::oplog_size;
 use crate::storage::stores::{Stores, new_node_id};
 use quire_config::exit::ABRUPT;
 use quire_config::{Oplog, Storage};
-use quire_consensus::{RecoveryError, StartMode};
+use quire_consensus::{RecoveryError, StartMode, belongs_to_replica_set};
 use quire_documents::{Collection, ReadView, ValidationReport};
 use quire_execution::rules_of;
 use quire_log::{Completeness, Fatal, LogError, LogIndex, LogStore, StateMachine};
@@ -126,7 +126,7 @@ fn discard_log(
 
     // Other members may have counted these entries towards a majority.
     let is_alone = log.identity().is_some_and(|node| standalone::is_only_voter(machine, node));
-    if standalone::is_member(log, machine)? && !is_alone {
+    if belongs_to_replica_set(log, machine)? && !is_alone {
         log.reset_identity(new_node_id())?;
     }
 
@@ -162,7 +162,7 @@ fn replay(
     let path = directory.join(POSITION_FILE);
     let position = File::create(&path).map_err(LogError::from)?;
     // Without a replica set, every entry in the log counts as committed.
-    let is_member = standalone::is_member(log, machine)?;
+    let is_member = belongs_to_replica_set(log, machine)?;
     let last = if is_member { log.hard_state().commit } else { log.last_index() };
     while machine.applied().index < last {
         let next = machine.applied().index.next();
