@@ -237,6 +237,10 @@ impl Checks {
         let MemberObservation { node, role, term, commit, .. } = *observation;
         let verdict = self.monotonic.term(node, term);
         self.note(verdict);
+        if commit == LogIndex::ZERO && observation.memberships[0].voters.is_empty() {
+            // A node discards a log that ends before the first configuration.
+            self.monotonic.restarted(node);
+        }
         let verdict = self.monotonic.commit(node, commit);
         self.note(verdict);
         if role == Role::Leader {

@@ -53,6 +53,12 @@ fn slow_disks_cause_no_election() {
     }
 }
 
+/// Regression seed: a late append makes Raft look up a term in a corrupt, applied segment.
+#[test]
+fn corrupt_applied_entry_counts_as_purged() {
+    assert_eq!(run(1_000_979, None, false).violation, None);
+}
+
 #[test]
 fn same_seed_produces_same_trace() {
     for seed in [3, 14] {

@@ -102,6 +102,16 @@ impl LogView {
         self.recent.get(usize::try_from(index.checked_sub(first)?).ok()?)
     }
 
+    /// Converts the error of a read at `index`. A corrupt entry that is already applied counts as
+    /// purged, so that a follower that needs it receives a snapshot.
+    fn read_error(&self, index: u64, error: LogError) -> raft::Error {
+        raft::Error::Store(match error {
+            LogError::Compacted(_) => StorageError::Compacted,
+            LogError::Corruption(_) if index < self.applied.index.0 => StorageError::Compacted,
+            other => StorageError::Other(Box::new(other)),
+        })
+    }
+
     /// Returns the first membership change in `low..high`.
     fn find_membership_change(&self, low: u64, high: u64) -> raft::Result<Option<eraftpb::Entry>> {
         let mut next = low;
@@ -120,8 +130,10 @@ impl LogView {
     fn read(&self, low: u64, high: u64, bytes_max: usize) -> raft::Result<Vec<eraftpb::Entry>> {
         if self.recent(low).is_none() {
             let bytes_max = bytes_max.min(READ_BYTES_MAX);
-            let entries =
-                self.log.read(low..=high.saturating_sub(1), bytes_max).map_err(to_raft_error)?;
+            let entries = self
+                .log
+                .read(low..=high.saturating_sub(1), bytes_max)
+                .map_err(|error| self.read_error(low, error))?;
             return Ok(entries.into_iter().map(convert::entry_to_raft).collect());
         }
         let mut bytes = 0_usize;
@@ -145,13 +157,6 @@ fn conf_state(membership: &Membership) -> ConfState {
     state.learners = list(&mut learners.difference(outgoing).copied());
     state.learners_next = list(&mut learners.intersection(outgoing).copied());
     state
-}
-
-fn to_raft_error(error: LogError) -> raft::Error {
-    raft::Error::Store(match error {
-        LogError::Compacted(_) => StorageError::Compacted,
-        other => StorageError::Other(Box::new(other)),
-    })
 }
 
 impl Storage for LogView {
@@ -197,7 +202,7 @@ impl Storage for LogView {
         match self.log.term(LogIndex(index)) {
             Ok(Some(term)) => Ok(term.0),
             Ok(None) => Err(raft::Error::Store(StorageError::Unavailable)),
-            Err(error) => Err(to_raft_error(error)),
+            Err(error) => Err(self.read_error(index, error)),
         }
     }
 

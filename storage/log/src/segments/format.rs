@@ -276,11 +276,17 @@ impl<'a> HeaderReader<'a> {
         let Some((format, rest)) = head.strip_prefix(magic).and_then(<[u8]>::split_first) else {
             return Err(LogDecodeError::Corrupt("invalid magic number"));
         };
-        // Check the version first, because a newer format may store the checksum elsewhere.
-        if *format > FORMAT {
-            return Err(LogDecodeError::NewerFormat(*format));
-        }
         let (covered, stored) = head.split_at(length - 4);
+
+        // Check the version first, because a newer format may store the checksum elsewhere. If the
+        // checksum is right for the current version, only the version byte is damaged.
+        if *format > FORMAT {
+            let mut repaired = covered.to_vec();
+            repaired[magic.len()] = FORMAT;
+            if crc32c::crc32c(&repaired).to_be_bytes() != stored {
+                return Err(LogDecodeError::NewerFormat(*format));
+            }
+        }
         if crc32c::crc32c(covered).to_be_bytes() != stored {
             return Err(LogDecodeError::Corrupt("checksum mismatch"));
         }

@@ -118,8 +118,11 @@ fn missing_segment_is_corruption() {
 fn newer_format_is_rejected() {
     let files = Arc::new(MemorySegments::default());
     open(&files).unwrap().append(&[entry(1, 1, 10)], None).unwrap();
-    // Overwrite the first frame's format version.
+    // Overwrite the first frame's format version. With the old checksum, that is corruption.
     files.change(1, 512 + 7, |byte| *byte = 9);
+    assert!(matches!(open(&files), Err(LogError::Corruption(_))));
+
+    files.change(1, 512 + 127, |checksum| *checksum ^= 0x55);
     assert!(matches!(open(&files), Err(LogError::UnsupportedFormat(_))));
 }
 
