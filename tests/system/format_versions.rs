@@ -83,10 +83,13 @@ fn older_data_format_fails_startup() {
 #[test]
 fn newer_log_format_fails_startup() {
     const FORMAT_OFFSET: usize = 7;
+    const CHECKSUM_OFFSET: usize = 508;
     let directory = stopped_store();
     let segment = directory.path().join("log").join("0000000000000001.segment");
     let mut bytes = fs::read(&segment).expect("readable");
     bytes[FORMAT_OFFSET] = 77;
+    // With the old checksum, the header would be recognised as a corrupt one of the current format.
+    bytes[CHECKSUM_OFFSET] ^= 0x55;
     fs::write(&segment, bytes).expect("written");
     assert_needs_downgrade(directory.path(), "format version 77");
 }

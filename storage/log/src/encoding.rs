@@ -88,7 +88,22 @@ fn open_entry(
     index: LogIndex,
     value: &[u8],
 ) -> Result<(EntryKind, Term, Timestamp, &[u8]), LogDecodeError> {
-    check_format(value)?;
+    match value.split_first() {
+        Some((&FORMAT, _)) => open_current_entry(index, value),
+        None | Some((0, _)) => Err(LogDecodeError::Corrupt("missing format version")),
+        // A newer format may store the checksum elsewhere. If the entry is valid in the current
+        // format, only its version byte is damaged.
+        Some((&newer, rest)) => match open_current_entry(index, &[&[FORMAT], rest].concat()) {
+            Ok(_) => Err(LogDecodeError::Corrupt("checksum mismatch")),
+            Err(_) => Err(LogDecodeError::NewerFormat(newer)),
+        },
+    }
+}
+
+fn open_current_entry(
+    index: LogIndex,
+    value: &[u8],
+) -> Result<(EntryKind, Term, Timestamp, &[u8]), LogDecodeError> {
     let too_short = LogDecodeError::Corrupt("record is truncated");
     let (mut header, rest) = value.split_at_checked(CHECKSUM_OFFSET).ok_or(too_short)?;
     let (stored, payload) = rest.split_first_chunk::<CHECKSUM_BYTES>().ok_or(too_short)?;
@@ -104,16 +119,6 @@ fn open_entry(
     let term = Term(u64::from_be_bytes(take(&mut header)?));
     let timestamp = Timestamp(u64::from_be_bytes(take(&mut header)?));
     Ok((kind, term, timestamp, payload))
-}
-
-/// Checks the format version. This precedes checksum verification, because a newer format may store
-/// the checksum elsewhere.
-fn check_format(record: &[u8]) -> Result<(), LogDecodeError> {
-    match record.first() {
-        Some(&FORMAT) => Ok(()),
-        None | Some(0) => Err(LogDecodeError::Corrupt("missing format version")),
-        Some(&newer) => Err(LogDecodeError::NewerFormat(newer)),
-    }
 }
 
 fn take<const BYTES: usize>(rest: &mut &[u8]) -> Result<[u8; BYTES], LogDecodeError> {
@@ -187,6 +192,9 @@ mod tests {
     fn newer_format_is_distinguished_from_corruption() {
         let mut newer = written(&entry());
         newer[0] = FORMAT + 1;
+        assert!(matches!(read_entry(LogIndex(7), &newer), Err(LogDecodeError::Corrupt(_))));
+
+        newer[CHECKSUM_OFFSET] ^= 0x55;
         assert_eq!(read_entry(LogIndex(7), &newer), Err(LogDecodeError::NewerFormat(FORMAT + 1)));
         let read = |bytes: &[u8]| read_entry(LogIndex(7), bytes);
         assert_eq!(read(&[9, 1, 2, 3]), Err(LogDecodeError::NewerFormat(9)));

@@ -63,6 +63,11 @@ impl CommitRule {
             return Ok(());
         }
         let Some(term) = led else {
+            // A member that lost its log falls back to the term of its last applied entry, which
+            // may be an old one that only the forced reconfiguration has committed.
+            if commit <= self.last[1].0 {
+                return Ok(());
+            }
             return Err(format!(
                 "{node} takes {commit} as its commit index, but leaders have only committed up to \
                  {last}"
