@@ -177,6 +177,8 @@ struct Inner {
     own_host: Option<HostPort>,
     /// When a higher-priority member became ready to take over as primary.
     takeover_since: Option<Instant>,
+    /// When that member was last seen to be ready.
+    takeover_last_ready: Option<Instant>,
     /// The start of the current period in which this member knows of no leader.
     leaderless_since: Option<Instant>,
     failed_elections: u32,

@@ -4,6 +4,7 @@
 //! disk was replaced, and performs priority takeover.
 
 use super::ReplicaSet;
+use super::quorum_check::PROBE_TIMEOUT;
 use crate::{BoundConfig, MemberState, RaftId, election};
 use quire_consensus::Role;
 use quire_errors::Result;
@@ -127,11 +128,20 @@ impl ReplicaSet {
                 && follower.matched.saturating_add(LAG_MAX) >= last.0;
             is_fit.then_some((delay, follower.member))
         });
-        let Some((delay, member)) = better.min() else {
-            self.inner.lock().takeover_since = None;
-            return;
+        let Some((delay, member)) = better.min() else { return };
+
+        // Raft marks all peers inactive once per election timeout, until their next response. Such
+        // a short interruption must not restart the delay, or it would never end. Neither must a
+        // probe of another member, which holds up this task.
+        let since = {
+            let mut inner = self.inner.lock();
+            let last_ready = inner.takeover_last_ready.replace(Instant::now());
+            let tolerance = Duration::from_millis(delay / 2) + PROBE_TIMEOUT;
+            if last_ready.is_none_or(|last_ready| last_ready.elapsed() > tolerance) {
+                inner.takeover_since = None;
+            }
+            *inner.takeover_since.get_or_insert_with(Instant::now)
         };
-        let since = *self.inner.lock().takeover_since.get_or_insert_with(Instant::now);
         if since.elapsed() < Duration::from_millis(delay) {
             return;
         }
