@@ -63,9 +63,9 @@ impl CommitRule {
             return Ok(());
         }
         let Some(term) = led else {
-            // A member that lost its log falls back to the term of its last applied entry, which
-            // may be an old one that only the forced reconfiguration has committed.
-            if commit <= self.last[1].0 {
+            // After a forced reconfiguration, a follower's term does not show which history its
+            // commit index belongs to. `applied` checks the entries themselves.
+            if self.last.iter().any(|(last, _)| commit <= *last) {
                 return Ok(());
             }
             return Err(format!(
