@@ -23,7 +23,7 @@ pub enum BackupError {
          up; set a different --backupUrl, or run {{quireBackup: 1, takeOver: true}} to stop the \
          other cluster's backup"
     )]
-    Conflict(&'static str),
+    Conflict(OwnershipConflict),
     #[error("this member is not currently the writer of the backup; retry on the primary")]
     NotWriter,
     #[error("{0}")]
@@ -37,6 +37,19 @@ pub enum BackupError {
 
 fn remedy(object: &str) -> &'static str {
     if object == "manifest" { "; replace it with a copy of 'manifest.spare'" } else { "" }
+}
+
+/// The evidence that a backup destination belongs to another cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OwnershipConflict {
+    #[error("it has different members")]
+    DifferentMembers,
+    #[error("a server with a copy of the same data is running")]
+    RunningCopy,
+    #[error("the archive has writes that this server lacks")]
+    MissingWrites,
+    #[error("its primary has a later election term")]
+    LaterTerm,
 }
 
 impl BackupError {

@@ -17,7 +17,7 @@ mod service;
 mod time;
 mod verify;
 
-pub use error::{BackupError, BackupResult};
+pub use error::{BackupError, BackupResult, OwnershipConflict};
 pub use manifest::{BackupSummary, RestorableRange, Verification};
 pub use queryable::QueryableBackup;
 pub use repository::{BackupKey, Repository};

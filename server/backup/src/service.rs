@@ -14,8 +14,8 @@ pub use status::{BackupState, BackupStatus};
 
 use crate::manifest::{FencingToken, Manifest};
 use crate::{
-    BackupError, BackupResult, Repository, RestorePlan, RestorePoint, RestoreProgress,
-    RestoreTarget, ScratchSpace, ScratchStore,
+    BackupError, BackupResult, OwnershipConflict, Repository, RestorePlan, RestorePoint,
+    RestoreProgress, RestoreTarget, ScratchSpace, ScratchStore,
 };
 use parking_lot::Mutex;
 use quire_consensus::incarnation_of;
@@ -155,7 +155,7 @@ impl BackupService {
         let manifest = self.repository.manifest()?;
         // Privileges in this cluster give no access to another cluster's data.
         if !manifest.writer.members.contains(&self.source.node) {
-            return Err(BackupError::Conflict("it has different members"));
+            return Err(BackupError::Conflict(OwnershipConflict::DifferentMembers));
         }
 
         let plan = RestorePlan::new(&self.repository, target)?;

@@ -5,7 +5,9 @@ use crate::node_ids::first_id;
 use crate::options::{BackupRunOptions, MILLI};
 use crate::restores::scratch_store;
 use crate::world::{Event, World};
-use quire_backup::{BackupError, BackupService, BackupSource, Leadership, Repository};
+use quire_backup::{
+    BackupError, BackupService, BackupSource, Leadership, OwnershipConflict, Repository,
+};
 use quire_consensus::LogHold;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -68,18 +70,30 @@ impl World {
             self.log_event(|_| format!("{id}: backup is {:?}, {:?}", status.state, status.error));
         }
 
-        // The archive cannot recognise a replica set that has replaced all the ids that it lists.
-        // The operator must then take it over.
-        let has_new_ids = self.nodes.iter().any(|node| node.id != first_id(node.slot));
-        let is_unknown =
-            matches!(status.error, Some(BackupError::Conflict("it has different members")));
-        if self.closing && has_new_ids && is_unknown && self.leader() == Some(slot) {
+        if let Some(BackupError::Conflict(conflict)) = status.error
+            && self.closing
+            && self.leader() == Some(slot)
+            && self.needs_takeover(conflict)
+        {
             backup.service.request_base(true);
         }
 
         self.check_undamaged(status.error.as_ref());
         if let Some((object, problem)) = status.summary.damaged.first_key_value() {
             self.fail(format!("{id} reports that backup object {object} is {problem}"));
+        }
+    }
+
+    /// Returns whether the injected faults justify a conflict, which the operator must then resolve.
+    fn needs_takeover(&self, conflict: OwnershipConflict) -> bool {
+        match conflict {
+            // The archive cannot recognise a replica set that has replaced all the ids that it lists.
+            OwnershipConflict::DifferentMembers => {
+                self.nodes.iter().any(|node| node.id != first_id(node.slot))
+            }
+            // Contrary to the documented procedure, members of the old history run during a force.
+            OwnershipConflict::RunningCopy => self.stats.forced > 0,
+            OwnershipConflict::MissingWrites | OwnershipConflict::LaterTerm => false,
         }
     }
 

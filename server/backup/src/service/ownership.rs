@@ -6,7 +6,7 @@
 
 use super::{BackupService, Leadership};
 use crate::manifest::{ArchiveWriter, ArchivedPosition, FencingToken, Manifest, Timeline};
-use crate::{BackupError, BackupResult};
+use crate::{BackupError, BackupResult, OwnershipConflict};
 use quire_consensus::incarnation_of;
 use quire_log::{Entry, LogError, LogIndex, StateMachine, Term, Timestamp};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub(super) struct CloneEvidence {
     /// The first lease seen of a writer that should have stopped.
     lease: Option<(FencingToken, i64)>,
     /// Remembered because the evidence disappears when the log is purged or the original stops.
-    reason: Option<&'static str>,
+    reason: Option<OwnershipConflict>,
     /// This member's term when it last saw a later one in the manifest.
     superseded_term: Option<Term>,
 }
@@ -128,7 +128,7 @@ impl BackupService {
         let Some(timeline) = manifest.timelines.last() else { return Ok(Claim::NewTimeline) };
         let (writer, is_other) = (&manifest.writer, !self.is_writer(manifest));
         if writer.members.is_disjoint(&leadership.members) {
-            return Err(BackupError::Conflict("it has different members"));
+            return Err(BackupError::Conflict(OwnershipConflict::DifferentMembers));
         }
         let head = self.compare_head(timeline)?;
         let archived_term = Term(writer.term.max(timeline.head.term));
@@ -143,7 +143,7 @@ impl BackupService {
                     if writer.lease_millis
                         > first.saturating_add(super::archiver::LEASE_MARGIN_MILLIS)
                     {
-                        evidence.reason = Some("a server with a copy of the same data is running");
+                        evidence.reason = Some(OwnershipConflict::RunningCopy);
                     }
                 }
                 _ => evidence.lease = Some((writer.token, writer.lease_millis)),
@@ -156,7 +156,7 @@ impl BackupService {
             && !was_forced
             && archived_term <= leadership.term
         {
-            evidence.reason = Some("the archive has writes that this server lacks");
+            evidence.reason = Some(OwnershipConflict::MissingWrites);
         }
         if let Some(reason) = evidence.reason {
             return Err(BackupError::Conflict(reason));
@@ -165,7 +165,7 @@ impl BackupService {
             // A deposed leader cannot confirm its leadership again, but a clone can.
             return Err(match evidence.superseded_term.replace(leadership.term) {
                 Some(term) if term == leadership.term => {
-                    BackupError::Conflict("its primary has a later election term")
+                    BackupError::Conflict(OwnershipConflict::LaterTerm)
                 }
                 _ => BackupError::NotWriter,
             });
