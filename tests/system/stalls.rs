@@ -175,6 +175,23 @@ fn failed_log_fails_the_liveness_check() {
 }
 
 #[test]
+fn full_log_disk_fails_the_health_check() {
+    let set = start_set(3);
+    let set_disk_full = |mode: &str| {
+        let data = doc! { "target": "log", "action": "full" };
+        set.admin(0, doc! { "configureFailPoint": "quireDisk", "mode": mode, "data": data });
+    };
+    set_disk_full("alwaysOn");
+    let _writer = send_write(&set);
+
+    check_failover(&set, "is full");
+    assert!(passes_check_health(&set));
+
+    set_disk_full("off");
+    check_recovery(&set);
+}
+
+#[test]
 fn slow_disk_paused_follower_and_fsync_lock_are_not_stalls() {
     let mut set = start_set(3);
     let term = set.metric(0, TERM);

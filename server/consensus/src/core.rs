@@ -182,6 +182,13 @@ impl Core {
     }
 
     pub(crate) fn tick(&mut self) {
+        // The `raft` crate forgets a silent leader only by starting an election. A member that may
+        // not stand must also notice, because it could be the only one with the newest entries.
+        let raft = &mut self.raw.raft;
+        if raft.state == StateRole::Follower && raft.election_elapsed + 1 >= ELECTION_TICKS {
+            raft.leader_id = raft::INVALID_ID;
+        }
+
         self.raw.tick();
         self.after_step();
     }
@@ -247,6 +254,14 @@ impl Core {
     pub(crate) fn has_unwritten_configuration(&self) -> bool {
         let unwritten = self.raw.raft.raft_log.unstable_entries();
         unwritten.iter().any(convert::is_membership_change)
+    }
+
+    /// Returns whether the log has a committed membership change that is not applied yet, which
+    /// forbids standing for election. Reads the unapplied log; the apply step reports read errors.
+    pub(crate) fn has_unapplied_membership_change(&self) -> bool {
+        let log = &self.raw.raft.raft_log;
+        let last = log.committed.min(log.persisted);
+        matches!(self.raw.store().find_membership_change(log.applied + 1, last + 1), Ok(Some(_)))
     }
 
     /// Proposes entries and returns the index of the first. Returns `None` if this member is not

@@ -34,7 +34,7 @@ pub use message::{
     Consensus, ConsensusKind, ENTRY_BYTES_MAX, LeaderClaim, MESSAGE_BYTES_MAX, Message, NoPeers,
     Transport,
 };
-pub use options::{ReplicaOptions, StartMode};
+pub use options::{ConfiguredDelay, ReplicaOptions, StartMode};
 pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
 pub use recovery::{RecoveryError, belongs_to_replica_set};
 pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};

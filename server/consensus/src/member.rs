@@ -8,7 +8,6 @@
 //! file routes the inputs, `write_path` handles a proposal from submission to reply, `repair`
 //! handles faults, and `status` publishes the member's status.
 //!
-//!
 //! | fault | response |
 //! |---|---|
 //! | the log's disk is full | truncate the failed append, step down and fail the proposals in flight; resume when there is space |
@@ -17,6 +16,7 @@
 //! | apply finds corruption | stop serving, and replace the state with a snapshot (`resync`) |
 
 mod applier;
+mod apply_delay;
 mod arbiters;
 mod commit_guard;
 mod confirmation;
@@ -42,12 +42,13 @@ pub use status::{MemberView, PeerProgress};
 
 use crate::core::{Candidacy, Core, CoreStart};
 use crate::message::{Message, Transport};
-use crate::options::{ReplicaOptions, StartMode};
+use crate::options::{ConfiguredDelay, ReplicaOptions, StartMode};
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
 use crate::recovery::{self, RecoveryError};
 use crate::work_meter::WorkMeter;
 use crate::{Consensus, ConsensusKind, LogHold, Membership, Retention};
 use applier::Applier;
+use apply_delay::ApplyDelay;
 use arbiters::Arbiters;
 use confirmation::Confirmations;
 use forced_reconfiguration::{DiscardArchive, has_stale_incarnation};
@@ -88,6 +89,8 @@ pub struct Member {
     proposals: Proposals,
     writer: LogWriter,
     applier: Applier,
+    delay: ApplyDelay,
+    configured_delay: Option<ConfiguredDelay>,
     progress: AppliedProgress,
     arbiters: Arbiters,
     sender: SnapshotSender,
@@ -166,7 +169,7 @@ impl Member {
             candidacy: Candidacy::default(),
             seed: options.seed,
         })?;
-        let ReplicaOptions { node, seed, retention, .. } = options;
+        let ReplicaOptions { node, seed, retention, configured_delay, .. } = options;
         let mut member = Member {
             node,
             seed,
@@ -183,6 +186,8 @@ impl Member {
             proposals: Proposals::default(),
             writer: LogWriter::new(log.clone(), retention),
             applier: Applier::default(),
+            delay: ApplyDelay::default(),
+            configured_delay,
             progress: AppliedProgress::default(),
             // A member that was an arbiter before the restart remains an arbiter until a
             // configuration says otherwise.
@@ -199,6 +204,7 @@ impl Member {
             log,
             machine,
         };
+        member.adopt_configured_delay();
         member.set_candidacy(Candidacy::default());
         if start == StartMode::Standalone {
             member.core.campaign();
@@ -217,6 +223,7 @@ impl Member {
             return;
         }
         self.progress.tick();
+        self.delay.tick(&self.core);
         if self.writer.is_open() {
             self.core.broadcast_commit();
             // Messages received since the last tick may have made this member ineligible for
@@ -295,6 +302,7 @@ impl Member {
             return;
         }
 
+        self.delay.note_candidate(&message, &self.core);
         commit_guard::check_heartbeat(&mut message, &self.core, &mut self.outbox);
         self.core.step(message);
 
@@ -340,8 +348,15 @@ impl Member {
         self.halted = true;
     }
 
+    /// Sets the apply delay of a member that has no [`ReplicaOptions::configured_delay`].
     pub fn set_delay(&mut self, seconds: u32) {
-        self.applier.set_delay(seconds);
+        self.delay.set_seconds(seconds);
+    }
+
+    fn adopt_configured_delay(&mut self) {
+        if let Some(configured_delay) = self.configured_delay {
+            self.delay.set_seconds(configured_delay(self.core.membership(), self.node));
+        }
     }
 
     /// Sets the replica set's arbiters. `own` says whether this member is one (`None` if it is not
@@ -430,6 +445,7 @@ impl Member {
             seed: self.seed.wrapping_add(self.core_restarts),
         })?;
         self.applier.clear_backlog();
+        self.adopt_configured_delay();
         self.set_candidacy(self.candidacy);
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Startup options of a Raft member.
 
+use crate::Membership;
 use crate::retention::Retention;
 use std::time::Duration;
 
@@ -12,6 +13,9 @@ pub enum StartMode {
     /// is none.
     ReplicaSetMember,
 }
+
+/// Returns a node's apply delay in seconds, from the replica set configuration in a membership.
+pub type ConfiguredDelay = fn(&Membership, u64) -> u32;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaOptions {
@@ -32,6 +36,8 @@ pub struct ReplicaOptions {
     /// are longer.
     pub stall_timeout_min: Duration,
     pub retention: Retention,
+    /// Consulted for each membership, so that the delay also holds while the log is replayed.
+    pub configured_delay: Option<ConfiguredDelay>,
 }
 
 impl Default for ReplicaOptions {
@@ -45,6 +51,7 @@ impl Default for ReplicaOptions {
             inline_sync_max: Duration::from_millis(2),
             stall_timeout_min: Duration::from_secs(10),
             retention: Retention::default(),
+            configured_delay: None,
         }
     }
 }

@@ -36,7 +36,8 @@ pub enum RecoveryError {
     UntrustedState,
     #[error(
         "the log begins at entry {log_first} but the data ends at entry {applied}: \
-         the data directory is older than the log directory or was replaced"
+         the data directory is older than the log directory or was replaced. Restore both from the \
+         same copy, or start a replica set member with an empty dbpath"
     )]
     DataBehindLog { log_first: LogIndex, applied: LogIndex },
     #[error(

@@ -365,11 +365,6 @@ impl Replica {
         self.shared.stall()
     }
 
-    /// Sets the apply delay of a delayed secondary (`secondaryDelaySecs`).
-    pub fn set_delay(&self, seconds: u32) {
-        self.shared.with_member(|member| member.set_delay(seconds));
-    }
-
     /// Sets the tick duration. An election timeout is [`crate::ELECTION_TICKS`] ticks.
     pub fn set_tick(&self, tick: Duration) {
         self.shared.set_tick(tick);

@@ -9,6 +9,7 @@
 
 use crate::config::{MemberConfig, MemberId, NewlyAdded, ReplicaSetConfig};
 use quire_bson::{Bson, DocBuf, Document, DocumentLimits, RawDoc, RawValue, doc};
+use quire_consensus::Membership;
 use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 
@@ -20,6 +21,8 @@ pub struct BoundConfig {
     pub config: ReplicaSetConfig,
     /// The Raft node id of each member. Members that have not been contacted yet have no entry.
     pub nodes: BTreeMap<MemberId, RaftId>,
+    /// Whether copied data directories started the current incarnation, rather than an operator.
+    pub restarted_from_copies: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,7 +49,7 @@ pub enum BindError {
 impl BoundConfig {
     /// Discards the entries of `nodes` for members that are not in `config`.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
-        let mut detail = BoundConfig { config, nodes };
+        let mut detail = BoundConfig { config, nodes, restarted_from_copies: false };
         detail.drop_removed_members();
         detail
     }
@@ -59,7 +62,12 @@ impl BoundConfig {
             .map(|(member, node)| (member.to_string(), Bson::Int64(node.cast_signed())))
             .collect();
         let config = self.config.to_document(NewlyAdded::Visible);
-        DocBuf::from(&doc! { "config": config, "nodes": nodes }).into_bytes()
+
+        let mut encoded = doc! { "config": config, "nodes": nodes };
+        if self.restarted_from_copies {
+            encoded.insert("restartedFromCopies", true);
+        }
+        DocBuf::from(&encoded).into_bytes()
     }
 
     pub fn decode(bytes: &[u8]) -> Result<BoundConfig, BadBoundConfig> {
@@ -72,7 +80,15 @@ impl BoundConfig {
         let config = ReplicaSetConfig::parse(part("config")?)
             .map_err(|error| BadBoundConfig(error.message().to_owned()))?;
         let nodes = decode_nodes(part("nodes")?)?;
-        Ok(BoundConfig { config, nodes })
+        let restarted_from_copies = doc.get("restartedFromCopies").is_some();
+        Ok(BoundConfig { config, nodes, restarted_from_copies })
+    }
+
+    /// Returns a node's `secondaryDelaySecs`. A node has no delay until a configuration includes it.
+    pub fn apply_delay(membership: &Membership, node: RaftId) -> u32 {
+        let Ok(detail) = BoundConfig::decode(&membership.detail) else { return 0 };
+        let seconds = detail.member_of(node).map_or(0, |member| member.delay_secs);
+        u32::try_from(seconds).unwrap_or(u32::MAX)
     }
 
     pub fn node_of(&self, member: MemberId) -> Option<RaftId> {
@@ -191,7 +207,8 @@ impl BoundConfig {
     /// Carries the members' Raft node ids over to a new configuration. A member keeps its id even
     /// if its address changes; the ids of removed members are dropped.
     pub fn with_config(&self, config: ReplicaSetConfig) -> BoundConfig {
-        BoundConfig::new(config, self.nodes.clone())
+        let next = BoundConfig::new(config, self.nodes.clone());
+        BoundConfig { restarted_from_copies: self.restarted_from_copies, ..next }
     }
 
     fn drop_removed_members(&mut self) {

@@ -6,6 +6,7 @@
 
 mod auto_initiate;
 mod cluster_time;
+mod copies;
 mod gossip;
 mod info_message;
 mod initiate;
@@ -22,23 +23,24 @@ mod step_down;
 mod upgrade;
 mod wait;
 
+pub use copies::LogEnd;
 pub use initiate::Initiated;
 pub use local_status::LocalStatus;
 pub use notices::{PeerNotice, SessionUse, SessionUses};
 pub use periodic::PERIODIC_TASK_INTERVAL;
-pub use rejoin::LogEnd;
 pub use single_node::AdvertisedAddress;
 pub use stats::{MemberStats, ReplicaSetStats};
 pub use step_down::StepDownOptions;
 
 use crate::election::CandidateOrder;
-use crate::{BoundConfig, HostPort, OpTime, RaftId};
+use crate::{BoundConfig, HostPort, MemberId, OpTime, RaftId};
 use gossip::Gossip;
 use parking_lot::Mutex;
 use quire_bson::ObjectId;
 use quire_consensus::{Candidacy, MemberView, Replica};
 use quire_execution::Sequencer;
 use quire_execution::wait::{BoxedFuture, Signal};
+use quire_log::Term;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -59,6 +61,9 @@ pub struct PeerIdentity {
     pub is_empty: bool,
     /// See [`ReplicaSet::waiting_copy`].
     pub waiting_copy: Option<LogEnd>,
+    /// The peer's current Raft term.
+    pub term: Term,
+    pub is_leader: bool,
 }
 
 /// The network, clock and randomness that a replica set member depends on.
@@ -156,6 +161,8 @@ struct Inner {
     stepping_down: bool,
     /// Whether an initiation or reconfiguration is in progress.
     configuring: bool,
+    /// Whether that change has made this member the only voter, and is promoting the others.
+    promoting_first_voters: bool,
     /// An update counter, and the election eligibility and delay last passed to Raft.
     candidacy: (u64, Option<Candidacy>),
     /// Lets tests override the order in which members of equal priority stand for election.
@@ -170,8 +177,9 @@ struct Inner {
     /// When the peers were last notified of snapshot reads.
     last_snapshot_notice: Option<Instant>,
     last_probe: Option<Instant>,
-    /// When a running member last tried to connect to this server.
-    last_peer_contact: Option<Instant>,
+    /// The last process that the leader refused to add for each member, to log that only once.
+    refused: BTreeMap<MemberId, ObjectId>,
+    copy_evidence: copies::CopyEvidence,
     /// The configured address at which this server found itself, while its node id was not in the
     /// configuration.
     own_host: Option<HostPort>,

@@ -250,6 +250,71 @@ fn delayed_member_acknowledges_majority_before_applying() {
     set.wait_for_count(1 - primary, 3);
 }
 
+fn delayed_by_an_hour() -> Document {
+    doc! { "priority": 0, "hidden": true, "secondaryDelaySecs": 3_600 }
+}
+
+#[test]
+fn delayed_member_keeps_its_delay_across_restarts() {
+    let mut set =
+        TestReplicaSet::started_with(3, &[], |config| with_member(config, 2, delayed_by_an_hour()));
+    let primary = set.wait_until_healthy();
+    set.kill(1 - primary);
+    for id in 0..5 {
+        set.insert(primary, id..id + 1, 1);
+    }
+
+    // After a crash, the configuration is only in the log. After a shutdown, it is in the data.
+    set.kill(2);
+    for _ in 0..2 {
+        set.start(2);
+        set.wait_for_state(2, "SECONDARY");
+        assert_eq!(set.count_on(2), 0);
+        set.stop(2);
+    }
+}
+
+/// Lets member 2 acknowledge a write that the electable secondary lacks, and then freezes the primary.
+fn check_handover_after_silent_failure(set: &mut TestReplicaSet, primary: usize) {
+    let secondary = 1 - primary;
+    set.kill(secondary);
+    set.insert(primary, 1..2, 1);
+    set.pause(primary);
+
+    set.start(secondary);
+    set.wait_for_state(secondary, "PRIMARY");
+    assert_eq!(set.count_on(secondary), 2);
+}
+
+#[test]
+fn unelectable_member_hands_over_after_a_silent_failure() {
+    let mut set = TestReplicaSet::started_with(3, &[], |config| {
+        with_member(config, 2, doc! { "priority": 0 })
+    });
+    let primary = set.wait_until_healthy();
+    set.insert(primary, 0..1, 3);
+
+    check_handover_after_silent_failure(&mut set, primary);
+}
+
+#[test]
+fn delayed_member_hands_over_to_a_replaced_member() {
+    let mut set =
+        TestReplicaSet::started_with(3, &[], |config| with_member(config, 2, delayed_by_an_hour()));
+    let primary = set.wait_until_healthy();
+    let secondary = 1 - primary;
+    set.insert(primary, 0..1, 2);
+
+    set.kill(secondary);
+    set.wipe(secondary);
+    set.start(secondary);
+    set.wait_for_count(secondary, 1);
+    set.wait_for_state(secondary, "SECONDARY");
+    set.wait_until_all_vote();
+
+    check_handover_after_silent_failure(&mut set, primary);
+}
+
 #[test]
 fn non_voting_members_do_not_count_for_majority() {
     let mut set = TestReplicaSet::started_with(3, &[], |config| {

@@ -349,3 +349,84 @@ fn member_of_another_set_with_the_same_name_is_not_added() {
     let (code, message) = set.connect(0).fails("admin", doc! { "replSetReconfig": config });
     assert!(code == 103 && message.contains("another replica set"), "{code} {message}");
 }
+
+/// Saves a copy of a replica set's only member, and then adds two members and ten documents.
+fn grow_after_copy(set: &mut TestReplicaSet, args: &[&str]) -> TempDir {
+    set.initiate(|_| ());
+    let saved = save_copy(set, 0);
+
+    for id in 1..3 {
+        let slot = set.add_started(args);
+        let reply = set.reconfigure(set.primary(), |config| {
+            let mut members = members_of(config);
+            members.push(doc! { "_id": id, "host": set.host(slot) });
+            config.insert("members", members);
+        });
+        assert_eq!(failure(&reply), None);
+        wait_until_joined(set);
+    }
+    set.insert(set.primary(), 0..10, 3);
+    saved
+}
+
+#[test]
+fn outdated_copy_yields_to_the_original_set() {
+    const KEY: &str = "outdatedcopykey";
+    let keys = directory();
+    let file = key_file(keys.path(), "key", KEY);
+
+    for args in [&[][..], &["--keyFile", file.to_str().expect("a path")]] {
+        let mut set = TestReplicaSet::uninitiated(1, args);
+        if !args.is_empty() {
+            set.log_in(TestLogin::of_member(KEY));
+        }
+        let saved = grow_after_copy(&mut set, args);
+        set.kill(1);
+        set.kill(2);
+        restore(&mut set, 0, &saved);
+        set.wait_for_state(0, "PRIMARY");
+
+        set.start(1);
+        set.start(2);
+        set.wait_for_state(0, "RECOVERING");
+        replicate_barrier(&set, 2);
+
+        set.stop(0);
+        set.start(0);
+        set.wait_for_state(0, "RECOVERING");
+        set.daemon(set.primary()).logged(7_200_048);
+
+        set.kill(0);
+        set.wipe(0);
+        set.start(0);
+        wait_until_joined(&set);
+        assert_nothing_lost(&set, 10);
+    }
+}
+
+#[test]
+fn copy_does_not_restart_after_contact_from_an_unknown_member() {
+    let mut set = TestReplicaSet::uninitiated(1, &[]);
+    let saved = grow_after_copy(&mut set, &[]);
+    set.kill(2);
+    restore(&mut set, 0, &saved);
+    assert!(!holds_within(ELECTION_WINDOW / 2, || is_primary(&set, 0)));
+
+    set.kill(1);
+    assert!(!holds_within(ELECTION_WINDOW / 2, || is_primary(&set, 0)));
+
+    set.start(1);
+    set.start(2);
+    wait_until_joined(&set);
+    assert_nothing_lost(&set, 10);
+}
+
+#[test]
+fn first_write_after_initiation_survives_the_primary() {
+    let mut set = TestReplicaSet::uninitiated(3, &[]);
+    set.initiate(|_| ());
+    set.insert(0, 0..10, 1);
+    set.kill(0);
+
+    assert_eq!(set.count_on(set.primary()), 10);
+}

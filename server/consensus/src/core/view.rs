@@ -113,7 +113,11 @@ impl LogView {
     }
 
     /// Returns the first membership change in `low..high`.
-    fn find_membership_change(&self, low: u64, high: u64) -> raft::Result<Option<eraftpb::Entry>> {
+    pub(super) fn find_membership_change(
+        &self,
+        low: u64,
+        high: u64,
+    ) -> raft::Result<Option<eraftpb::Entry>> {
         let mut next = low;
         while next < high {
             let entries = self.read(next, high, READ_BYTES_MAX)?;

@@ -27,8 +27,6 @@ const COMPACT_EVERY: u64 = 10_000;
 #[derive(Default)]
 pub(super) struct Applier {
     backlog: Backlog,
-    /// The replication delay: entries are not applied until they are this old.
-    delay_seconds: u32,
     failures: FailureCount,
     applied_effects: u64,
 }
@@ -74,10 +72,6 @@ impl Applier {
         self.backlog = Backlog::default();
     }
 
-    pub(super) fn set_delay(&mut self, seconds: u32) {
-        self.delay_seconds = seconds;
-    }
-
     /// Returns whether there are entries to apply or a failed batch to retry.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
         self.backlog.prefetch != Prefetch::Running
@@ -110,7 +104,7 @@ impl Applier {
         log: &dyn LogStore,
         machine: &dyn StateMachine,
         core: &Core,
-        wall_seconds: u32,
+        is_due: impl Fn(&Entry) -> bool,
     ) -> Result<Vec<Entry>, Fatal> {
         if !self.backlog.failed.is_empty() {
             return Ok(std::mem::take(&mut self.backlog.failed));
@@ -120,11 +114,6 @@ impl Applier {
             return Ok(Vec::new());
         }
         let next = machine.applied().index.next();
-        let limit = wall_seconds.saturating_sub(self.delay_seconds);
-        let delayed = self.delay_seconds > 0 && follows;
-        let due = |entry: &Entry| {
-            !delayed || entry.timestamp.seconds() <= limit || entry.kind == EntryKind::Configuration
-        };
         if !self.backlog.entries.iter().any(|entry| entry.index == next) {
             self.backlog.entries.clear();
             self.backlog.bytes = 0;
@@ -135,7 +124,7 @@ impl Applier {
             let read = log.read(next.0..=last.0, STEP_BYTES_MAX);
             self.enqueue(read.map_err(|error| Fatal::retryable(error.to_string()))?);
         }
-        Ok(self.backlog.step(next, due))
+        Ok(self.backlog.step(next, is_due))
     }
 
     /// Records that a batch of entries was applied. Returns whether the log is due for compaction.

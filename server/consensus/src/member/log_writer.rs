@@ -14,6 +14,8 @@ pub(super) struct LogWriter {
     /// Set after a failed write. The log accepts no writes until it has been reopened.
     pending_reopen: Option<PendingReopen>,
     reopen_failures: FailureCount,
+    /// Whether the last append failed for lack of space.
+    is_disk_full: bool,
     /// Payload bytes of the log entries that this process has appended but not yet applied.
     unapplied_bytes: usize,
     group_commits: u64,
@@ -40,6 +42,7 @@ impl LogWriter {
             hold: None,
             pending_reopen: None,
             reopen_failures: FailureCount::default(),
+            is_disk_full: false,
             unapplied_bytes: 0,
             group_commits: 0,
             truncations: 0,
@@ -65,10 +68,17 @@ impl LogWriter {
         let bytes = payload_bytes(&work.entries);
         meter.begin_step(bytes);
         self.unapplied_bytes = self.unapplied_bytes.saturating_add(bytes);
-        self.log.append(&work.entries, Some(hard_state))?;
+        let appended = self.log.append(&work.entries, Some(hard_state));
+        self.is_disk_full = matches!(appended, Err(LogError::NoSpace(_)));
+        appended?;
+
         let carries_effects = work.entries.iter().any(|entry| entry.kind == EntryKind::Effects);
         self.group_commits += u64::from(carries_effects);
         Ok(())
+    }
+
+    pub(super) fn is_disk_full(&self) -> bool {
+        self.is_disk_full
     }
 
     /// Checks, in debug builds, that a write revokes no term, vote or committed entry.

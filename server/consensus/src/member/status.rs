@@ -31,6 +31,8 @@ pub struct MemberView {
     pub corruption: Option<Arc<str>>,
     /// Whether the member has stopped after an unrecoverable log failure.
     pub halted: bool,
+    /// Whether the last append to the log failed for lack of space.
+    pub is_disk_full: bool,
     /// Replication progress of the peers, maintained while this member is the leader.
     pub peers: Arc<Vec<PeerProgress>>,
 }
@@ -93,12 +95,14 @@ impl Member {
             && now.stalled == stalled
             && now.corruption == corruption
             && now.halted == self.halted
+            && now.is_disk_full == self.writer.is_disk_full()
             && now.node == self.node
             && !membership_changed;
         if same {
             return;
         }
         now.node = self.node;
+        now.is_disk_full = self.writer.is_disk_full();
         (now.role, now.term, now.leader, now.writable) = (role, term, leader, writable);
         (now.partial, now.installing, now.stalled) = (partial, installing, stalled);
         (now.halted, now.corruption) = (self.halted, corruption);

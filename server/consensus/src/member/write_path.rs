@@ -189,8 +189,9 @@ impl Member {
                 settled.more = true;
                 break;
             }
-            let step =
-                self.applier.next_step(&*self.log, &*self.machine, &self.core, self.wall_seconds);
+            let is_due =
+                |entry: &Entry| self.delay.is_due(entry, self.core.role(), self.wall_seconds);
+            let step = self.applier.next_step(&*self.log, &*self.machine, &self.core, is_due);
             let mut step = match step {
                 Ok(step) => step,
                 Err(fatal) => return self.apply_failed(Vec::new(), fatal, settled),
@@ -270,6 +271,7 @@ impl Member {
             // The membership change is already applied, so halt if Raft cannot adopt it.
             self.halt(error);
         }
+        self.adopt_configured_delay();
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use crate::fixture::{RaftTestCluster, members};
 use quire_bson::{DocBuf, doc};
-use quire_consensus::{ELECTION_TICKS, LostCause, Role};
+use quire_consensus::{Candidacy, ELECTION_TICKS, LostCause, Role};
 use quire_log::{LogStore as _, Timestamp};
 
 #[test]
@@ -98,6 +98,37 @@ fn unapplied_membership_change_prevents_election() {
         set.campaign(2);
         assert_eq!(set.node(2).member.term(), term, "with a backlog of {backlog_mib} MiB");
     }
+}
+
+#[test]
+fn unelectable_member_notices_a_silent_leader() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.node(3).member.set_candidacy(Candidacy { is_electable: false, delay_ticks: 0 });
+    set.tick(3 * ELECTION_TICKS);
+    assert_eq!(set.node(3).member.view().leader, Some(1));
+
+    set.connect_only(&[1, 2]);
+    set.tick(ELECTION_TICKS);
+    assert_eq!(set.node(3).member.view().leader, None);
+}
+
+#[test]
+fn delay_is_waived_only_to_unblock_an_election() {
+    let mut set = RaftTestCluster::of_voters(4);
+    set.node(3).member.set_delay(3_600);
+    set.advance_cluster_time();
+    set.commit(1);
+    set.change(1, &members(&[1, 2, 3], &[], &[]));
+    set.connect_only(&[1, 3]);
+    set.commit(1);
+    let applied = set.applied(3);
+
+    set.connect_only(&[]);
+    set.tick(10 * ELECTION_TICKS);
+    assert_eq!(set.applied(3), applied);
+
+    set.connect_only(&[2, 3]);
+    assert!(set.within(10, |set| set.applied(2) > set.applied(1)));
 }
 
 #[test]

@@ -28,7 +28,7 @@ use quire_replset::set::{
     MemberStartup, PERIODIC_TASK_INTERVAL, PeerIdentity, PeerNotice, ReplicaSetHost,
     ReplicaSetListener,
 };
-use quire_replset::{HostPort, ReplicaSet};
+use quire_replset::{BoundConfig, HostPort, ReplicaSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -80,8 +80,13 @@ impl Replication {
         retention: Retention,
     ) -> Result<Replica, RecoveryError> {
         let node = self.set.node();
-        let options =
-            ReplicaOptions { node, seed: random::bits(), retention, ..ReplicaOptions::default() };
+        let options = ReplicaOptions {
+            node,
+            seed: random::bits(),
+            retention,
+            configured_delay: Some(BoundConfig::apply_delay),
+            ..ReplicaOptions::default()
+        };
         let surroundings =
             ReplicaContext { transport: self.links.clone(), observer: self.set.clone() };
         Replica::join(log, machine, options, surroundings)
@@ -191,6 +196,8 @@ impl ReplicaSetHost for PeerLinksHost {
                 set_id: hello.status.set_id,
                 is_empty: hello.status.empty,
                 waiting_copy: hello.status.waiting_copy,
+                term: hello.status.term,
+                is_leader: hello.status.is_leader,
             })
         });
         Box::pin(async move { probe_task.await.unwrap_or_else(|error| Err(error.to_string())) })
@@ -274,8 +281,12 @@ impl LocalMember for LocalReplica {
         self.set.peer_is_dead(node);
     }
 
-    fn link_requested(&self) {
-        self.set.note_peer_contact();
+    fn link_requested(&self, host: &str) {
+        self.set.note_link_request(host);
+    }
+
+    fn probed_by(&self, host: &str) {
+        self.set.note_probe(host);
     }
 
     fn is_in_configuration(&self) -> bool {
@@ -293,7 +304,15 @@ impl LocalMember for LocalReplica {
         let empty = catalog
             .collections()
             .all(|collection| SYSTEM_DATABASES.contains(&collection.namespace.database()));
-        PeerStatus { configuration, set_id, empty, waiting_copy: self.set.waiting_copy() }
+        let view = self.replica.view();
+        PeerStatus {
+            configuration,
+            set_id,
+            empty,
+            waiting_copy: self.set.waiting_copy(),
+            term: view.term,
+            is_leader: view.role == Role::Leader,
+        }
     }
 }
 

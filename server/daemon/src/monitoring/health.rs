@@ -7,15 +7,20 @@ use std::fmt;
 pub(crate) enum HealthFault {
     Stalled(Stall),
     LogFailed,
+    DiskFull,
 }
 
 impl HealthFault {
     /// Returns the replica's current fault. Waits neither for the disk nor for a client thread.
     pub(crate) fn of(replica: &Replica) -> Option<HealthFault> {
-        if replica.view().halted {
+        let view = replica.view();
+        if view.halted {
             return Some(HealthFault::LogFailed);
         }
-        replica.stall().map(HealthFault::Stalled)
+        replica
+            .stall()
+            .map(HealthFault::Stalled)
+            .or(view.is_disk_full.then_some(HealthFault::DiskFull))
     }
 
     /// Returns whether a supervisor should restart the server. A restart does not repair a hung or
@@ -23,7 +28,7 @@ impl HealthFault {
     pub(crate) fn needs_restart(self) -> bool {
         match self {
             HealthFault::LogFailed | HealthFault::Stalled(Stall::ClientThreads) => true,
-            HealthFault::Stalled(Stall::Storage | Stall::Apply) => false,
+            HealthFault::DiskFull | HealthFault::Stalled(Stall::Storage | Stall::Apply) => false,
         }
     }
 }
@@ -32,6 +37,9 @@ impl fmt::Display for HealthFault {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             HealthFault::Stalled(stall) => write!(formatter, "{stall}"),
+            HealthFault::DiskFull => {
+                formatter.write_str("the disk of the Raft log is full; free some space")
+            }
             HealthFault::LogFailed => formatter
                 .write_str("the Raft log has failed; check the disk and restart the server"),
         }

@@ -7,10 +7,13 @@ use crate::{BoundConfig, HostPort, MemberState, RaftId, RaftSets};
 use quire_bson::{DocBuf, ObjectId, RawDoc};
 use quire_consensus::Membership;
 use quire_errors::{Code, CommandError, Result};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Timeout for a single voter to elect itself.
 pub(super) const SELF_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long the only voter of a new configuration waits for the others, before it serves alone.
+const FIRST_PROMOTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Polling interval for replica state changes, which have no reliable notification.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -102,7 +105,7 @@ impl ReplicaSet {
         config.term = self.local_status().term;
         let own = config.members.get(own).map(|member| member.host.clone());
         let detail = BoundConfig::new(config, nodes);
-        self.install(&detail, detail.initial_sets(self.startup.node)).await?;
+        self.install_first(&detail).await?;
         let is_primary = || self.local_status().state == MemberState::Primary;
         self.wait_until(SELF_ELECTION_TIMEOUT, POLL_INTERVAL, is_primary).await;
         let own = own.unwrap_or_else(|| self.startup.address.clone());
@@ -127,6 +130,28 @@ impl ReplicaSet {
         let is_self = |host: &HostPort| found.is_certainly_self(host);
         let own = own.clone().find(|host| is_self(host)).unwrap_or(&founding.address);
         DocBuf::from(&default_document(&founding.name, own, &founding.seeds, &is_self))
+    }
+
+    /// Installs a configuration in which this member is the only voter, and promotes the members that
+    /// catch up at once. Until then it is not primary, because no member could take over its writes.
+    pub(super) async fn install_first(&self, detail: &BoundConfig) -> Result<()> {
+        let _promoting = FirstPromotionGuard::begin(self);
+        self.install(detail, detail.initial_sets(self.startup.node)).await?;
+
+        let configured_voters = detail.target_sets().voters;
+        let deadline = Instant::now() + FIRST_PROMOTION_TIMEOUT;
+        while !self.voters().is_superset(&configured_voters) && Instant::now() < deadline {
+            self.host_env.sleep(POLL_INTERVAL).await;
+
+            let current = self.bound_config().ok_or_else(crate::status::not_initialized)?;
+            if let Some((next, sets)) = self.next_promotion(&current)?
+                && self.install(&next, sets).await.is_err()
+            {
+                // The configuration is installed, and the next leader continues the promotions.
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Proposes a configuration and waits until it is applied. Uses joint consensus if more than
@@ -171,6 +196,22 @@ pub(super) struct ConfigChangeGuard<'a>(&'a ReplicaSet);
 impl Drop for ConfigChangeGuard<'_> {
     fn drop(&mut self) {
         self.0.inner.lock().configuring = false;
+    }
+}
+
+/// Keeps a leader from becoming primary until dropped.
+struct FirstPromotionGuard<'a>(&'a ReplicaSet);
+
+impl FirstPromotionGuard<'_> {
+    fn begin(set: &ReplicaSet) -> FirstPromotionGuard<'_> {
+        set.change_status(|inner| inner.promoting_first_voters = true);
+        FirstPromotionGuard(set)
+    }
+}
+
+impl Drop for FirstPromotionGuard<'_> {
+    fn drop(&mut self) {
+        self.0.change_status(|inner| inner.promoting_first_voters = false);
     }
 }
 

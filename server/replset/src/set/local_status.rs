@@ -47,8 +47,8 @@ impl Inner {
             bound_config.config.members.iter().position(|m| m.id == member)
         };
         let own = position(node).or_else(|| self.position_by_address());
-        let is_writable = self.may_lead(position(node)) && view.writable && !self.stepping_down;
         let state = self.state(node, own);
+        let is_writable = state == MemberState::Primary && !self.stepping_down;
         let primary = match state {
             MemberState::Primary => own,
             _ => view.leader.filter(|leader| *leader != node).and_then(position),
@@ -90,7 +90,7 @@ impl Inner {
         if self.logged_config().is_none() {
             return MemberState::Startup2;
         }
-        if self.is_awaiting_admission(node) {
+        if self.is_awaiting_admission(node) || self.copy_evidence.is_outdated {
             return MemberState::Recovering;
         }
         if member.arbiter_only {
@@ -102,7 +102,8 @@ impl Inner {
         if view.halted || view.stalled || view.corruption.is_some() || self.maintenance > 0 {
             return MemberState::Recovering;
         }
-        if view.role == Role::Leader && view.writable && self.may_lead(own) {
+        let leads = view.role == Role::Leader && view.writable;
+        if leads && self.may_lead(own) && !self.promoting_first_voters {
             return MemberState::Primary;
         }
         MemberState::Secondary
@@ -181,6 +182,19 @@ impl ReplicaSet {
         if let Some(leader) = new_leader {
             self.request_configuration(leader);
         }
+    }
+
+    /// Changes an input of this member's status, and publishes the result.
+    pub(super) fn change_status(&self, change: impl FnOnce(&mut Inner)) {
+        let mut inner = self.inner.lock();
+        let before = inner.local_status(self.startup.node);
+        change(&mut inner);
+        let now = inner.local_status(self.startup.node);
+        self.note_election(&mut inner, &before, &now);
+        drop(inner);
+
+        self.refresh_candidacy();
+        self.announce(&before, &now);
     }
 
     fn note_election(&self, inner: &mut Inner, before: &LocalStatus, now: &LocalStatus) {
@@ -264,8 +278,6 @@ impl ReplicaSet {
         self.host_env.set_members(own.as_ref(), others);
         if let Some(parts) = self.parts.get() {
             parts.replica.set_tick(tick(bound_config.config.settings.election_timeout_millis));
-            let delay = own_member.map_or(0, |member| member.delay_secs);
-            parts.replica.set_delay(u32::try_from(delay).unwrap_or(0));
             let own = own_member.map(|own| own.arbiter_only);
             parts.replica.set_witnesses(bound_config.arbiters().collect(), own);
         }

@@ -5,7 +5,7 @@
 
 use super::ReplicaSet;
 use super::quorum_check::PROBE_TIMEOUT;
-use crate::{BoundConfig, MemberState, RaftId, election};
+use crate::{BoundConfig, MemberState, RaftId, RaftSets, election};
 use quire_consensus::Role;
 use quire_errors::Result;
 use std::time::{Duration, Instant};
@@ -45,7 +45,15 @@ impl ReplicaSet {
     }
 
     async fn run_leader_tasks(&self, detail: &BoundConfig) -> Result<()> {
-        let local_status = self.local_status();
+        self.check_restart_from_copies(detail).await?;
+
+        let local_status = {
+            let inner = self.inner.lock();
+            if inner.promoting_first_voters {
+                return Ok(());
+            }
+            inner.local_status(self.startup.node)
+        };
         if local_status.state != MemberState::Primary {
             // This leader is not in the `PRIMARY` state, so hand over leadership.
             if let Some(node) = self.successor() {
@@ -88,7 +96,20 @@ impl ReplicaSet {
             ticket.await.map_err(quire_execution::lost)?;
             return Ok(());
         }
-        let applied = self.parts()?.replica.applied().index;
+        if let Some((next, sets)) = self.next_promotion(detail)? {
+            let _guard = self.begin_configuring_from(detail)?;
+            return self.install(&next, sets).await;
+        }
+        self.bind_replaced_nodes(detail).await
+    }
+
+    /// Returns the change that promotes the learners that have caught up, if there are any.
+    pub(super) fn next_promotion(
+        &self,
+        detail: &BoundConfig,
+    ) -> Result<Option<(BoundConfig, RaftSets)>> {
+        let replica = &self.parts()?.replica;
+        let applied = replica.applied().index;
         let peers = self.inner.lock().view.peers.clone();
         let has_caught_up = |node: RaftId| {
             let peer = peers.iter().find(|peer| peer.node == node);
@@ -101,17 +122,17 @@ impl ReplicaSet {
                     && peer.applied.0.saturating_add(LAG_MAX) >= applied.0
             })
         };
-        if let Some((next, sets)) = detail.promotion(&membership.voters, has_caught_up) {
+
+        let promotion = detail.promotion(&replica.view().membership.voters, has_caught_up);
+        if let Some((_, sets)) = &promotion {
             tracing::info!(
                 target: "REPL",
                 id = 7_200_042,
                 voters = sets.voters.len(),
                 "Promoting caught-up members to voters"
             );
-            let _guard = self.begin_configuring_from(detail)?;
-            return self.install(&next, sets).await;
         }
-        self.bind_replaced_nodes(detail).await
+        Ok(promotion)
     }
 
     /// Priority takeover: steps down once a higher-priority member has been ready to take over for

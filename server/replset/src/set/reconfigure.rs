@@ -1,6 +1,7 @@
 //! Replica set reconfiguration (`replSetReconfig`), both safe and forced.
 
 use super::ReplicaSet;
+use super::info_message::OUTDATED_COPY;
 use super::initiate::{ConfigChangeGuard, POLL_INTERVAL, SELF_ELECTION_TIMEOUT, hosts_of};
 use super::quorum_check::PROBE_TIMEOUT;
 use super::rejoin::may_join;
@@ -83,9 +84,13 @@ impl ReplicaSet {
     /// Forces a reconfiguration without a majority. The replica set continues from this member's
     /// data.
     async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
+        if self.inner.lock().copy_evidence.is_outdated {
+            return Err(CommandError::new(Code::IllegalOperation, OUTDATED_COPY));
+        }
+
         let force = Force::Forced(self.host_env.random() as u32);
         let detail = self.check_next(proposed, force).await?;
-        self.install_by_force(detail).await
+        self.install_by_force(BoundConfig { restarted_from_copies: false, ..detail }).await
     }
 
     /// Starts a new incarnation with this configuration, in which this member is at first the only
@@ -111,7 +116,7 @@ impl ReplicaSet {
             inner.view.writable && inner.view.term > term_before
         };
         self.wait_until(SELF_ELECTION_TIMEOUT, POLL_INTERVAL, leads).await;
-        self.install(&detail, detail.initial_sets(self.startup.node)).await
+        self.install_first(&detail).await
     }
 
     /// Assigns each new member the Raft node id reported by the server at its address. Unreachable

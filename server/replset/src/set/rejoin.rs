@@ -2,66 +2,19 @@
 //!
 //! A member has a new id after its data directory was emptied, copied or damaged. The leader finds
 //! it at the member's address, and replaces the old id by an ordinary membership change.
-//!
-//! If every data directory is a copy, as after a move to new machines, no leader can exist. The
-//! member with the newest log then forces a reconfiguration, which loses nothing that any of the
-//! copies holds. See `docs/src/design/0002-state-recovery.md`.
+//! See `docs/src/design/0002-state-recovery.md`.
 
-use super::quorum_check::{PROBE_TIMEOUT, QuorumAnswers};
+use super::quorum_check::PROBE_TIMEOUT;
 use super::{PeerIdentity, ReplicaSet};
 use crate::{BoundConfig, MemberConfig, ReplicaSetConfig};
+use quire_consensus::incarnation_of;
 use quire_errors::Result;
-use quire_log::{IdentityOrigin, LogIndex, Term};
 use std::time::{Duration, Instant};
 
 /// Interval between attempts to ask members for their Raft node id.
 const PROBE_INTERVAL: Duration = Duration::from_millis(1_000);
 
-/// Copies restart the replica set only if no running member has tried to connect for this long.
-/// Their configuration may be too old to list that member. Members reconnect every second.
-const QUIET_PERIOD: Duration = Duration::from_secs(3);
-
-/// The position of a log's last entry, ordered as in Raft's elections.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LogEnd {
-    pub term: Term,
-    pub index: LogIndex,
-}
-
 impl ReplicaSet {
-    /// Records that a running member of the replica set has tried to connect.
-    pub fn note_peer_contact(&self) {
-        self.inner.lock().last_peer_contact = Some(Instant::now());
-    }
-
-    /// Returns the end of the log if this server runs on a copied data directory, is not yet a
-    /// member under its new id, and has no sign of a running replica set.
-    pub fn waiting_copy(&self) -> Option<LogEnd> {
-        {
-            let inner = self.inner.lock();
-            let quiet_since = inner.last_peer_contact.unwrap_or(self.started);
-            if !inner.is_awaiting_admission(self.startup.node)
-                || inner.view.leader.is_some()
-                || quiet_since.elapsed() < QUIET_PERIOD
-            {
-                return None;
-            }
-        }
-
-        self.log_end().filter(|_| self.identity_origin() == Some(IdentityOrigin::Copy))
-    }
-
-    pub(super) fn identity_origin(&self) -> Option<IdentityOrigin> {
-        Some(self.parts.get()?.replica.log().identity_origin())
-    }
-
-    pub(super) fn log_end(&self) -> Option<LogEnd> {
-        let log = self.parts.get()?.replica.log();
-        let index = log.last_index();
-        let term = log.required_term(index).ok()?;
-        Some(LogEnd { term, index })
-    }
-
     /// On the leader: contacts the inactive members, and records the node id of one that responds
     /// for the first time or with a new id.
     pub(super) async fn bind_replaced_nodes(&self, detail: &BoundConfig) -> Result<()> {
@@ -74,7 +27,7 @@ impl ReplicaSet {
 
         for member in inactive {
             let Some(identity) = found.at(&member.host) else { continue };
-            if identity.process == self.startup.process || !may_join(identity, &detail.config) {
+            if identity.process == self.startup.process || !self.admits(member, identity, detail)? {
                 continue;
             }
             if let Ok(Some((next, sets))) = detail.bound(member.id, identity.node, &self.voters()) {
@@ -92,6 +45,34 @@ impl ReplicaSet {
         Ok(())
     }
 
+    /// Returns whether the server at a member's address may be added, and logs a refusal once.
+    fn admits(
+        &self,
+        member: &MemberConfig,
+        identity: &PeerIdentity,
+        detail: &BoundConfig,
+    ) -> Result<bool> {
+        let reason = if !may_join(identity, &detail.config) {
+            "it belongs to another replica set, or has the data of a standalone server"
+        } else if incarnation_of(identity.term) > incarnation_of(self.parts()?.replica.term()) {
+            "it has started a separate history from a copy or by a forced reconfiguration"
+        } else {
+            return Ok(true);
+        };
+
+        let refused_before = self.inner.lock().refused.insert(member.id, identity.process);
+        if refused_before != Some(identity.process) {
+            tracing::warn!(
+                target: "REPL",
+                id = 7_200_048,
+                host = %member.host,
+                reason,
+                "Not adding the server at a member's address; restart it with an empty data directory"
+            );
+        }
+        Ok(false)
+    }
+
     /// On a server whose node id is not in its configuration: finds its own address there, and
     /// restarts the replica set if all members are copies.
     pub(super) async fn await_admission(&self, detail: &BoundConfig) -> Result<()> {
@@ -105,29 +86,8 @@ impl ReplicaSet {
             return Ok(());
         };
 
-        let before = self.local_status();
-        self.inner.lock().own_host = Some(own.host.clone());
-        self.announce(&before, &self.local_status());
-
-        let newest = newest_copy(&detail.config, |member| found.at(&member.host).cloned());
-        if newest.is_some_and(|newest| newest.id == own.id) {
-            self.restart_from_copies(detail, &found).await?;
-        }
-        Ok(())
-    }
-
-    async fn restart_from_copies(&self, detail: &BoundConfig, found: &QuorumAnswers) -> Result<()> {
-        let _guard = self.begin_configuring_from(detail)?;
-        tracing::warn!(
-            target: "REPL",
-            id = 7_200_045,
-            "The data directories of all members are copies; restarting the replica set from this \
-             member, which has the newest log"
-        );
-
-        let members = detail.config.members.iter();
-        let nodes = members.filter_map(|member| Some((member.id, found.at(&member.host)?.node)));
-        self.install_by_force(BoundConfig::new(detail.config.clone(), nodes.collect())).await
+        self.change_status(|inner| inner.own_host = Some(own.host.clone()));
+        self.restart_if_newest_copy(detail, own.id, &found).await
     }
 
     /// Returns whether the next probe is due, and if so restarts the interval.
@@ -157,81 +117,4 @@ pub(super) fn may_join(identity: &PeerIdentity, config: &ReplicaSetConfig) -> bo
     let is_new = identity.configuration.is_none() && identity.is_empty;
     identity.set_name == config.name
         && (is_new || identity.set_id == config.settings.replica_set_id)
-}
-
-/// Returns the first electable member with the newest log, provided that all members are waiting
-/// copies with this configuration. Their logs cannot change, so all of them choose the same member.
-fn newest_copy(
-    config: &ReplicaSetConfig,
-    identity_of: impl Fn(&MemberConfig) -> Option<PeerIdentity>,
-) -> Option<&MemberConfig> {
-    let log_end_of = |member: &MemberConfig| {
-        let identity = identity_of(member)?;
-        let has_config = identity.configuration == Some((config.version, config.term));
-        identity.waiting_copy.filter(|_| has_config && may_join(&identity, config))
-    };
-
-    let log_ends: Vec<LogEnd> = config.members.iter().map(log_end_of).collect::<Option<_>>()?;
-    let newest = log_ends.into_iter().max();
-    config.members.iter().find(|member| member.is_electable() && log_end_of(member) == newest)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::MemberId;
-    use quire_bson::{DocBuf, ObjectId, doc};
-
-    const SET_ID: ObjectId = ObjectId::from_bytes([7; 12]);
-
-    fn copy(term: u64, index: u64) -> PeerIdentity {
-        PeerIdentity {
-            node: 1,
-            set_name: "rs".to_owned(),
-            set_id: Some(SET_ID),
-            process: ObjectId::new(),
-            configuration: Some((4, 2)),
-            is_empty: false,
-            waiting_copy: Some(LogEnd { term: Term(term), index: LogIndex(index) }),
-        }
-    }
-
-    /// Returns the member that restarts a set of three, in which member 0 has priority 0.
-    fn chosen(answers: &[PeerIdentity]) -> Option<MemberId> {
-        let config = DocBuf::from(&doc! {
-            "_id": "rs",
-            "version": 4,
-            "term": 2,
-            "settings": { "replicaSetId": SET_ID },
-            "members": [
-                { "_id": 0, "host": "a:1", "priority": 0 },
-                { "_id": 1, "host": "b:1" },
-                { "_id": 2, "host": "c:1" },
-            ],
-        });
-        let config = ReplicaSetConfig::parse(config.as_raw()).unwrap();
-        newest_copy(&config, |member| answers.get(member.id as usize).cloned())
-            .map(|member| member.id)
-    }
-
-    #[test]
-    fn newest_copy_restarts_the_set() {
-        assert_eq!(chosen(&[copy(2, 9), copy(2, 9), copy(2, 9)]), Some(1));
-        assert_eq!(chosen(&[copy(2, 8), copy(2, 8), copy(2, 9)]), Some(2));
-        assert_eq!(chosen(&[copy(2, 9), copy(2, 9), copy(3, 5)]), Some(2));
-        assert_eq!(chosen(&[copy(2, 9), copy(2, 8), copy(2, 8)]), None);
-    }
-
-    #[test]
-    fn restart_needs_a_copy_of_every_member() {
-        assert_eq!(chosen(&[copy(2, 9), copy(2, 9)]), None);
-
-        for third in [
-            PeerIdentity { waiting_copy: None, ..copy(2, 9) },
-            PeerIdentity { configuration: Some((5, 2)), ..copy(2, 9) },
-            PeerIdentity { set_id: Some(ObjectId::new()), ..copy(2, 9) },
-        ] {
-            assert_eq!(chosen(&[copy(2, 9), copy(2, 9), third]), None);
-        }
-    }
 }

@@ -1,5 +1,6 @@
 //! Builds the `replSetGetStatus` reply and related status for operators.
 
+use super::info_message::{OUTDATED_COPY, info_message};
 use super::{Inner, PeerGossip, ReplicaSet};
 use crate::election::ElectionReason;
 use crate::status::{
@@ -25,15 +26,16 @@ impl ReplicaSet {
         let is_awaiting_admission = inner.is_awaiting_admission(self.startup.node);
         let members = detail.config.members.iter().map(|member| {
             if member.id == own.id {
+                let info = if inner.copy_evidence.is_outdated {
+                    OUTDATED_COPY.to_owned()
+                } else {
+                    info_message(&inner.view, is_awaiting_admission, log_end)
+                };
                 return MemberStatus::SelfStatus(SelfStatus {
                     member,
                     uptime_secs: seconds(self.started.elapsed()),
                     elected: inner.elected_at(local_status.state),
-                    info: super::info_message::info_message(
-                        &inner.view,
-                        is_awaiting_admission,
-                        log_end,
-                    ),
+                    info,
                 });
             }
             let node = detail.node_of(member.id);

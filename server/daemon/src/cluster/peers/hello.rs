@@ -40,6 +40,9 @@ pub(crate) struct PeerStatus {
     pub(crate) set_id: Option<ObjectId>,
     /// The end of the log, if the member runs on a copy and waits to be added again.
     pub(crate) waiting_copy: Option<LogEnd>,
+    /// The current Raft term.
+    pub(crate) term: Term,
+    pub(crate) is_leader: bool,
 }
 
 /// The version and term that order replica set configurations.
@@ -228,6 +231,8 @@ impl PeerHello {
                 doc.append_i64("index", log_end.index.0.cast_signed());
             });
         }
+        doc.append_i64("term", self.status.term.0.cast_signed());
+        doc.append_bool("leads", self.status.is_leader);
         doc.append_bool("empty", self.status.empty);
         doc.append_bool("opens", self.attestation.opened_link);
         doc.append_bool("names", self.attestation.in_configuration);
@@ -251,8 +256,14 @@ impl PeerHello {
         };
         let object_id = |name| answer.get(name)?.to_bson().as_object_id();
         let process = object_id("process").ok_or_else(|| missing("process"))?;
-        let empty = boolean(answer, "empty")?;
-        let status = PeerStatus { configuration, empty, set_id: object_id("setId"), waiting_copy };
+        let status = PeerStatus {
+            configuration,
+            empty: boolean(answer, "empty")?,
+            set_id: object_id("setId"),
+            waiting_copy,
+            term: Term(integer(answer, "term")?.cast_unsigned()),
+            is_leader: boolean(answer, "leads")?,
+        };
         let set_name = text(answer, "setName", SET_NAME_BYTES_MAX)?.to_owned();
         let attestation = PeerAttestation {
             opened_link: boolean(answer, "opens")?,
@@ -327,6 +338,8 @@ mod tests {
                 empty: configuration.is_none(),
                 set_id: configuration.map(|_| ObjectId::new()),
                 waiting_copy: configuration.map(|_| LogEnd { term: Term(2), index: LogIndex(9) }),
+                term: Term(7),
+                is_leader: configuration.is_some(),
             };
             let process = ObjectId::new();
             let attestation =

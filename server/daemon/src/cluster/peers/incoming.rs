@@ -82,7 +82,7 @@ impl PeerLinks {
                 && opening.set_name == shared.identity.set_name
                 && let Some(member) = shared.member()
             {
-                member.link_requested();
+                member.link_requested(&opening.host);
             }
         }
 
@@ -103,7 +103,11 @@ impl PeerLinks {
                     None => shared.log_impostor(&opening, remote),
                 }
             }
-            Ok(_) => {}
+            Ok(probe) => {
+                if let Some(member) = shared.member() {
+                    member.probed_by(&probe.host);
+                }
+            }
             Err(AcceptHandshakeError::Rejected(reason, error)) => {
                 if shared.notices.is_due(reason, 0) {
                     tracing::warn!(

@@ -63,6 +63,8 @@ fn new(node: RaftId, process: ObjectId) -> PeerIdentity {
         configuration: None,
         is_empty: true,
         waiting_copy: None,
+        term: quire_log::Term(0),
+        is_leader: false,
     }
 }
 

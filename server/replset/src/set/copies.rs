@@ -1,0 +1,262 @@
+//! Restarts a replica set whose data directories are all copies, as after a move to new machines.
+//!
+//! Every copy has a new Raft id, so no leader can exist. The member with the newest log then forces
+//! a reconfiguration, which loses nothing that any of the copies holds.
+//!
+//! The copies may be so old that their configuration lacks most of the current members. They cannot
+//! know this until such a member contacts them:
+//!
+//! | contact | response |
+//! |---|---|
+//! | before the restart, from a host outside the configuration | do not restart |
+//! | after the restart, from a leader of an earlier incarnation | retire this id, and stop serving |
+//!
+//! See `docs/src/design/0002-state-recovery.md`.
+
+use super::info_message::OUTDATED_COPY;
+use super::quorum_check::{PROBE_TIMEOUT, QuorumAnswers};
+use super::rejoin::may_join;
+use super::{Inner, PeerIdentity, ReplicaSet};
+use crate::{BoundConfig, HostPort, MemberConfig, MemberId, ReplicaSetConfig};
+use quire_consensus::incarnation_of;
+use quire_errors::{Code, CommandError, Result};
+use quire_log::{IdentityOrigin, LogIndex, Term};
+use std::time::Duration;
+
+/// How long after startup a copy waits to be contacted. Members reconnect every second.
+const CONTACT_PERIOD: Duration = Duration::from_secs(3);
+
+/// The position of a log's last entry, ordered as in Raft's elections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    pub term: Term,
+    pub index: LogIndex,
+}
+
+/// Signs that this server's data directory is an outdated copy.
+#[derive(Default)]
+pub(super) struct CopyEvidence {
+    /// Whether a host outside the configuration regards this server as a member.
+    has_unknown_peer: bool,
+    /// A host outside the configuration that has probed this server, and may be another leader.
+    suspected_leader: Option<HostPort>,
+    /// Whether this server has found another leader, and has retired its id.
+    pub(super) is_outdated: bool,
+}
+
+impl Inner {
+    /// Parses a peer's address, and returns it unless the configuration lists it.
+    fn unknown_host(&self, host: &str) -> Option<HostPort> {
+        let host = HostPort::parse(host).ok()?;
+        let members = &self.bound_config.as_ref()?.config.members;
+        members.iter().all(|member| member.host != host).then_some(host)
+    }
+}
+
+impl ReplicaSet {
+    /// Records that a peer has tried to open a replication link.
+    pub fn note_link_request(&self, host: &str) {
+        let mut inner = self.inner.lock();
+        if inner.unknown_host(host).is_some() {
+            inner.copy_evidence.has_unknown_peer = true;
+        }
+    }
+
+    /// Records that a peer has asked for this server's identity, as a leader does for each inactive
+    /// member. The peer must have passed member authentication, because it may be called back.
+    pub fn note_probe(&self, host: &str) {
+        let mut inner = self.inner.lock();
+        if let Some(host) = inner.unknown_host(host) {
+            inner.copy_evidence.suspected_leader = Some(host);
+        }
+    }
+
+    /// Returns the end of the log if this server runs on a copied data directory, is not yet a
+    /// member under its new id, and has no sign of a running replica set.
+    pub fn waiting_copy(&self) -> Option<LogEnd> {
+        {
+            let inner = self.inner.lock();
+            if !inner.is_awaiting_admission(self.startup.node)
+                || inner.view.leader.is_some()
+                || inner.copy_evidence.has_unknown_peer
+                || self.started.elapsed() < CONTACT_PERIOD
+            {
+                return None;
+            }
+        }
+
+        self.log_end().filter(|_| self.identity_origin() == Some(IdentityOrigin::Copy))
+    }
+
+    pub(super) fn identity_origin(&self) -> Option<IdentityOrigin> {
+        Some(self.parts.get()?.replica.log().identity_origin())
+    }
+
+    pub(super) fn log_end(&self) -> Option<LogEnd> {
+        let log = self.parts.get()?.replica.log();
+        let index = log.last_index();
+        let term = log.required_term(index).ok()?;
+        Some(LogEnd { term, index })
+    }
+
+    /// Forces a reconfiguration if all members are copies, and the member `own` has the newest log.
+    pub(super) async fn restart_if_newest_copy(
+        &self,
+        detail: &BoundConfig,
+        own: MemberId,
+        found: &QuorumAnswers,
+    ) -> Result<()> {
+        let newest = newest_copy(&detail.config, |member| found.at(&member.host).cloned());
+        if newest.is_none_or(|newest| newest.id != own) {
+            return Ok(());
+        }
+
+        let _guard = self.begin_configuring_from(detail)?;
+        tracing::warn!(
+            target: "REPL",
+            id = 7_200_045,
+            "The data directories of all members are copies; restarting the replica set from this \
+             member, which has the newest log"
+        );
+
+        let members = detail.config.members.iter();
+        let nodes = members.filter_map(|member| Some((member.id, found.at(&member.host)?.node)));
+        let restarted = BoundConfig::new(detail.config.clone(), nodes.collect());
+        self.install_by_force(BoundConfig { restarted_from_copies: true, ..restarted }).await
+    }
+
+    /// On a leader after such a restart: stops serving if the original replica set still has a leader.
+    pub(super) async fn check_restart_from_copies(&self, detail: &BoundConfig) -> Result<()> {
+        let suspected_leader = self.inner.lock().copy_evidence.suspected_leader.take();
+        let Some(host) = suspected_leader.filter(|_| detail.restarted_from_copies) else {
+            return Ok(());
+        };
+        let replica = &self.parts()?.replica;
+        let answer = self.host_env.probe(&host, PROBE_TIMEOUT).await;
+        if !answer.is_ok_and(|peer| leads_original_set(&peer, &detail.config, replica.term())) {
+            return Ok(());
+        }
+
+        tracing::error!(target: "REPL", id = 7_200_047, primary = %host, "{OUTDATED_COPY}");
+        self.change_status(|inner| inner.copy_evidence.is_outdated = true);
+        replica.resign();
+
+        // Under a new id, the server is not a voter after its next start either.
+        let unused_id = (self.host_env.random() >> 1).max(1);
+        replica.log().reset_identity(unused_id).map_err(|error| {
+            CommandError::new(Code::InternalError, format!("failed to retire the node id: {error}"))
+        })
+    }
+}
+
+/// Returns whether a peer leads the same replica set in an incarnation before that of `term`.
+fn leads_original_set(peer: &PeerIdentity, config: &ReplicaSetConfig, term: Term) -> bool {
+    peer.is_leader
+        && peer.set_id == config.settings.replica_set_id
+        && incarnation_of(peer.term) < incarnation_of(term)
+}
+
+/// Returns the first electable member with the newest log and this configuration, provided that all
+/// members are waiting copies and none has a later configuration. Their logs cannot change, so all
+/// of them choose the same member. A delayed member may have an earlier configuration.
+fn newest_copy(
+    config: &ReplicaSetConfig,
+    identity_of: impl Fn(&MemberConfig) -> Option<PeerIdentity>,
+) -> Option<&MemberConfig> {
+    let state_of = |member: &MemberConfig| {
+        let identity = identity_of(member).filter(|identity| may_join(identity, config))?;
+        let (version, _) = identity.configuration?;
+        (version <= config.version).then_some((identity.waiting_copy?, version))
+    };
+
+    let states: Vec<_> = config.members.iter().map(state_of).collect::<Option<_>>()?;
+    let newest_log = states.into_iter().map(|(log_end, _)| log_end).max()?;
+    let mut electable = config.members.iter().filter(|member| member.is_electable());
+    electable.find(|member| state_of(member) == Some((newest_log, config.version)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_bson::{DocBuf, ObjectId, doc};
+
+    const SET_ID: ObjectId = ObjectId::from_bytes([7; 12]);
+
+    fn copy(term: u64, index: u64) -> PeerIdentity {
+        PeerIdentity {
+            node: 1,
+            set_name: "rs".to_owned(),
+            set_id: Some(SET_ID),
+            process: ObjectId::new(),
+            configuration: Some((4, 2)),
+            is_empty: false,
+            waiting_copy: Some(LogEnd { term: Term(term), index: LogIndex(index) }),
+            term: Term(term),
+            is_leader: false,
+        }
+    }
+
+    /// Returns a set of three, in which member 0 has priority 0.
+    fn config() -> ReplicaSetConfig {
+        let config = DocBuf::from(&doc! {
+            "_id": "rs",
+            "version": 4,
+            "term": 2,
+            "settings": { "replicaSetId": SET_ID },
+            "members": [
+                { "_id": 0, "host": "a:1", "priority": 0 },
+                { "_id": 1, "host": "b:1" },
+                { "_id": 2, "host": "c:1" },
+            ],
+        });
+        ReplicaSetConfig::parse(config.as_raw()).unwrap()
+    }
+
+    fn chosen(answers: &[PeerIdentity]) -> Option<MemberId> {
+        newest_copy(&config(), |member| answers.get(member.id as usize).cloned())
+            .map(|member| member.id)
+    }
+
+    #[test]
+    fn newest_copy_restarts_the_set() {
+        assert_eq!(chosen(&[copy(2, 9), copy(2, 9), copy(2, 9)]), Some(1));
+        assert_eq!(chosen(&[copy(2, 8), copy(2, 8), copy(2, 9)]), Some(2));
+        assert_eq!(chosen(&[copy(2, 9), copy(2, 9), copy(3, 5)]), Some(2));
+        assert_eq!(chosen(&[copy(2, 9), copy(2, 8), copy(2, 8)]), None);
+    }
+
+    #[test]
+    fn copy_with_an_earlier_configuration_is_passed_over() {
+        let earlier = PeerIdentity { configuration: Some((3, 2)), ..copy(2, 9) };
+        assert_eq!(chosen(&[copy(2, 9), earlier.clone(), copy(2, 9)]), Some(2));
+        assert_eq!(chosen(&[copy(2, 8), earlier, copy(2, 8)]), None);
+    }
+
+    #[test]
+    fn only_a_leader_of_the_original_set_shows_that_copies_are_outdated() {
+        let restart_term = Term(5 << 24);
+        let leader = PeerIdentity { is_leader: true, ..copy(2, 9) };
+        assert!(leads_original_set(&leader, &config(), restart_term));
+
+        for peer in [
+            copy(2, 9),
+            PeerIdentity { set_id: Some(ObjectId::new()), ..leader.clone() },
+            PeerIdentity { term: restart_term, ..leader },
+        ] {
+            assert!(!leads_original_set(&peer, &config(), restart_term));
+        }
+    }
+
+    #[test]
+    fn restart_needs_a_copy_of_every_member() {
+        assert_eq!(chosen(&[copy(2, 9), copy(2, 9)]), None);
+
+        for third in [
+            PeerIdentity { waiting_copy: None, ..copy(2, 9) },
+            PeerIdentity { configuration: Some((5, 2)), ..copy(2, 9) },
+            PeerIdentity { set_id: Some(ObjectId::new()), ..copy(2, 9) },
+        ] {
+            assert_eq!(chosen(&[copy(2, 9), copy(2, 9), third]), None);
+        }
+    }
+}
