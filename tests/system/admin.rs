@@ -2,13 +2,17 @@
 
 use crate::FreshServer;
 use quire_bson::doc;
-use quire_tests::{DaemonLaunch, get};
+use quire_tests::{Daemon, DaemonLaunch, get};
 use std::net::SocketAddr;
 
 const SERVING_ADMIN: i64 = 7_100_041;
 
 pub(crate) fn address(fresh: &FreshServer) -> SocketAddr {
-    let line = fresh.daemon.logged(SERVING_ADMIN);
+    address_of(&fresh.daemon)
+}
+
+pub(crate) fn address_of(daemon: &Daemon) -> SocketAddr {
+    let line = daemon.logged(SERVING_ADMIN);
     let text = line.pointer("/attr/address").and_then(|a| a.as_str()).expect("an address");
     text.parse().expect("an address")
 }

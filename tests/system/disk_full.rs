@@ -3,9 +3,10 @@
 //!
 //! These tests mount a tmpfs, which requires root; otherwise they report a skip.
 
+use crate::admin::address_of;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::{
-    Connection, Daemon, DaemonLaunch, Random, SmallDisk, failure, not_tested_without,
+    Connection, Daemon, DaemonLaunch, Random, SmallDisk, failure, get, not_tested_without,
 };
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -37,7 +38,7 @@ fn start(disk: &SmallDisk) -> Daemon {
     if !data.exists() {
         std::fs::create_dir(&data).expect("made");
     }
-    DaemonLaunch::on(&data).start()
+    DaemonLaunch::on(&data).with(&["--httpPort", "0"]).start()
 }
 
 /// Waits until the next log segment is preallocated, so that free space is stable.
@@ -93,11 +94,14 @@ fn writes_resume_after_space_is_freed() {
     let create = doc! { "create": "other" };
     assert_eq!(connection.fails(DATABASE, create).0, OUT_OF_DISK_SPACE);
     assert_ids(&mut connection, &[1]);
+    let status = |path| get(address_of(&daemon), "GET", path).status;
+    assert_eq!(["/healthz", "/livez", "/readyz"].map(status), [503, 200, 200]);
 
     std::fs::remove_file(ballast).expect("ours");
     daemon.logged_since(SPACE_AGAIN, before);
     insert(&mut connection, bulky(2, &mut random)).expect("space is back");
     assert_ids(&mut connection, &[1, 2]);
+    assert_eq!(status("/healthz"), 200);
     assert_eq!(daemon.stop(), Some(0));
 }
 

@@ -184,7 +184,9 @@ fn full_log_disk_fails_the_health_check() {
     set_disk_full("alwaysOn");
     let _writer = send_write(&set);
 
-    check_failover(&set, "is full");
+    set.wait_until("/healthz fails", |set| http_status(set, 0, "/healthz") == 503);
+    let successor = set.wait_for("a successor", |set| (1..3).find(|slot| is_writable(set, *slot)));
+    set.insert(successor, 1..2, 2);
     assert!(passes_check_health(&set));
 
     set_disk_full("off");

@@ -36,7 +36,7 @@ pub use message::{
 };
 pub use options::{ConfiguredDelay, ReplicaOptions, StartMode};
 pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
-pub use recovery::{RecoveryError, belongs_to_replica_set};
+pub use recovery::{RecoveryError, belongs_to_replica_set, commit_log_of_single_member};
 pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};
 pub use retention::{LogHold, Retention};
 pub use watchdog::{ClientProbe, Stall};

@@ -8,8 +8,8 @@ use crate::identity::check_nothing_lost;
 use crate::incarnation::incarnation_of;
 use crate::options::StartMode;
 use quire_log::{
-    AppliedPosition, Completeness, EntryKind, Fatal, HardState, LogError, LogIndex, LogStore,
-    StateMachine,
+    AppliedPosition, Completeness, Entry, EntryKind, Fatal, HardState, LogError, LogIndex,
+    LogStore, StateMachine,
 };
 
 /// Why a node cannot start from its data directory.
@@ -139,22 +139,45 @@ pub fn belongs_to_replica_set(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
 ) -> Result<bool, RecoveryError> {
-    const READ_BYTES: usize = 4 << 20;
+    Ok(machine.configuration().is_some()
+        || machine.completeness() != Completeness::Complete
+        || last_unapplied_configuration(log, machine)?.is_some())
+}
 
-    if machine.configuration().is_some() || machine.completeness() != Completeness::Complete {
-        return Ok(true);
+/// Records the whole log as committed if the replica set has a single member, which commits an entry
+/// by syncing it. The stored commit index lags, and a copy cannot advance it by an election.
+pub fn commit_log_of_single_member(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+) -> Result<(), RecoveryError> {
+    let stored = log.hard_state();
+    let latest = match last_unapplied_configuration(log, machine)? {
+        Some(entry) if entry.index > stored.commit => return Ok(()),
+        Some(entry) => Membership::decode(&entry.payload),
+        None => machine.configuration().and_then(|payload| Membership::decode(&payload)),
+    };
+
+    if latest.is_some_and(|latest| !latest.is_joint() && latest.members().count() == 1) {
+        log.append(&[], Some(HardState { commit: log.last_index(), ..stored }))?;
     }
+    Ok(())
+}
+
+fn last_unapplied_configuration(
+    log: &dyn LogStore,
+    machine: &dyn StateMachine,
+) -> Result<Option<Entry>, LogError> {
+    const READ_BYTES: usize = 4 << 20;
 
     let last = log.last_index();
     let mut next = machine.applied().index.next().max(log.first_index());
+    let mut found = None;
     while next <= last {
         let entries = log.read(next.0..=last.0, READ_BYTES)?;
-        if entries.iter().any(|entry| entry.kind == EntryKind::Configuration) {
-            return Ok(true);
-        }
         next = entries.last().ok_or(LogError::Compacted(next))?.index.next();
+        found = entries.into_iter().rfind(|entry| entry.kind == EntryKind::Configuration).or(found);
     }
-    Ok(false)
+    Ok(found)
 }
 
 pub(crate) fn membership(

@@ -76,6 +76,13 @@ pub enum Abstention {
     Maintenance,
 }
 
+/// Returns whether a member leaves elections to the others while they do not need its log, because a
+/// leader applies its whole backlog. A majority of delayed members must be able to elect one of them.
+pub fn protects_delay(config: &ReplicaSetConfig, own: &MemberConfig) -> bool {
+    let delayed_voters = config.voters().filter(|member| member.delay_secs > 0).count();
+    own.delay_secs > 0 && delayed_voters * 2 <= config.voters().count()
+}
+
 impl CandidateStatus<'_> {
     /// Decides whether the member stands for election now, and for what purpose.
     pub fn decide(&self) -> Result<CandidacyMode, Abstention> {

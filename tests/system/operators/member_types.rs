@@ -274,6 +274,38 @@ fn delayed_member_keeps_its_delay_across_restarts() {
     }
 }
 
+#[test]
+fn delayed_member_does_not_stand_without_need() {
+    let set = TestReplicaSet::started_with(3, &[], |config| {
+        with_member(config, 2, delayed_by_an_hour());
+    });
+    set.insert(set.wait_until_healthy(), 0..5, 2);
+
+    // The frozen members would vote for the delayed one, but need nothing from it.
+    let primary = set.primary();
+    set.admin(1 - primary, doc! { "replSetFreeze": 600 });
+    set.admin(
+        primary,
+        doc! { "replSetStepDown": 600, "secondaryCatchUpPeriodSecs": 1, "force": true },
+    );
+    std::thread::sleep(Duration::from_secs(18));
+
+    assert_eq!(set.count_on(2), 0);
+}
+
+#[test]
+fn delayed_member_with_a_long_backlog_becomes_a_voter() {
+    let set =
+        TestReplicaSet::started_with(3, &[], |config| with_member(config, 2, delayed_by_an_hour()));
+    let primary = set.wait_until_healthy();
+    for id in 0..1_100 {
+        set.insert(primary, id..id + 1, 1);
+    }
+
+    set.admin(primary, doc! { "replSetReconfig": set.config(primary), "force": true });
+    set.wait_until_all_vote();
+}
+
 /// Lets member 2 acknowledge a write that the electable secondary lacks, and then freezes the primary.
 fn check_handover_after_silent_failure(set: &mut TestReplicaSet, primary: usize) {
     let secondary = 1 - primary;

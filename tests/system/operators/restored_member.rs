@@ -6,7 +6,7 @@ use crate::corruption::copy;
 use crate::directory;
 use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
-use quire_tests::{TestLogin, TestReplicaSet, failure, members_of};
+use quire_tests::{DaemonLaunch, TestLogin, TestReplicaSet, failure, members_of};
 use std::fs;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -429,4 +429,34 @@ fn first_write_after_initiation_survives_the_primary() {
     set.kill(0);
 
     assert_eq!(set.count_on(set.primary()), 10);
+}
+
+#[test]
+fn first_write_after_forcing_copies_survives_the_primary() {
+    let mut set = TestReplicaSet::started(3);
+    wait_until_joined(&set);
+    for slot in 0..3 {
+        set.kill(slot);
+        fs::remove_file(set.data(slot).join("log.acknowledged")).expect("the file is removed");
+    }
+    for slot in 0..3 {
+        set.start(slot);
+    }
+
+    set.admin(0, doc! { "replSetReconfig": set.config(0), "force": true });
+    set.insert(0, 0..10, 1);
+    set.kill(0);
+
+    assert_eq!(set.count_on(set.primary()), 10);
+}
+
+#[test]
+fn inspected_copy_of_a_single_member_has_its_last_write() {
+    let mut set = TestReplicaSet::started(1);
+    set.insert(0, 0..9, 1);
+    set.insert(0, 9..10, 1);
+    let saved = save_copy(&mut set, 0);
+
+    let inspected = DaemonLaunch::on(saved.path()).start();
+    assert_eq!(inspected.connect().documents("test", doc! { "find": "kept" }).len(), 10);
 }

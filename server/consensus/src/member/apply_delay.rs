@@ -1,8 +1,10 @@
 //! The apply delay of a delayed secondary (`secondaryDelaySecs`).
 //!
 //! Such a member stores and acknowledges entries at once, so it can be the only running member with
-//! the newest log. It must then win an election to pass that log on, which Raft forbids while it has
-//! an unapplied membership change. In that case it applies its backlog early.
+//! the newest log. It must then win an election to pass that log on, and a leader applies its whole
+//! backlog. To keep the delay whenever possible, the member acts only after it has rejected
+//! candidates for some time. If an unapplied membership change forbids it to stand, it first applies
+//! the backlog.
 
 use crate::core::Core;
 use crate::message::{Consensus, ConsensusKind};
@@ -10,12 +12,13 @@ use crate::{ELECTION_TICKS, Role};
 use quire_log::{Entry, EntryKind, LogIndex};
 
 /// How long the other members have to elect a leader before this one gives up its backlog.
-const LEADERLESS_TICKS_MAX: usize = 4 * ELECTION_TICKS;
+const BLOCKING_TICKS_MAX: usize = 3 * ELECTION_TICKS;
 
 #[derive(Default)]
 pub(super) struct ApplyDelay {
     seconds: u32,
-    leaderless_ticks: usize,
+    /// Ticks without a leader since this member first rejected a candidate with an older log.
+    blocking_ticks: Option<usize>,
     /// Entries up to this index are applied without delay.
     waived_through: LogIndex,
 }
@@ -26,28 +29,35 @@ impl ApplyDelay {
     }
 
     pub(super) fn tick(&mut self, core: &Core) {
-        self.leaderless_ticks = if core.leader().is_some() { 0 } else { self.leaderless_ticks + 1 };
+        let is_leaderless = core.leader().is_none();
+        self.blocking_ticks = self.blocking_ticks.filter(|_| is_leaderless).map(|ticks| ticks + 1);
     }
 
-    /// Waives the delay if the message comes from a candidate that this member must reject, while
-    /// it cannot stand itself.
+    /// Returns whether the other members have failed to elect a leader without this member's log.
+    pub(super) fn blocks_election(&self) -> bool {
+        self.blocking_ticks.is_some_and(|ticks| ticks >= BLOCKING_TICKS_MAX)
+    }
+
+    /// Records a candidate that this member must reject, and waives the delay if that is necessary.
     pub(super) fn note_candidate(&mut self, message: &Consensus, core: &Core) {
-        if self.seconds == 0
-            || message.kind != ConsensusKind::PreVote
-            || self.leaderless_ticks < LEADERLESS_TICKS_MAX
-        {
+        let is_rejected = self.seconds > 0
+            && message.kind == ConsensusKind::PreVote
+            && (message.log_term, message.index) < (core.last_term(), core.last());
+        if !is_rejected {
             return;
         }
+        self.blocking_ticks.get_or_insert(0);
 
-        let has_newer_log = (core.last_term(), core.last()) > (message.log_term, message.index);
-        if has_newer_log && core.has_unapplied_membership_change() {
+        if self.blocks_election()
+            && self.waived_through < core.committed()
+            && core.has_unapplied_membership_change()
+        {
             tracing::warn!(
                 target: "REPL",
                 id = 7_200_089,
                 "No primary can be elected without this delayed member's log; applying its backlog early"
             );
             self.waived_through = core.committed();
-            self.leaderless_ticks = 0;
         }
     }
 

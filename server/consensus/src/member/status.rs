@@ -33,6 +33,8 @@ pub struct MemberView {
     pub halted: bool,
     /// Whether the last append to the log failed for lack of space.
     pub is_disk_full: bool,
+    /// Whether this is a delayed member without whose log the others cannot elect a leader.
+    pub blocks_election: bool,
     /// Replication progress of the peers, maintained while this member is the leader.
     pub peers: Arc<Vec<PeerProgress>>,
 }
@@ -96,12 +98,14 @@ impl Member {
             && now.corruption == corruption
             && now.halted == self.halted
             && now.is_disk_full == self.writer.is_disk_full()
+            && now.blocks_election == self.delay.blocks_election()
             && now.node == self.node
             && !membership_changed;
         if same {
             return;
         }
         now.node = self.node;
+        now.blocks_election = self.delay.blocks_election();
         now.is_disk_full = self.writer.is_disk_full();
         (now.role, now.term, now.leader, now.writable) = (role, term, leader, writable);
         (now.partial, now.installing, now.stalled) = (partial, installing, stalled);

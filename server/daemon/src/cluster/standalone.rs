@@ -8,7 +8,7 @@
 use crate::storage::stores;
 use quire_consensus::{
     Candidacy, Membership, RecoveryError, Replica, ReplicaContext, ReplicaOptions, Retention,
-    StartMode, belongs_to_replica_set, establish_identity,
+    StartMode, belongs_to_replica_set, commit_log_of_single_member, establish_identity,
 };
 use quire_log::{Completeness, Fatal, FatalKind, LogStore, StateMachine};
 use std::sync::Arc;
@@ -39,6 +39,8 @@ pub(crate) fn open(
     if machine.completeness() == Completeness::Partial || machine.has_no_data() {
         return Err(RecoveryError::Partial);
     }
+
+    commit_log_of_single_member(&*log, &*machine)?;
     let committed = log.hard_state().commit;
     let options = ReplicaOptions { node, retention: RETAIN_ALL, ..ReplicaOptions::default() };
     let replica = Replica::join(log, machine.clone(), options, ReplicaContext::default())?;

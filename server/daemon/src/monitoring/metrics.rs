@@ -34,14 +34,16 @@ pub(crate) struct Metrics {
 
 impl AdminSource for Metrics {
     fn fault(&self) -> Option<HealthFault> {
-        HealthFault::of(self.server.groups().replicated().replica())
+        let group = self.server.groups().replicated();
+        HealthFault::of(group.replica(), group.sequencer.disk_space())
     }
 
     fn ready(&self) -> Result<(), String> {
         if self.shutdown.has_started() {
             return Err("shutting down".to_owned());
         }
-        if let Some(fault) = self.fault() {
+        // Clients must still reach a full server, to read and to delete.
+        if let Some(fault) = self.fault().filter(|fault| !matches!(fault, HealthFault::DiskFull)) {
             return Err(fault.to_string());
         }
 

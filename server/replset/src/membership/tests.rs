@@ -128,6 +128,14 @@ fn wiped_node_loses_vote() {
 }
 
 #[test]
+fn replaced_learner_still_counts_towards_the_write_majority() {
+    let forced = bound_config(&[doc! {}, doc! {}]);
+    let (next, sets) = forced.bound(1, 7, &set(&[100])).unwrap().unwrap();
+    assert_eq!(next.config.write_majority_count(), 2);
+    assert_eq!(sets.learners, set(&[7]));
+}
+
+#[test]
 fn wiped_arbiter_rejoins_as_learner() {
     let d = bound_config(&[doc! {}, doc! {"arbiterOnly": true}]);
     let (next, sets) = d.bound(1, 7, &set(&[100, 101])).unwrap().unwrap();

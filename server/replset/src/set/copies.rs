@@ -57,9 +57,19 @@ impl ReplicaSet {
     /// Records that a peer has tried to open a replication link.
     pub fn note_link_request(&self, host: &str) {
         let mut inner = self.inner.lock();
-        if inner.unknown_host(host).is_some() {
-            inner.copy_evidence.has_unknown_peer = true;
+        let is_member = inner.own_member(self.startup.node).is_some();
+        if is_member || inner.copy_evidence.has_unknown_peer || inner.unknown_host(host).is_none() {
+            return;
         }
+
+        inner.copy_evidence.has_unknown_peer = true;
+        tracing::info!(
+            target: "REPL",
+            id = 7_200_049,
+            host,
+            "A host outside this server's configuration regards it as a member, so it waits for a \
+             primary. If that host is a removed member, stop it and restart this server"
+        );
     }
 
     /// Records that a peer has asked for this server's identity, as a leader does for each inactive

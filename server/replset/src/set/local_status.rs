@@ -325,6 +325,10 @@ impl ReplicaSet {
         else {
             return never;
         };
+        if election::protects_delay(config, own) && !inner.view.blocks_election {
+            return never;
+        }
+
         match local_status.decide() {
             Ok(CandidacyMode::AsPrimary | CandidacyMode::ForHandover) => {
                 let is_up = |member| inner.is_up(member);

@@ -113,13 +113,16 @@ impl ReplicaSet {
         let peers = self.inner.lock().view.peers.clone();
         let has_caught_up = |node: RaftId| {
             let peer = peers.iter().find(|peer| peer.node == node);
+            let is_delayed = detail.member_of(node).is_some_and(|member| member.delay_secs > 0);
             peer.is_some_and(|peer| {
+                let position = if is_delayed { peer.durable } else { peer.applied };
+
                 // Require the peer to have stored at least one entry from this leader, because
                 // until then its log may belong to a different history.
                 peer.active
                     && !peer.needs_snapshot
                     && peer.durable.0 > 0
-                    && peer.applied.0.saturating_add(LAG_MAX) >= applied.0
+                    && position.0.saturating_add(LAG_MAX) >= applied.0
             })
         };
 

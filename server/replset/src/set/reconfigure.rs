@@ -3,7 +3,7 @@
 use super::ReplicaSet;
 use super::info_message::OUTDATED_COPY;
 use super::initiate::{ConfigChangeGuard, POLL_INTERVAL, SELF_ELECTION_TIMEOUT, hosts_of};
-use super::quorum_check::PROBE_TIMEOUT;
+use super::quorum_check::{PROBE_TIMEOUT, QuorumAnswers};
 use super::rejoin::may_join;
 use super::wait::not_primary;
 use crate::config::reconfig::{Force, Reconfig};
@@ -75,6 +75,9 @@ impl ReplicaSet {
         let (next, own) = rules.check(proposed)?;
         let own = next.members.get(own).map(|member| member.id);
         let mut detail = current.with_config(next);
+        if matches!(force, Force::Forced(_)) {
+            unbind_replaced_nodes(&mut detail, &found);
+        }
         detail.nodes.retain(|_, node| *node != self.startup.node);
         detail.nodes.extend(own.map(|own| (own, self.startup.node)));
         self.bind_new_members(&mut detail, &current.config, &found)?;
@@ -125,7 +128,7 @@ impl ReplicaSet {
         &self,
         detail: &mut BoundConfig,
         before: &ReplicaSetConfig,
-        found: &super::quorum_check::QuorumAnswers,
+        found: &QuorumAnswers,
     ) -> Result<()> {
         let unbound: Vec<_> = detail
             .config
@@ -161,6 +164,16 @@ impl ReplicaSet {
             }
         }
         Ok(())
+    }
+}
+
+/// Forgets the node id of each member at whose address a server with a new id has responded.
+fn unbind_replaced_nodes(detail: &mut BoundConfig, found: &QuorumAnswers) {
+    for member in &detail.config.members {
+        if found.at(&member.host).is_some_and(|identity| detail.member_of(identity.node).is_none())
+        {
+            detail.nodes.remove(&member.id);
+        }
     }
 }
 

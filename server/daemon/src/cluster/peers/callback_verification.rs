@@ -3,15 +3,16 @@
 //! Without authentication, any client can claim to be a member, but only the real member answers a
 //! callback to its configured address. A node outside the configuration is called back only at the
 //! address it connected from, so it cannot make this process connect to arbitrary hosts. Such a
-//! node may only send messages that change no state.
+//! node may only send messages that change no state, unless another member confirms it, or it has a
+//! later configuration of this replica set.
 
 use super::dial::{self, DialError, HostResolver, MemberStream};
 use super::handshake::{self, HandshakeParams};
-use super::hello::{Opening, PeerAttestation, PeerHello, Purpose};
+use super::hello::{Opening, PeerAttestation, PeerHello, PeerStatus, Purpose};
 use super::links::LinksShared;
 use super::proof::Nonce;
 use parking_lot::Mutex;
-use quire_consensus::{ConsensusKind, Message};
+use quire_consensus::{ConsensusKind, Message, incarnation_of};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -100,7 +101,10 @@ impl LinksShared {
         if !called.attestation.opened_link {
             return None;
         }
-        if named.is_some() || self.is_confirmed_by_peer(opening).await {
+        if named.is_some()
+            || has_later_configuration(&called.status, &self.status().ok()?)
+            || self.is_confirmed_by_peer(opening).await
+        {
             return Some(PeerTrust::Member);
         }
         Some(PeerTrust::NonMember)
@@ -173,4 +177,13 @@ impl LinksShared {
         let call = HandshakeParams { purpose: Purpose::Probe, expected: Some(node), nonce, about };
         handshake::initiate(&mut stream, us, call, &self.timing).await
     }
+}
+
+/// Returns whether a peer may have joined by a change that this member has missed. This member's vote
+/// can be needed while no member that it knows is running. A copy that was forced is not such a peer.
+fn has_later_configuration(peer: &PeerStatus, own: &PeerStatus) -> bool {
+    let version = |status: &PeerStatus| status.configuration.map(|config| config.version);
+    peer.set_id == own.set_id
+        && incarnation_of(peer.term) == incarnation_of(own.term)
+        && version(peer) > version(own)
 }

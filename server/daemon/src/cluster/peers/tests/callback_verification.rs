@@ -83,6 +83,38 @@ async fn new_member_is_trusted_when_peer_confirms() {
 }
 
 #[tokio::test]
+async fn node_with_a_later_configuration_of_the_same_history_is_trusted() {
+    let configuration = Some(ConfigurationVersion { version: 2, term: 1 });
+    let later = PeerStatus { configuration, ..PeerStatus::default() };
+    let other_set = PeerStatus { set_id: Some(quire_bson::ObjectId::new()), ..later };
+    let forced_copy = PeerStatus { term: Term(1 << 24), ..later };
+
+    for (status, is_trusted) in [(later, true), (other_set, false), (forced_copy, false)] {
+        let node = member(5).await;
+        let unknown = member(7).await;
+        *unknown.received.status.lock() = status;
+        unknown.set_peer(&node);
+
+        let count = |kind| {
+            node.received
+                .messages
+                .lock()
+                .iter()
+                .filter(|(_, message)| *message == vote(kind))
+                .count()
+        };
+        eventually("several pre-votes arrive", || {
+            for kind in [ConsensusKind::Vote, ConsensusKind::PreVote] {
+                quire_consensus::Transport::send(unknown.links.as_ref(), 5, vote(kind));
+            }
+            count(ConsensusKind::PreVote) > 2
+        })
+        .await;
+        assert_eq!(count(ConsensusKind::Vote) > 0, is_trusted, "{status:?}");
+    }
+}
+
+#[tokio::test]
 async fn unknown_node_can_only_send_pre_votes() {
     let (node, impostor) = (member(5).await, member(7).await);
     impostor.set_peer(&node);
