@@ -21,8 +21,9 @@ pub struct BoundConfig {
     pub config: ReplicaSetConfig,
     /// The Raft node id of each member. Members that have not been contacted yet have no entry.
     pub nodes: BTreeMap<MemberId, RaftId>,
-    /// Whether copied data directories started the current incarnation, rather than an operator.
-    pub restarted_from_copies: bool,
+    /// The configuration version from which copied data directories restarted the replica set,
+    /// unless an operator has forced a reconfiguration since.
+    pub copied_version: Option<i64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,7 +50,7 @@ pub enum BindError {
 impl BoundConfig {
     /// Discards the entries of `nodes` for members that are not in `config`.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
-        let mut detail = BoundConfig { config, nodes, restarted_from_copies: false };
+        let mut detail = BoundConfig { config, nodes, copied_version: None };
         detail.drop_removed_members();
         detail
     }
@@ -64,8 +65,8 @@ impl BoundConfig {
         let config = self.config.to_document(NewlyAdded::Visible);
 
         let mut encoded = doc! { "config": config, "nodes": nodes };
-        if self.restarted_from_copies {
-            encoded.insert("restartedFromCopies", true);
+        if let Some(version) = self.copied_version {
+            encoded.insert("copiedVersion", version);
         }
         DocBuf::from(&encoded).into_bytes()
     }
@@ -80,8 +81,9 @@ impl BoundConfig {
         let config = ReplicaSetConfig::parse(part("config")?)
             .map_err(|error| BadBoundConfig(error.message().to_owned()))?;
         let nodes = decode_nodes(part("nodes")?)?;
-        let restarted_from_copies = doc.get("restartedFromCopies").is_some();
-        Ok(BoundConfig { config, nodes, restarted_from_copies })
+        let copied_version =
+            doc.get("copiedVersion").and_then(|version| version.to_bson().as_i64());
+        Ok(BoundConfig { config, nodes, copied_version })
     }
 
     /// Returns a node's `secondaryDelaySecs`. A node has no delay until a configuration includes it.
@@ -199,7 +201,9 @@ impl BoundConfig {
             next.increment_version();
         }
         next.nodes.insert(member, node);
-        let sets = next.sets_after(voters);
+
+        // A forced member remains the only voter until a promotion, even without a configured vote.
+        let sets = next.split(|node| voters.contains(&node));
         if sets.voters.is_empty() {
             return Err(BindError::LastVoter);
         }
@@ -210,7 +214,7 @@ impl BoundConfig {
     /// if its address changes; the ids of removed members are dropped.
     pub fn with_config(&self, config: ReplicaSetConfig) -> BoundConfig {
         let next = BoundConfig::new(config, self.nodes.clone());
-        BoundConfig { restarted_from_copies: self.restarted_from_copies, ..next }
+        BoundConfig { copied_version: self.copied_version, ..next }
     }
 
     fn drop_removed_members(&mut self) {

@@ -63,13 +63,12 @@ pub struct PeerIdentity {
     pub waiting_copy: Option<LogEnd>,
     /// The peer's current Raft term.
     pub term: Term,
-    pub is_leader: bool,
 }
 
 /// The network, clock and randomness that a replica set member depends on.
 pub trait ReplicaSetHost: Send + Sync {
     /// Requests the identity of the server at `host`, waiting up to `timeout` for each response.
-    /// The error is a message for the operator.
+    /// The error is a message for the operator. The request is sent even if the future is dropped.
     fn probe(
         &self,
         host: &HostPort,
@@ -157,6 +156,8 @@ struct Inner {
     peer_gossip: BTreeMap<RaftId, PeerGossip>,
     frozen_until: Option<Instant>,
     maintenance: u32,
+    /// Whether this follower holds the fsync lock, and so could accept no write as primary.
+    is_fsync_locked: bool,
     /// Whether a requested step-down is in progress.
     stepping_down: bool,
     /// Whether an initiation or reconfiguration is in progress.

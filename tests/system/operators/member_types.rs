@@ -362,3 +362,38 @@ fn non_voting_members_do_not_count_for_majority() {
     };
     set.connect(0).ok("test", command);
 }
+
+#[test]
+fn forced_non_voter_hands_over_to_replaced_voters() {
+    let mut set = TestReplicaSet::started_with(3, &[], |config| {
+        with_member(config, 2, doc! { "votes": 0, "priority": 0 });
+    });
+    set.insert(set.wait_until_healthy(), 0..5, 3);
+    for voter in 0..2 {
+        set.kill(voter);
+        set.wipe(voter);
+    }
+
+    set.admin(2, doc! { "replSetReconfig": set.config(2), "force": true });
+    set.start(0);
+    set.start(1);
+    assert_eq!(set.count_on(set.primary()), 5);
+}
+
+#[test]
+fn locked_secondary_is_not_elected() {
+    let mut set = TestReplicaSet::started_with(3, &[], |config| {
+        with_member(config, 0, doc! { "priority": 3 });
+        with_member(config, 1, doc! { "priority": 2 });
+    });
+    set.wait_for_state(0, "PRIMARY");
+    set.admin(1, doc! { "fsync": 1, "lock": true });
+    std::thread::sleep(Duration::from_secs(1));
+    set.insert(0, 0..5, 3);
+
+    set.kill(0);
+    assert_eq!(set.primary(), 2);
+
+    set.admin(1, doc! { "fsyncUnlock": 1 });
+    set.wait_for_state(1, "PRIMARY");
+}

@@ -387,8 +387,8 @@ fn outdated_copy_yields_to_the_original_set() {
         set.wait_for_state(0, "PRIMARY");
 
         set.start(1);
-        set.start(2);
         set.wait_for_state(0, "RECOVERING");
+        set.start(2);
         replicate_barrier(&set, 2);
 
         set.stop(0);

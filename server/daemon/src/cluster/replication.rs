@@ -197,7 +197,6 @@ impl ReplicaSetHost for PeerLinksHost {
                 is_empty: hello.status.empty,
                 waiting_copy: hello.status.waiting_copy,
                 term: hello.status.term,
-                is_leader: hello.status.is_leader,
             })
         });
         Box::pin(async move { probe_task.await.unwrap_or_else(|error| Err(error.to_string())) })
@@ -304,14 +303,12 @@ impl LocalMember for LocalReplica {
         let empty = catalog
             .collections()
             .all(|collection| SYSTEM_DATABASES.contains(&collection.namespace.database()));
-        let view = self.replica.view();
         PeerStatus {
             configuration,
             set_id,
             empty,
             waiting_copy: self.set.waiting_copy(),
-            term: view.term,
-            is_leader: view.role == Role::Leader,
+            term: self.replica.view().term,
         }
     }
 }

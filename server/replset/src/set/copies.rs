@@ -9,7 +9,7 @@
 //! | contact | response |
 //! |---|---|
 //! | before the restart, from a host outside the configuration | do not restart |
-//! | after the restart, from a leader of an earlier incarnation | retire this id, and stop serving |
+//! | after the restart, from a member with a later configuration of the original set | retire this id, and stop serving |
 //!
 //! See `docs/src/design/0002-state-recovery.md`.
 
@@ -38,9 +38,9 @@ pub struct LogEnd {
 pub(super) struct CopyEvidence {
     /// Whether a host outside the configuration regards this server as a member.
     has_unknown_peer: bool,
-    /// A host outside the configuration that has probed this server, and may be another leader.
-    suspected_leader: Option<HostPort>,
-    /// Whether this server has found another leader, and has retired its id.
+    /// The last host outside the configuration that has probed this server.
+    unknown_prober: Option<HostPort>,
+    /// Whether this server has found a member of the original set, and has retired its id.
     pub(super) is_outdated: bool,
 }
 
@@ -72,12 +72,12 @@ impl ReplicaSet {
         );
     }
 
-    /// Records that a peer has asked for this server's identity, as a leader does for each inactive
-    /// member. The peer must have passed member authentication, because it may be called back.
+    /// Records that a peer has asked for this server's identity. The peer must have passed
+    /// member authentication, because it may be called back.
     pub fn note_probe(&self, host: &str) {
         let mut inner = self.inner.lock();
         if let Some(host) = inner.unknown_host(host) {
-            inner.copy_evidence.suspected_leader = Some(host);
+            inner.copy_evidence.unknown_prober = Some(host);
         }
     }
 
@@ -132,22 +132,43 @@ impl ReplicaSet {
         let members = detail.config.members.iter();
         let nodes = members.filter_map(|member| Some((member.id, found.at(&member.host)?.node)));
         let restarted = BoundConfig::new(detail.config.clone(), nodes.collect());
-        self.install_by_force(BoundConfig { restarted_from_copies: true, ..restarted }).await
+        self.install_by_force(BoundConfig {
+            copied_version: Some(detail.config.version),
+            ..restarted
+        })
+        .await
     }
 
-    /// On a leader after such a restart: stops serving if the original replica set still has a leader.
+    /// On a member that finds no leader: probes the silent members, as a leader would. An outdated copy
+    /// at one of their addresses then calls back.
+    pub(super) fn alert_outdated_copies(&self, detail: &BoundConfig) {
+        let Some(own) = detail.member_of(self.startup.node) else { return };
+        let has_failed_election = self.inner.lock().failed_elections > 0;
+        if !has_failed_election || !self.begin_probe() {
+            return;
+        }
+
+        for member in detail.config.members.iter().filter(|member| member.id != own.id) {
+            let is_up = self.inner.lock().is_up(member.id);
+            if !is_up {
+                drop(self.host_env.probe(&member.host, PROBE_TIMEOUT));
+            }
+        }
+    }
+
+    /// On a leader after a restart from copies: stops serving if they turn out to be outdated.
     pub(super) async fn check_restart_from_copies(&self, detail: &BoundConfig) -> Result<()> {
-        let suspected_leader = self.inner.lock().copy_evidence.suspected_leader.take();
-        let Some(host) = suspected_leader.filter(|_| detail.restarted_from_copies) else {
+        let unknown_prober = self.inner.lock().copy_evidence.unknown_prober.take();
+        let Some(host) = unknown_prober.filter(|_| detail.copied_version.is_some()) else {
             return Ok(());
         };
         let replica = &self.parts()?.replica;
         let answer = self.host_env.probe(&host, PROBE_TIMEOUT).await;
-        if !answer.is_ok_and(|peer| leads_original_set(&peer, &detail.config, replica.term())) {
+        if !answer.is_ok_and(|peer| is_newer_than_copies(&peer, detail, replica.term())) {
             return Ok(());
         }
 
-        tracing::error!(target: "REPL", id = 7_200_047, primary = %host, "{OUTDATED_COPY}");
+        tracing::error!(target: "REPL", id = 7_200_047, peer = %host, "{OUTDATED_COPY}");
         self.change_status(|inner| inner.copy_evidence.is_outdated = true);
         replica.resign();
 
@@ -159,10 +180,13 @@ impl ReplicaSet {
     }
 }
 
-/// Returns whether a peer leads the same replica set in an incarnation before that of `term`.
-fn leads_original_set(peer: &PeerIdentity, config: &ReplicaSetConfig, term: Term) -> bool {
-    peer.is_leader
-        && peer.set_id == config.settings.replica_set_id
+/// Returns whether a peer belongs to the original replica set, and has a later configuration than the
+/// copies had. `term` is a term after their restart.
+fn is_newer_than_copies(peer: &PeerIdentity, detail: &BoundConfig, term: Term) -> bool {
+    let versions = peer.configuration.zip(detail.copied_version);
+    versions.is_some_and(|((version, _), copied_version)| version > copied_version)
+        && peer.set_id == detail.config.settings.replica_set_id
+        && detail.member_of(peer.node).is_none()
         && incarnation_of(peer.term) < incarnation_of(term)
 }
 
@@ -202,7 +226,6 @@ mod tests {
             is_empty: false,
             waiting_copy: Some(LogEnd { term: Term(term), index: LogIndex(index) }),
             term: Term(term),
-            is_leader: false,
         }
     }
 
@@ -243,17 +266,21 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_of_the_original_set_shows_that_copies_are_outdated() {
-        let restart_term = Term(5 << 24);
-        let leader = PeerIdentity { is_leader: true, ..copy(2, 9) };
-        assert!(leads_original_set(&leader, &config(), restart_term));
+    fn only_a_later_member_of_the_original_set_shows_that_copies_are_outdated() {
+        let term = Term(5 << 24);
+        let forced = BoundConfig::new(config(), [(0, 100)].into());
+        let restarted = BoundConfig { copied_version: Some(4), ..forced.clone() };
+        let later = PeerIdentity { configuration: Some((5, 2)), ..copy(2, 9) };
+        assert!(is_newer_than_copies(&later, &restarted, term));
+        assert!(!is_newer_than_copies(&later, &forced, term));
 
         for peer in [
             copy(2, 9),
-            PeerIdentity { set_id: Some(ObjectId::new()), ..leader.clone() },
-            PeerIdentity { term: restart_term, ..leader },
+            PeerIdentity { set_id: Some(ObjectId::new()), ..later.clone() },
+            PeerIdentity { node: 100, ..later.clone() },
+            PeerIdentity { term, ..later },
         ] {
-            assert!(!leads_original_set(&peer, &config(), restart_term));
+            assert!(!is_newer_than_copies(&peer, &restarted, term));
         }
     }
 

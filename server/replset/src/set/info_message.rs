@@ -4,7 +4,7 @@ use super::LogEnd;
 use quire_consensus::MemberView;
 
 pub(super) const OUTDATED_COPY: &str = "This member started from an outdated copy of a data directory, and the replica set has \
-     another primary. Save any writes that this member has accepted, and restart it with an empty \
+     other members. Save any writes that this member has accepted, and restart it with an empty \
      data directory; see 'Move all members' in the documentation";
 
 /// Returns the `infoMessage` for a member, which is empty if it is healthy.

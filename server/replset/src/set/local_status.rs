@@ -302,9 +302,9 @@ impl ReplicaSet {
     }
 
     /// Returns whether this member may not run for election: it is frozen, recently stepped down,
-    /// or the server process forbids it.
+    /// holds the fsync lock, or the server process forbids it.
     pub(super) fn is_barred_from_election(&self, inner: &Inner) -> bool {
-        inner.is_frozen() || !self.host_env.allows_standing()
+        inner.is_frozen() || inner.is_fsync_locked || !self.host_env.allows_standing()
     }
 
     fn candidacy(&self, inner: &Inner) -> Candidacy {

@@ -18,12 +18,19 @@ const LAG_MAX: u64 = 1_000;
 
 impl ReplicaSet {
     pub async fn run_periodic_tasks(&self) {
+        let Some(parts) = self.parts.get() else { return };
+        let view = parts.replica.view();
+
+        // The sequencer's lock must not be acquired under `inner`.
+        let is_fsync_locked = view.role != Role::Leader && parts.sequencer.fsync_lock_count() > 0;
+        self.inner.lock().is_fsync_locked = is_fsync_locked;
+
         self.broadcast_gossip();
         self.count_elections();
         self.refresh_candidacy();
+
         let Some(detail) = self.bound_config() else { return };
-        let Some(parts) = self.parts.get() else { return };
-        let view = parts.replica.view();
+        self.alert_outdated_copies(&detail);
         if view.leader.is_none()
             && detail.member_of(self.startup.node).is_none()
             && let Err(error) = self.await_admission(&detail).await

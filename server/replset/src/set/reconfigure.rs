@@ -93,7 +93,7 @@ impl ReplicaSet {
 
         let force = Force::Forced(self.host_env.random() as u32);
         let detail = self.check_next(proposed, force).await?;
-        self.install_by_force(BoundConfig { restarted_from_copies: false, ..detail }).await
+        self.install_by_force(BoundConfig { copied_version: None, ..detail }).await
     }
 
     /// Starts a new incarnation with this configuration, in which this member is at first the only

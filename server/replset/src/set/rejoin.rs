@@ -91,7 +91,7 @@ impl ReplicaSet {
     }
 
     /// Returns whether the next probe is due, and if so restarts the interval.
-    fn begin_probe(&self) -> bool {
+    pub(super) fn begin_probe(&self) -> bool {
         let mut inner = self.inner.lock();
         let is_due = inner.last_probe.is_none_or(|last| last.elapsed() >= PROBE_INTERVAL);
         if is_due {

@@ -42,7 +42,6 @@ pub(crate) struct PeerStatus {
     pub(crate) waiting_copy: Option<LogEnd>,
     /// The current Raft term.
     pub(crate) term: Term,
-    pub(crate) is_leader: bool,
 }
 
 /// The version and term that order replica set configurations.
@@ -232,7 +231,6 @@ impl PeerHello {
             });
         }
         doc.append_i64("term", self.status.term.0.cast_signed());
-        doc.append_bool("leads", self.status.is_leader);
         doc.append_bool("empty", self.status.empty);
         doc.append_bool("opens", self.attestation.opened_link);
         doc.append_bool("names", self.attestation.in_configuration);
@@ -262,7 +260,6 @@ impl PeerHello {
             set_id: object_id("setId"),
             waiting_copy,
             term: Term(integer(answer, "term")?.cast_unsigned()),
-            is_leader: boolean(answer, "leads")?,
         };
         let set_name = text(answer, "setName", SET_NAME_BYTES_MAX)?.to_owned();
         let attestation = PeerAttestation {
@@ -339,7 +336,6 @@ mod tests {
                 set_id: configuration.map(|_| ObjectId::new()),
                 waiting_copy: configuration.map(|_| LogEnd { term: Term(2), index: LogIndex(9) }),
                 term: Term(7),
-                is_leader: configuration.is_some(),
             };
             let process = ObjectId::new();
             let attestation =

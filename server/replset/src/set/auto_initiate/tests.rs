@@ -64,7 +64,6 @@ fn new(node: RaftId, process: ObjectId) -> PeerIdentity {
         is_empty: true,
         waiting_copy: None,
         term: quire_log::Term(0),
-        is_leader: false,
     }
 }
 
