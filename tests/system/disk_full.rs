@@ -165,7 +165,14 @@ fn drop_on_full_disk_frees_space() {
     assert_eq!(connection.ok(DATABASE, delete).get_i32("n").ok(), Some(1));
     connection.ok(DATABASE, doc! { "drop": "c" });
     daemon.logged_since(SPACE_AGAIN, before);
-    insert(&mut connection, bulky(0, &mut random)).expect("space is back");
+
+    // Until the dropped data is reclaimed, flushes can move the free space across the limit and back.
+    let since = Instant::now();
+    while let Err((code, message)) = insert(&mut connection, bulky(0, &mut random)) {
+        assert_eq!(code, OUT_OF_DISK_SPACE, "{message}");
+        assert!(since.elapsed() < quire_tests::HANG_TIMEOUT, "the drop freed no space");
+        std::thread::sleep(Duration::from_millis(10));
+    }
     assert_eq!(daemon.stop(), Some(0));
 }
 
