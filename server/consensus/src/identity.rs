@@ -32,7 +32,7 @@ pub(crate) fn check_nothing_lost(
     machine: &dyn StateMachine,
 ) -> Result<(), RecoveryError> {
     let log_last = log.last_index();
-    if is_behind_data(log, machine) {
+    if is_behind_data(log, machine)? {
         return Err(RecoveryError::LogBehindData { log_last, applied: machine.applied().index });
     }
 
@@ -114,7 +114,7 @@ fn continue_after_data(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
 ) -> Result<(), RecoveryError> {
-    if !is_behind_data(log, machine) {
+    if !is_behind_data(log, machine)? {
         return Ok(());
     }
 
@@ -122,12 +122,20 @@ fn continue_after_data(
     machine.flush()?;
     let applied = machine.applied();
     let stored = log.hard_state();
-    if applied.term > stored.term {
-        log.append(&[], Some(HardState { term: applied.term, vote: 0, ..stored }))?;
-    }
+    let restarted = HardState {
+        term: stored.term.max(applied.term),
+        vote: if applied.term > stored.term { 0 } else { stored.vote },
+        commit: stored.commit.min(applied.index),
+    };
+    log.append(&[], Some(restarted))?;
     Ok(log.restart_after(applied.index, applied.term)?)
 }
 
-fn is_behind_data(log: &dyn LogStore, machine: &dyn StateMachine) -> bool {
-    machine.completeness() == Completeness::Complete && machine.applied().index > log.last_index()
+/// Returns whether the log is older than the data. A log from before a forced reconfiguration can be
+/// longer, so terms are compared too.
+fn is_behind_data(log: &dyn LogStore, machine: &dyn StateMachine) -> Result<bool, RecoveryError> {
+    let applied = machine.applied();
+    let last = log.last_index();
+    Ok(machine.completeness() == Completeness::Complete
+        && (applied.index > last || applied.term > log.required_term(last)?))
 }

@@ -103,6 +103,8 @@ pub struct Member {
     confirmations: Confirmations,
     /// Whether the log must be discarded before this member follows a leader.
     has_standalone_log: bool,
+    /// Whether a forced reconfiguration still needs its election.
+    awaits_forced_election: bool,
     archive: DiscardArchive,
     resync: Resync,
 }
@@ -199,6 +201,7 @@ impl Member {
             is_seeding: false,
             confirmations: Confirmations::new(seed),
             has_standalone_log,
+            awaits_forced_election: false,
             archive: DiscardArchive::default(),
             resync: Resync::default(),
             log,
@@ -230,6 +233,7 @@ impl Member {
             // election.
             self.set_candidacy(self.candidacy);
             self.core.tick();
+            self.campaign_if_forced();
         }
         self.resync.tick(self.core.leader(), &mut self.outbox);
         self.sender.tick(&mut self.core);

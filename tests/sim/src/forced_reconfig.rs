@@ -5,7 +5,7 @@
 
 use crate::node::RunNode;
 use crate::world::World;
-use quire_consensus::Membership;
+use quire_consensus::{Membership, incarnation_of};
 use quire_log::{StateMachine, Term};
 
 impl World {
@@ -50,14 +50,21 @@ impl World {
         let Some(id) = self.survivor else { return };
         let Some(slot) = self.nodes.iter().position(|node| node.id == id) else { return };
         let Some(running) = &self.nodes[slot].running else { return };
+
+        // After a crash during the command, the term can be ahead of every membership. The operator
+        // must then repeat the command.
+        let incarnation = incarnation_of(running.member.term());
+        let is_forced =
+            |members: &Membership| incarnation > 0 && members.incarnation == incarnation;
+
         let applied = running.documents.configuration();
         let applied = applied.and_then(|payload| Membership::decode(&payload));
-        if applied.is_some_and(|now| now.incarnation > 0 && now.members().count() > 1) {
+        if applied.is_some_and(|now| is_forced(&now) && now.members().count() > 1) {
             self.survivor = None;
             self.stats.forced += 1;
             return;
         }
-        let alone = |members: &Membership| members.incarnation > 0 && members.voters.len() == 1;
+        let alone = |members: &Membership| is_forced(members) && members.voters.len() == 1;
         if !alone(&running.member.view().membership) && !self.force_single_voter(slot) {
             return;
         }

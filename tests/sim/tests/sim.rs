@@ -59,6 +59,12 @@ fn corrupt_applied_entry_counts_as_purged() {
     assert_eq!(run(1_000_979, None, false).violation, None);
 }
 
+/// Regression seed: the log alone is rolled back to a longer one from before a force.
+#[test]
+fn log_of_an_abandoned_history_is_restarted_after_the_data() {
+    assert_eq!(run(4_001_558, None, false).violation, None);
+}
+
 #[test]
 fn same_seed_produces_same_trace() {
     for seed in [3, 14] {

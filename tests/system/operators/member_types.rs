@@ -397,3 +397,23 @@ fn locked_secondary_is_not_elected() {
     set.admin(1, doc! { "fsyncUnlock": 1 });
     set.wait_for_state(1, "PRIMARY");
 }
+
+#[test]
+fn delayed_member_with_an_unapplied_membership_change_can_be_forced() {
+    let mut set =
+        TestReplicaSet::started_with(3, &[], |config| with_member(config, 2, delayed_by_an_hour()));
+    let primary = set.wait_until_healthy();
+    set.insert(primary, 0..1, 2);
+    set.kill(1 - primary);
+    let reply = set.reconfigure(primary, |config| {
+        with_member(config, 1 - primary as i32, doc! { "votes": 0, "priority": 0 });
+    });
+    assert_eq!(quire_tests::failure(&reply), None);
+    set.insert(primary, 1..2, 1);
+    set.kill(primary);
+
+    let mut config = set.config(2);
+    config.insert("members", vec![doc! { "_id": 2, "host": set.host(2) }]);
+    set.admin(2, doc! { "replSetReconfig": config, "force": true });
+    assert_eq!(set.count_on(set.primary()), 2);
+}

@@ -210,8 +210,18 @@ impl Member {
 
         let alone = begin_incarnation(self.node, &*self.log, &self.core, self.wall_seconds)?;
         self.restart_core(Arc::new(alone))?;
-        self.core.campaign();
+        self.awaits_forced_election = true;
+        self.campaign_if_forced();
         Ok(())
+    }
+
+    /// Starts the election of a forced reconfiguration, whatever this member's priority. Raft refuses
+    /// while a membership change is unapplied, as on a delayed member, so each tick tries again.
+    pub(super) fn campaign_if_forced(&mut self) {
+        if self.awaits_forced_election && self.core.leader().is_none() && self.may_stand() {
+            self.core.campaign();
+        }
+        self.awaits_forced_election &= self.core.leader().is_none();
     }
 
     /// Resolves a conflict between a leader's message and this member's log. Returns whether the
