@@ -258,7 +258,10 @@ impl Member {
                 }
             }
             Message::Challenge { nonce, claim } => {
-                if confirmation::can_confirm(claim, &*self.log, &self.core) {
+                let is_conflict = claim.index != LogIndex::ZERO;
+                if confirmation::can_confirm(claim, &*self.log, &self.core)
+                    && (!is_conflict || self.can_replace_data_of(from))
+                {
                     self.outbox.push(from, Message::Confirmation { nonce, claim });
                 }
             }
@@ -306,7 +309,7 @@ impl Member {
             return;
         }
 
-        self.delay.note_candidate(&message, &self.core);
+        self.delay.note_message(&message, &self.core);
         commit_guard::check_heartbeat(&mut message, &self.core, &mut self.outbox);
         self.core.step(message);
 

@@ -190,6 +190,23 @@ pub fn successor(
     best.map(|(member, _)| member.id)
 }
 
+/// Chooses the data-bearing member to which a leading arbiter hands over if it has no successor. Only
+/// such a member can send snapshots. A delayed one would lose its delay, so it is the last resort.
+pub fn snapshot_source(
+    config: &ReplicaSetConfig,
+    followers: &[Follower],
+    last: u64,
+    is_snapshot_needed: bool,
+) -> Option<MemberId> {
+    followers
+        .iter()
+        .filter(|follower| follower.is_ready && follower.votes && follower.matched >= last)
+        .filter_map(|follower| config.member(follower.member))
+        .filter(|member| member.is_data_bearing() && (member.delay_secs == 0 || is_snapshot_needed))
+        .min_by_key(|member| member.delay_secs)
+        .map(|member| member.id)
+}
+
 fn reverse(a: MemberId, b: MemberId) -> Ordering {
     b.cmp(&a)
 }

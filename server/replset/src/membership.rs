@@ -181,8 +181,8 @@ impl BoundConfig {
     /// if that id is already recorded.
     ///
     /// If the member had a different id, its disk was emptied, copied or damaged. The new node may
-    /// lack the old one's votes and entries, so it becomes a learner. It is `newlyAdded` if it
-    /// replaces a Raft voter; otherwise the majority for write concerns must not shrink.
+    /// lack the old one's votes and entries, so it becomes a learner. It is not `newlyAdded`, because
+    /// the majority for write concerns must not shrink.
     pub fn bound(
         &self,
         member: MemberId,
@@ -194,10 +194,8 @@ impl BoundConfig {
             return if is_same { Ok(None) } else { Err(BindError::BoundElsewhere(other.id)) };
         }
         let mut next = self.clone();
-        let config = next.config.member_mut(member).ok_or(BindError::NoSuchMember(member))?;
-        let replaces_voter = self.node_of(member).is_some_and(|old| voters.contains(&old));
-        if replaces_voter && config.has_vote && !config.arbiter_only {
-            config.newly_added = true;
+        let config = self.config.member(member).ok_or(BindError::NoSuchMember(member))?;
+        if self.nodes.contains_key(&member) && config.has_vote && !config.arbiter_only {
             next.increment_version();
         }
         next.nodes.insert(member, node);

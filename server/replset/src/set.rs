@@ -164,6 +164,8 @@ struct Inner {
     configuring: bool,
     /// Whether that change has made this member the only voter, and is promoting the others.
     promoting_first_voters: bool,
+    /// The configuration of a forced reconfiguration, until it is installed.
+    forced_config: Option<BoundConfig>,
     /// An update counter, and the election eligibility and delay last passed to Raft.
     candidacy: (u64, Option<Candidacy>),
     /// Lets tests override the order in which members of equal priority stand for election.

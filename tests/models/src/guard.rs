@@ -48,6 +48,8 @@ pub enum Guard {
     GrantOnlyAfterApplying,
     /// 0007: an arbiter grants nothing.
     GrantOnlyWithData,
+    /// 0007: an arbiter offers no snapshot.
+    OfferOnlyWithData,
     /// 0007: only a grant of the current leader counts.
     GrantFromCurrentLeader,
     /// 0007: installing a snapshot keeps the later entries of a matching log.

@@ -174,6 +174,12 @@ const MUTATIONS: &[Mutation] = &[
         test: "arbiter_grants_no_resync",
     },
     Mutation {
+        guard: Guard::OfferOnlyWithData,
+        scenario: RESYNC,
+        violates: Invariant::LastCopyIsKept,
+        test: "arbiter_offers_no_snapshot",
+    },
+    Mutation {
         guard: Guard::GrantFromCurrentLeader,
         scenario: RESYNC,
         violates: Invariant::LastCopyIsKept,

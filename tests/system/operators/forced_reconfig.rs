@@ -137,3 +137,25 @@ fn ahead_and_partitioned_members_follow_forced_config() {
     assert_eq!(set.count_on(next), 16);
     set.insert(next, 200..201, 2);
 }
+
+#[test]
+fn interrupted_force_is_completed() {
+    let set = TestReplicaSet::started_with(3, &["--setParameter", "enableTestCommands=1"], |_| ());
+    let primary = set.wait_until_healthy();
+    let config = set.config(primary);
+    let version = config.get_i32("version").expect("a version");
+
+    // The command's time runs out while the new term is being synced.
+    let slow_log = doc! { "target": "log", "action": "delay", "delayMS": 2_000 };
+    set.admin(
+        primary,
+        doc! { "configureFailPoint": "quireDisk", "mode": { "times": 2 }, "data": slow_log },
+    );
+    let force = doc! { "replSetReconfig": config, "force": true, "maxTimeMS": 1_900 };
+    assert_eq!(set.connect(primary).fails("admin", force).0, 50);
+
+    set.wait_until("the forced configuration is installed", |set| {
+        set.hello(primary).get_i32("setVersion").is_ok_and(|now| now > version)
+    });
+    set.insert(set.primary(), 0..1, 3);
+}

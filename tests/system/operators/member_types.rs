@@ -417,3 +417,23 @@ fn delayed_member_with_an_unapplied_membership_change_can_be_forced() {
     set.admin(2, doc! { "replSetReconfig": config, "force": true });
     assert_eq!(set.count_on(set.primary()), 2);
 }
+
+#[test]
+fn leading_arbiter_hands_over_to_a_member_that_can_send_a_snapshot() {
+    for unelectable in [doc! { "priority": 0 }, delayed_by_an_hour()] {
+        let mut set = TestReplicaSet::started_with(3, &[], |config| {
+            with_member(config, 1, doc! { "arbiterOnly": true, "priority": 0 });
+            with_member(config, 2, unelectable);
+        });
+        set.wait_until_all_vote();
+        set.kill(2);
+        set.insert(0, 0..5, 1);
+
+        set.kill(0);
+        set.wipe(0);
+        set.start(0);
+        set.start(2);
+        set.wait_for_state(0, "PRIMARY");
+        assert_eq!(set.count_on(0), 5);
+    }
+}

@@ -38,17 +38,24 @@ impl ApplyDelay {
         self.blocking_ticks.is_some_and(|ticks| ticks >= BLOCKING_TICKS_MAX)
     }
 
-    /// Records a candidate that this member must reject, and waives the delay if that is necessary.
-    pub(super) fn note_candidate(&mut self, message: &Consensus, core: &Core) {
-        let is_rejected = self.seconds > 0
-            && message.kind == ConsensusKind::PreVote
-            && (message.log_term, message.index) < (core.last_term(), core.last());
-        if !is_rejected {
+    /// Records a candidate that this member must reject. Waives the delay if that, or a leadership
+    /// transfer, requires this member to stand.
+    pub(super) fn note_message(&mut self, message: &Consensus, core: &Core) {
+        if self.seconds == 0 {
             return;
         }
-        self.blocking_ticks.get_or_insert(0);
 
-        if self.blocks_election()
+        let has_newer_log = (core.last_term(), core.last()) > (message.log_term, message.index);
+        let must_stand = match message.kind {
+            ConsensusKind::PreVote if has_newer_log => {
+                self.blocking_ticks.get_or_insert(0);
+                self.blocks_election()
+            }
+            ConsensusKind::TimeoutNow => message.term == core.term(),
+            _ => false,
+        };
+
+        if must_stand
             && self.waived_through < core.committed()
             && core.has_unapplied_membership_change()
         {

@@ -100,7 +100,7 @@ impl Member {
     }
 
     pub(super) fn resync_requested(&mut self, from: u64, through: LogIndex) {
-        let has_applied = self.machine.applied().index >= through && !self.machine.has_no_data();
+        let has_applied = self.machine.applied().index >= through && self.can_replace_data_of(from);
         if self.core.role() == Role::Leader && has_applied && !self.sender.is_sending() {
             self.resync.grant(from, through, &mut self.outbox);
         }
@@ -117,6 +117,12 @@ impl Member {
 }
 
 impl Member {
+    /// Returns whether this member has the snapshot that a peer needs. Otherwise it must send nothing
+    /// that makes the peer delete its data: no offer, no grant and no confirmation of a conflict.
+    pub(super) fn can_replace_data_of(&self, peer: u64) -> bool {
+        !self.machine.has_no_data() || self.arbiters.contains(peer)
+    }
+
     pub(super) fn snapshot_offered(&mut self, offer: &Consensus) {
         let is_able = self.receiver.can_begin() && self.writer.is_open();
         if offer.term < self.core.term() || offer.to != self.node || !is_able {
@@ -149,6 +155,7 @@ impl Member {
         let to_arbiter = self.arbiters.contains(peer);
         let is_open = token != 0
             || (self.has_valid_state()
+                && self.can_replace_data_of(peer)
                 && self.sender.begin(peer, to_arbiter, &*self.machine, self.seed));
         if is_open && self.sender.defer(peer, token, sequence) {
             return;

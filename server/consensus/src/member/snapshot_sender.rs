@@ -50,7 +50,7 @@ impl SnapshotSender {
         seed: u64,
     ) -> bool {
         let is_full = self.transfers.len() >= TRANSFERS_MAX && !self.transfers.contains_key(&peer);
-        if is_full || (machine.has_no_data() && !to_arbiter) {
+        if is_full {
             return false;
         }
         let export = if to_arbiter { machine.export_position() } else { machine.export() };

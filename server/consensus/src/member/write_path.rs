@@ -149,6 +149,10 @@ impl Member {
 
     fn send(&self, transport: &dyn Transport, messages: Vec<Consensus>) {
         for message in messages {
+            if message.kind == ConsensusKind::SnapshotOffer && !self.can_replace_data_of(message.to)
+            {
+                continue;
+            }
             debug_assert!(self.is_durable(&message), "sent before the sync: {message:?}");
             transport.send(message.to, Message::Consensus(message));
         }

@@ -52,6 +52,23 @@ fn arbiter_grants_no_resync() {
 }
 
 #[test]
+fn arbiter_offers_no_snapshot() {
+    let mut set = RaftTestCluster::of_voters(3);
+    set.make_arbiter(3);
+    set.connect_only(&[1, 3]);
+    (0..10).for_each(|_| set.commit(1));
+    set.compact(3);
+
+    set.connect_only(&[2, 3]);
+    set.campaign(3);
+    let needs_snapshot = |set: &RaftTestCluster| {
+        set.nodes[&3].member.view().peers.iter().any(|peer| peer.needs_snapshot)
+    };
+    assert!(set.within(5, needs_snapshot));
+    assert!(!set.within(20, |set| set.is_partial(2)));
+}
+
+#[test]
 fn grant_of_a_former_leader_is_ignored() {
     let mut set = RaftTestCluster::of_voters(3);
     set.also_drop(|message| matches!(message, Message::ResyncGrant { .. }));

@@ -119,7 +119,6 @@ fn first_binding_leaves_config_unchanged() {
 fn wiped_node_loses_vote() {
     let d = bound_config(&[doc! {}, doc! {}, doc! {}]);
     let (next, sets) = d.bound(1, 7, &set(&[100, 101, 102])).unwrap().unwrap();
-    assert!(next.config.members[1].newly_added);
     assert_eq!(next.config.version, 2);
     assert_eq!((sets.voters, sets.learners), (set(&[100, 102]), set(&[7])));
     let (last, sets) = next.promotion(&set(&[100, 102]), |node| node == 7).unwrap();
@@ -128,11 +127,13 @@ fn wiped_node_loses_vote() {
 }
 
 #[test]
-fn replaced_learner_still_counts_towards_the_write_majority() {
-    let forced = bound_config(&[doc! {}, doc! {}]);
-    let (next, sets) = forced.bound(1, 7, &set(&[100])).unwrap().unwrap();
-    assert_eq!(next.config.write_majority_count(), 2);
-    assert_eq!(sets.learners, set(&[7]));
+fn replaced_member_still_counts_towards_the_write_majority() {
+    let with_arbiter = bound_config(&[doc! {}, doc! {}, doc! {"arbiterOnly": true}]);
+    for voters in [set(&[100]), set(&[100, 101, 102])] {
+        let (next, sets) = with_arbiter.bound(1, 7, &voters).unwrap().unwrap();
+        assert_eq!(next.config.write_majority_count(), 2);
+        assert!(sets.learners.contains(&7));
+    }
 }
 
 #[test]

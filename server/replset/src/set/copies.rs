@@ -180,12 +180,13 @@ impl ReplicaSet {
     }
 }
 
-/// Returns whether a peer belongs to the original replica set, and has a later configuration than the
-/// copies had. `term` is a term after their restart.
+/// Returns whether a peer belongs to the original replica set, and has data and a later configuration
+/// than the copies had. `term` is a term after their restart.
 fn is_newer_than_copies(peer: &PeerIdentity, detail: &BoundConfig, term: Term) -> bool {
     let versions = peer.configuration.zip(detail.copied_version);
     versions.is_some_and(|((version, _), copied_version)| version > copied_version)
         && peer.set_id == detail.config.settings.replica_set_id
+        && !peer.is_empty
         && detail.member_of(peer.node).is_none()
         && incarnation_of(peer.term) < incarnation_of(term)
 }
@@ -277,6 +278,7 @@ mod tests {
         for peer in [
             copy(2, 9),
             PeerIdentity { set_id: Some(ObjectId::new()), ..later.clone() },
+            PeerIdentity { is_empty: true, ..later.clone() },
             PeerIdentity { node: 100, ..later.clone() },
             PeerIdentity { term, ..later },
         ] {

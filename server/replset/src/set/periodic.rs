@@ -52,6 +52,10 @@ impl ReplicaSet {
     }
 
     async fn run_leader_tasks(&self, detail: &BoundConfig) -> Result<()> {
+        let has_logged_config = self.inner.lock().logged_config().is_some();
+        if !has_logged_config {
+            return self.finish_interrupted_force().await;
+        }
         self.check_restart_from_copies(detail).await?;
 
         let local_status = {
@@ -68,6 +72,9 @@ impl ReplicaSet {
             } else {
                 // The only electable member may be waiting to be added again.
                 self.maintain_membership(detail).await?;
+                if local_status.state == MemberState::Arbiter {
+                    self.hand_over_to_snapshot_source(detail)?;
+                }
             }
             return Ok(());
         }
@@ -76,6 +83,19 @@ impl ReplicaSet {
         }
         self.maintain_membership(detail).await?;
         self.take_over_by_priority(detail).await;
+        Ok(())
+    }
+
+    fn hand_over_to_snapshot_source(&self, detail: &BoundConfig) -> Result<()> {
+        let replica = &self.parts()?.replica;
+        let (last, _) = replica.log_position();
+        let is_needed = replica.view().peers.iter().any(|peer| peer.active && peer.needs_snapshot);
+
+        let source =
+            election::snapshot_source(&detail.config, &self.followers(), last.0, is_needed);
+        if let Some(node) = source.and_then(|member| detail.node_of(member)) {
+            replica.transfer(node);
+        }
         Ok(())
     }
 

@@ -113,13 +113,29 @@ impl ReplicaSet {
             .replica
             .force()
             .map_err(|error| CommandError::new(Code::InternalError, error.to_string()))?;
+        self.inner.lock().forced_config = Some(detail);
+
         // Wait for leadership in the new term. A former primary briefly still reports its old term.
         let leads = || {
             let inner = self.inner.lock();
             inner.view.writable && inner.view.term > term_before
         };
         self.wait_until(SELF_ELECTION_TIMEOUT, POLL_INTERVAL, leads).await;
-        self.install_first(&detail).await
+        self.install_forced_config().await
+    }
+
+    /// Completes a forced reconfiguration whose command timed out or was killed. The new incarnation
+    /// cannot be undone, and has no primary without a configuration.
+    pub(super) async fn finish_interrupted_force(&self) -> Result<()> {
+        let _guard = self.begin_configuring(false)?;
+        self.install_forced_config().await
+    }
+
+    async fn install_forced_config(&self) -> Result<()> {
+        let Some(detail) = self.inner.lock().forced_config.clone() else { return Ok(()) };
+        self.install_first(&detail).await?;
+        self.inner.lock().forced_config = None;
+        Ok(())
     }
 
     /// Assigns each new member the Raft node id reported by the server at its address. Unreachable

@@ -26,6 +26,10 @@ impl Protocol {
         node: &NodeState,
         mut enable: impl FnMut(ResyncStep),
     ) {
+        if self.scenario.has_poison && state.nodes.iter().any(|leader| self.offers(leader, node)) {
+            enable(ResyncStep::DeleteData);
+        }
+
         match node.data {
             DataState::Intact if state.budget.corruptions > 0 => enable(ResyncStep::FindCorruption),
             DataState::Intact | DataState::Arbiter => {}
@@ -57,6 +61,16 @@ impl Protocol {
                 }
             }
         }
+    }
+
+    /// Returns whether a leader that has purged its log can offer a snapshot to a lagging follower.
+    fn offers(&self, leader: &NodeState, follower: &NodeState) -> bool {
+        leader.is_leader()
+            && leader.term == follower.term
+            && leader.commit > follower.commit
+            && follower.role == NodeRole::Follower
+            && follower.data == DataState::Intact
+            && self.passes(Guard::OfferOnlyWithData, leader.data == DataState::Intact)
     }
 
     fn grants(&self, leader: &NodeState, requester: &NodeState) -> bool {
