@@ -460,3 +460,17 @@ fn inspected_copy_of_a_single_member_has_its_last_write() {
     let inspected = DaemonLaunch::on(saved.path()).start();
     assert_eq!(inspected.connect().documents("test", doc! { "find": "kept" }).len(), 10);
 }
+
+#[test]
+fn copies_of_different_ages_do_not_restart_the_set() {
+    let mut set = TestReplicaSet::uninitiated(1, &[]);
+    let outdated = grow_after_copy(&mut set, &[]);
+    let current = [1, 2].map(|slot| save_copy(&mut set, slot));
+    set.pause(0);
+    set.pause(2);
+    restore(&mut set, 1, &current[0]);
+    restore(&mut set, 2, &current[1]);
+    restore(&mut set, 0, &outdated);
+
+    assert!(!holds_within(ELECTION_WINDOW, || (0..3).any(|slot| is_primary(&set, slot))));
+}

@@ -135,6 +135,12 @@ impl Member {
         transport: &dyn Transport,
         settled: &mut ReadyOutcome,
     ) {
+        // A leader sends entries while it syncs them. But the only voter leads before its term is
+        // stored, and could use that term again after a crash.
+        if work.hard_state.is_some_and(|next| next.term > self.log.hard_state().term) {
+            work.send_when_synced.append(&mut work.send_first);
+        }
+
         self.send(transport, std::mem::take(&mut work.send_first));
         self.proposals.confirm_reads(&work.readable);
         self.applier.enqueue(std::mem::take(&mut work.committed));

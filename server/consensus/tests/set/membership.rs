@@ -2,8 +2,9 @@
 
 use crate::fixture::{RaftTestCluster, members};
 use quire_bson::{DocBuf, doc};
-use quire_consensus::{Candidacy, ELECTION_TICKS, LostCause, Role};
-use quire_log::{LogStore as _, Timestamp};
+use quire_consensus::{Candidacy, ELECTION_TICKS, LostCause, Message, Role, Transport};
+use quire_log::{LogStore as _, SegmentLog, Timestamp};
+use std::sync::Arc;
 
 #[test]
 fn member_added_by_joint_config_can_lead() {
@@ -142,4 +143,25 @@ fn arbiter_protects_the_writes_that_it_acknowledged() {
     assert!(!set.campaign(2));
     assert!(set.campaign(3));
     assert!(set.applied(2) > set.applied(1));
+}
+
+#[test]
+fn only_voter_stores_its_term_before_it_sends_entries() {
+    struct TermCheck(Arc<SegmentLog>);
+
+    impl Transport for TermCheck {
+        fn send(&self, _: u64, message: Message) {
+            if let Message::Consensus(message) = message {
+                assert!(message.term <= self.0.hard_state().term);
+            }
+        }
+    }
+
+    let mut set = RaftTestCluster::new(2);
+    set.change(1, &members(&[1], &[], &[2]));
+    let node = set.node(1);
+    node.restart();
+    node.member.campaign();
+    node.member.process_ready(&TermCheck(node.log.clone()));
+    assert_eq!(set.leader(), Some(1));
 }

@@ -117,7 +117,9 @@ impl ReplicaSet {
         found: &QuorumAnswers,
     ) -> Result<()> {
         let newest = newest_copy(&detail.config, |member| found.at(&member.host).cloned());
-        if newest.is_none_or(|newest| newest.id != own) {
+        if newest.is_none_or(|newest| newest.id != own)
+            || self.was_probed_by_later_member(detail).await
+        {
             return Ok(());
         }
 
@@ -137,6 +139,20 @@ impl ReplicaSet {
             ..restarted
         })
         .await
+    }
+
+    /// Returns whether the last unknown prober has a later configuration of this replica set. Such a
+    /// member opens no link while it is a waiting copy itself.
+    async fn was_probed_by_later_member(&self, detail: &BoundConfig) -> bool {
+        let Some(host) = self.inner.lock().copy_evidence.unknown_prober.clone() else {
+            return false;
+        };
+        let Ok(peer) = self.host_env.probe(&host, PROBE_TIMEOUT).await else { return false };
+
+        let is_later = peer.set_id == detail.config.settings.replica_set_id
+            && peer.configuration.is_some_and(|(version, _)| version > detail.config.version);
+        self.inner.lock().copy_evidence.has_unknown_peer |= is_later;
+        is_later
     }
 
     /// On a member that finds no leader: probes the silent members, as a leader would. An outdated copy
@@ -191,23 +207,22 @@ fn is_newer_than_copies(peer: &PeerIdentity, detail: &BoundConfig, term: Term) -
         && incarnation_of(peer.term) < incarnation_of(term)
 }
 
-/// Returns the first electable member with the newest log and this configuration, provided that all
-/// members are waiting copies and none has a later configuration. Their logs cannot change, so all
-/// of them choose the same member. A delayed member may have an earlier configuration.
+/// Returns the first electable member with the newest log, provided that all members are waiting
+/// copies with this configuration. Their logs cannot change, so all of them choose the same member.
+/// A copy with any other configuration could choose another.
 fn newest_copy(
     config: &ReplicaSetConfig,
     identity_of: impl Fn(&MemberConfig) -> Option<PeerIdentity>,
 ) -> Option<&MemberConfig> {
-    let state_of = |member: &MemberConfig| {
-        let identity = identity_of(member).filter(|identity| may_join(identity, config))?;
-        let (version, _) = identity.configuration?;
-        (version <= config.version).then_some((identity.waiting_copy?, version))
+    let log_end_of = |member: &MemberConfig| {
+        let identity = identity_of(member)?;
+        let has_config = identity.configuration == Some((config.version, config.term));
+        identity.waiting_copy.filter(|_| has_config && may_join(&identity, config))
     };
 
-    let states: Vec<_> = config.members.iter().map(state_of).collect::<Option<_>>()?;
-    let newest_log = states.into_iter().map(|(log_end, _)| log_end).max()?;
-    let mut electable = config.members.iter().filter(|member| member.is_electable());
-    electable.find(|member| state_of(member) == Some((newest_log, config.version)))
+    let log_ends: Vec<LogEnd> = config.members.iter().map(log_end_of).collect::<Option<_>>()?;
+    let newest = log_ends.into_iter().max();
+    config.members.iter().find(|member| member.is_electable() && log_end_of(member) == newest)
 }
 
 #[cfg(test)]
@@ -260,13 +275,6 @@ mod tests {
     }
 
     #[test]
-    fn copy_with_an_earlier_configuration_is_passed_over() {
-        let earlier = PeerIdentity { configuration: Some((3, 2)), ..copy(2, 9) };
-        assert_eq!(chosen(&[copy(2, 9), earlier.clone(), copy(2, 9)]), Some(2));
-        assert_eq!(chosen(&[copy(2, 8), earlier, copy(2, 8)]), None);
-    }
-
-    #[test]
     fn only_a_later_member_of_the_original_set_shows_that_copies_are_outdated() {
         let term = Term(5 << 24);
         let forced = BoundConfig::new(config(), [(0, 100)].into());
@@ -292,6 +300,7 @@ mod tests {
 
         for third in [
             PeerIdentity { waiting_copy: None, ..copy(2, 9) },
+            PeerIdentity { configuration: Some((3, 2)), ..copy(2, 9) },
             PeerIdentity { configuration: Some((5, 2)), ..copy(2, 9) },
             PeerIdentity { set_id: Some(ObjectId::new()), ..copy(2, 9) },
         ] {

@@ -104,7 +104,9 @@ impl PeerLinks {
                 }
             }
             Ok(probe) => {
-                if let Some(member) = shared.member() {
+                if probe.node != shared.identity.node
+                    && let Some(member) = shared.member()
+                {
                     member.probed_by(&probe.host);
                 }
             }
