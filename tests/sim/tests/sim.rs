@@ -7,8 +7,8 @@ use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks, run_tieri
 /// Seeds that run on every change. `make sim` tries fresh ones.
 const SEEDS: std::ops::Range<u64> = 1..33;
 
-/// Seeds with rare backup events: seeding after a forced reconfiguration (44), and several gaps.
-const BACKUP_SEEDS: [u64; 3] = [44, 210, 221];
+/// Seeds with rare backup events: the seeding of new members, and gaps.
+const BACKUP_SEEDS: [u64; 5] = [44, 46, 62, 210, 221];
 
 /// The simulator must detect each planted bug within this many seeds. Running them takes under a
 /// minute.
