@@ -72,7 +72,10 @@ impl World {
         let settled = self.leader().and_then(|index| self.membership(index));
         leaders.count() == 1
             && settled.is_some_and(|members| {
-                !members.is_joint() && !members.members().any(|id| self.is_retired(id))
+                // An old majority can elect a leader before it hears of a forced reconfiguration.
+                members.incarnation >= self.stats.forced
+                    && !members.is_joint()
+                    && !members.members().any(|id| self.is_retired(id))
             })
     }
 
