@@ -151,6 +151,10 @@ pub fn commit_log_of_single_member(
     machine: &dyn StateMachine,
 ) -> Result<(), RecoveryError> {
     let stored = log.hard_state();
+    if stored.commit >= log.last_index() {
+        return Ok(());
+    }
+
     let latest = match last_unapplied_configuration(log, machine)? {
         Some(entry) if entry.index > stored.commit => return Ok(()),
         Some(entry) => Membership::decode(&entry.payload),
