@@ -258,9 +258,8 @@ impl Member {
                 }
             }
             Message::Challenge { nonce, claim } => {
-                let is_conflict = claim.index != LogIndex::ZERO;
                 if confirmation::can_confirm(claim, &*self.log, &self.core)
-                    && (!is_conflict || self.can_replace_data_of(from))
+                    && (!claim.is_conflict || self.can_replace_data_of(from))
                 {
                     self.outbox.push(from, Message::Confirmation { nonce, claim });
                 }

@@ -62,15 +62,18 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderClaim {
     pub term: Term,
-    /// The index of the entry, or zero if the claim concerns only the term.
+    /// Whether the entry contradicts the challenger's log, so that a confirmation makes the
+    /// challenger delete its data. Otherwise the claim concerns only the term.
+    pub is_conflict: bool,
+    /// The index of the entry. Zero, with term zero, is the start of every log.
     pub index: LogIndex,
     /// The term of the entry.
     pub log_term: Term,
 }
 
 impl LeaderClaim {
-    pub(crate) fn of_term(term: Term) -> LeaderClaim {
-        LeaderClaim { term, index: LogIndex::ZERO, log_term: Term(0) }
+    pub fn of_term(term: Term) -> LeaderClaim {
+        LeaderClaim { term, is_conflict: false, index: LogIndex::ZERO, log_term: Term(0) }
     }
 }
 

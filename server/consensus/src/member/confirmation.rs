@@ -84,7 +84,9 @@ impl Confirmations {
 /// It must have committed an entry in its term. A majority then holds its history, so that the
 /// challenger's log is no longer needed.
 pub(super) fn can_confirm(claim: LeaderClaim, log: &dyn LogStore, core: &Core) -> bool {
-    let has_entry = claim.index == LogIndex::ZERO
-        || log.term(claim.index).is_ok_and(|term| term == Some(claim.log_term));
+    let has_entry = match claim.index {
+        LogIndex::ZERO => claim.log_term == Term(0),
+        index => log.term(index).is_ok_and(|term| term == Some(claim.log_term)),
+    };
     core.is_established_leader() && core.term() == claim.term && has_entry
 }

@@ -39,7 +39,7 @@ pub(super) fn find_conflict(
         Err(_) => false,
     };
     let conflict = |index, log_term, differs_from| LogConflict {
-        claim: LeaderClaim { term: message.term, index, log_term },
+        claim: LeaderClaim { term: message.term, is_conflict: true, index, log_term },
         differs_from,
     };
 

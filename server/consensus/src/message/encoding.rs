@@ -141,6 +141,7 @@ impl Message {
 impl LeaderClaim {
     fn encode(&self, out: &mut Vec<u8>) {
         put(out, self.term.0);
+        out.push(u8::from(self.is_conflict));
         put(out, self.index.0);
         put(out, self.log_term.0);
     }
@@ -148,6 +149,7 @@ impl LeaderClaim {
     fn decode(input: &mut Input<'_>) -> Option<LeaderClaim> {
         Some(LeaderClaim {
             term: Term(input.number()?),
+            is_conflict: input.flag()?,
             index: LogIndex(input.number()?),
             log_term: Term(input.number()?),
         })
@@ -268,7 +270,8 @@ impl<'a> Input<'a> {
 mod tests {
     use super::*;
 
-    const CLAIM: LeaderClaim = LeaderClaim { term: Term(3), index: LogIndex(2), log_term: Term(1) };
+    const CLAIM: LeaderClaim =
+        LeaderClaim { term: Term(3), is_conflict: true, index: LogIndex(2), log_term: Term(1) };
 
     fn samples() -> Vec<Message> {
         let entry = |n: u64, kind| Entry {

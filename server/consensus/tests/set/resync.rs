@@ -1,8 +1,8 @@
 //! Tests for the replacement of corrupt data with a snapshot.
 
 use crate::fixture::RaftTestCluster;
-use quire_consensus::Message;
-use quire_log::LogIndex;
+use quire_consensus::{LeaderClaim, Message};
+use quire_log::{LogIndex, Term};
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -66,6 +66,37 @@ fn arbiter_offers_no_snapshot() {
     };
     assert!(set.within(5, needs_snapshot));
     assert!(!set.within(20, |set| set.is_partial(2)));
+}
+
+#[test]
+fn arbiter_confirms_its_term_but_no_conflict() {
+    for is_arbiter in [false, true] {
+        let mut set = RaftTestCluster::of_voters(3);
+        if is_arbiter {
+            set.make_arbiter(1);
+        }
+        set.commit(1);
+        let term = set.node(1).member.term();
+        let last = set.node(1).member.last();
+
+        let is_confirmed = Rc::new(Cell::new(false));
+        let observed = is_confirmed.clone();
+        set.also_drop(move |message| {
+            observed.set(observed.get() || matches!(message, Message::Confirmation { .. }));
+            false
+        });
+        let mut confirms = |claim| {
+            set.deliver(2, 1, Message::Challenge { nonce: 7, claim });
+            set.run();
+            is_confirmed.take()
+        };
+
+        assert!(confirms(LeaderClaim::of_term(term)));
+        for (index, log_term) in [(last, term), (LogIndex::ZERO, Term(0))] {
+            let conflict = LeaderClaim { term, is_conflict: true, index, log_term };
+            assert_eq!(confirms(conflict), !is_arbiter, "{conflict:?}");
+        }
+    }
 }
 
 #[test]

@@ -148,7 +148,7 @@ fn forged_heartbeat_cannot_commit_entries() {
 fn repeated_forged_term_is_not_adopted() {
     let mut set = RaftTestCluster::of_voters(3);
     let before = set.node(2).member.term();
-    let claim = LeaderClaim { term: Term(1 << 40), index: LogIndex::ZERO, log_term: Term(0) };
+    let claim = LeaderClaim::of_term(Term(1 << 40));
 
     for kind in KINDS.into_iter().flat_map(|kind| [kind; 3]) {
         set.deliver(1, 2, Message::Consensus(Consensus::bare(kind, (1, 2), claim.term)));
@@ -164,16 +164,19 @@ fn repeated_forged_conflict_discards_nothing() {
     assert!(set.campaign(3));
     set.node(2).restart();
     let last = set.node(2).member.last();
-    let forged = Consensus {
-        index: last,
-        log_term: Term(1),
-        ..Consensus::bare(ConsensusKind::Append, (3, 2), set.node(3).member.term())
-    };
 
-    for _ in 0..3 * ELECTION_TICKS {
-        set.deliver(3, 2, Message::Consensus(forged.clone()));
-        assert_eq!(set.node(2).member.last(), last);
-        set.tick(1);
+    for index in [last, LogIndex::ZERO] {
+        let forged = Consensus {
+            index,
+            log_term: Term(1),
+            ..Consensus::bare(ConsensusKind::Append, (3, 2), set.node(3).member.term())
+        };
+
+        for _ in 0..3 * ELECTION_TICKS {
+            set.deliver(3, 2, Message::Consensus(forged.clone()));
+            assert_eq!(set.node(2).member.last(), last);
+            set.tick(1);
+        }
     }
 }
 

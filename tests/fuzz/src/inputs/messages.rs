@@ -32,6 +32,7 @@ pub fn message(
     let near = |choices: &mut Choices<'_>| number(choices, last.0);
     let claim = |choices: &mut Choices<'_>| LeaderClaim {
         term: Term(number(choices, term.0)),
+        is_conflict: choices.below(2) == 0,
         index: LogIndex(near(choices)),
         log_term: Term(number(choices, term.0)),
     };
