@@ -31,6 +31,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 struct DriverBatch {
     messages: VecDeque<(u64, Message)>,
     group: Vec<QueuedProposal>,
+    reads: Vec<Waiter>,
     ticks: u32,
     broadcasts_commit: bool,
 }
@@ -567,7 +568,8 @@ impl ReplicaShared {
             }
             false => Vec::new(),
         };
-        DriverBatch { messages, group, ..DriverBatch::default() }
+        let reads = std::mem::take(&mut queue.reads);
+        DriverBatch { messages, group, reads, ..DriverBatch::default() }
     }
 
     fn fail_queued(&self, queue: &mut ProposalQueue) {
@@ -578,7 +580,7 @@ impl ReplicaShared {
     }
 
     fn run_batch(&self, batch: DriverBatch) -> bool {
-        let DriverBatch { messages, group, ticks, broadcasts_commit } = batch;
+        let DriverBatch { messages, group, reads, ticks, broadcasts_commit } = batch;
         let started = Instant::now();
         let mut member = self.member.lock();
         let groups = member.group_commits();
@@ -596,6 +598,9 @@ impl ReplicaShared {
         }
         for _ in 0..ticks {
             member.tick(self.observer.wall_seconds());
+        }
+        if !reads.is_empty() {
+            member.shared_read_barrier(reads, &mut ready);
         }
         if !group.is_empty() {
             member.propose(group, &mut ready);

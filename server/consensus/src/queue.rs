@@ -3,7 +3,7 @@
 
 use crate::message::Message;
 use crate::options::ReplicaOptions;
-use crate::proposal::{LostCause, QueuedProposal};
+use crate::proposal::{LostCause, QueuedProposal, Waiter};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,9 @@ pub(crate) struct ProposalQueue {
     /// The total size of the queued proposals that are exempt from the queue's size limit.
     exempt_bytes: usize,
     pub(crate) messages: VecDeque<(u64, Message)>,
-    /// Set when a call that bypassed this queue may have left work to process.
+    /// Callers that wait for the next read barrier.
+    pub(crate) reads: Vec<Waiter>,
+    /// Set for a read barrier, or when a call that bypassed this queue may have left work to process.
     pub(crate) has_pending_work: bool,
     /// When the current batch of work started, or `None` if no thread is running the Raft member.
     pub(crate) busy_since: Option<Instant>,

@@ -323,9 +323,23 @@ impl Replica {
     }
 
     /// Starts a linearizable read barrier. When the returned future resolves, all writes
-    /// acknowledged before this call are visible locally.
+    /// acknowledged before this call are visible locally. The call itself never waits for the disk.
     pub fn read_barrier(&self) -> Result<Ticket, ProposalLost> {
-        self.shared.call_and_wake(Member::read_barrier)
+        let mut queue = self.shared.queue.lock();
+        if let Some(cause) = queue.closed {
+            return Err(ProposalLost { cause });
+        }
+        if queue.reads.len() >= self.shared.options.queue_entries_max {
+            return Err(ProposalLost { cause: LostCause::Overloaded });
+        }
+
+        let (waiter, ticket) = Waiter::pair();
+        queue.reads.push(waiter);
+        queue.has_pending_work = true;
+        drop(queue);
+
+        self.shared.work.notify_one();
+        Ok(ticket)
     }
 
     /// Transfers leadership to a voter once it has caught up.

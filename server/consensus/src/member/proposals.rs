@@ -6,7 +6,7 @@
 use super::ReadyOutcome;
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
 use quire_log::{AppliedPosition, LogIndex, Term, Timestamp};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// New proposals wait while this many bytes are proposed but not yet applied.
 const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
@@ -16,9 +16,9 @@ pub(super) struct Proposals {
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     last_read_token: u64,
-    /// Linearizable reads that wait for a majority to confirm this member's leadership, with their
-    /// ReadIndex tokens.
-    unconfirmed_reads: Vec<(u64, Waiter)>,
+    /// Linearizable reads that wait for a majority to confirm this member's leadership, by
+    /// ReadIndex token.
+    unconfirmed_reads: BTreeMap<u64, Vec<Waiter>>,
     /// Linearizable reads that wait for the log to be applied up to their read index.
     confirmed_reads: Vec<(LogIndex, Waiter)>,
 }
@@ -55,18 +55,17 @@ impl Proposals {
         self.in_flight.push_back(InFlight { index, timestamp, bytes, waiter });
     }
 
-    /// Registers a linearizable read, and returns the token for its Raft ReadIndex request.
-    pub(super) fn add_read(&mut self, waiter: Waiter) -> u64 {
+    /// Registers linearizable reads, and returns the token for their Raft ReadIndex request.
+    pub(super) fn add_reads(&mut self, waiters: Vec<Waiter>) -> u64 {
         self.last_read_token = self.last_read_token.wrapping_add(1);
-        self.unconfirmed_reads.push((self.last_read_token, waiter));
+        self.unconfirmed_reads.insert(self.last_read_token, waiters);
         self.last_read_token
     }
 
     pub(super) fn confirm_reads(&mut self, readable: &[(u64, LogIndex)]) {
         for (token, index) in readable {
-            if let Some(at) = self.unconfirmed_reads.iter().position(|(own, _)| own == token) {
-                let (_, waiter) = self.unconfirmed_reads.swap_remove(at);
-                self.confirmed_reads.push((*index, waiter));
+            if let Some(waiters) = self.unconfirmed_reads.remove(token) {
+                self.confirmed_reads.extend(waiters.into_iter().map(|waiter| (*index, waiter)));
             }
         }
     }
@@ -117,7 +116,7 @@ impl Proposals {
             settled.answers.push((waiter, Err(ProposalLost { cause })));
         }
         self.in_flight_bytes = 0;
-        let unconfirmed = self.unconfirmed_reads.drain(..).map(|(_, waiter)| waiter);
+        let unconfirmed = std::mem::take(&mut self.unconfirmed_reads).into_values().flatten();
         let reads = unconfirmed.chain(self.confirmed_reads.drain(..).map(|(_, waiter)| waiter));
         settled.answers.extend(reads.map(|waiter| (waiter, Err(ProposalLost { cause }))));
         settled.lost = Some(cause);

@@ -113,8 +113,18 @@ impl Member {
             return Err(ProposalLost { cause: self.rejection_cause() });
         }
         let (waiter, ticket) = Waiter::pair();
-        self.core.read_index(self.proposals.add_read(waiter));
+        self.core.read_index(self.proposals.add_reads(vec![waiter]));
         Ok(ticket)
+    }
+
+    /// Starts one read barrier for all the waiters, or rejects them.
+    pub(crate) fn shared_read_barrier(&mut self, waiters: Vec<Waiter>, settled: &mut ReadyOutcome) {
+        if self.is_writable() {
+            self.core.read_index(self.proposals.add_reads(waiters));
+        } else {
+            let lost = ProposalLost { cause: self.rejection_cause() };
+            settled.answers.extend(waiters.into_iter().map(|waiter| (waiter, Err(lost))));
+        }
     }
 
     /// Returns the reason to give for rejecting proposals while the member is not writable.

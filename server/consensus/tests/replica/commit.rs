@@ -166,6 +166,27 @@ fn full_queue_rejects_until_drained() {
 }
 
 #[test]
+fn read_barriers_queue_while_the_member_is_busy() {
+    let options = ReplicaOptions { queue_entries_max: 2, ..ReplicaOptions::default() };
+    let bench = ReplicaFixture::new(options);
+    bench.ledger.hold();
+    let write = bench.propose(b"a").unwrap();
+
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| block_on(write.commit()).unwrap());
+        bench.ledger.wait_until_blocked();
+        let [first, second, excess] = [(); 3].map(|()| bench.replica.read_barrier());
+        bench.ledger.release();
+
+        let written = writer.join().unwrap();
+        for barrier in [first, second] {
+            assert_eq!(block_on(barrier.unwrap()).unwrap().index, written.index);
+        }
+        assert_eq!(excess.err(), Some(ProposalLost { cause: LostCause::Overloaded }));
+    });
+}
+
+#[test]
 fn multi_part_proposal_is_contiguous_and_exempt() {
     let options = ReplicaOptions { queue_bytes_max: 10, ..ReplicaOptions::default() };
     let bench = ReplicaFixture::new(options);

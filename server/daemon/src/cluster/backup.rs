@@ -92,8 +92,7 @@ impl BackupTasks {
         let (millis, view) = (WallClock.now_millis(), self.replica.view());
         if view.writable && !self.replica.is_alone() {
             // A deposed leader must not declare the archive complete up to now.
-            let replica = self.replica.clone();
-            let barrier = spawn_blocking(move || replica.read_barrier()).await.ok()?.ok()?;
+            let barrier = self.replica.read_barrier().ok()?;
             timeout(ARCHIVE_INTERVAL, barrier).await.ok()?.ok()?;
         }
         let members = view.membership.members().collect();
