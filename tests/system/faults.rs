@@ -85,6 +85,39 @@ fn partitioned_primary_steps_down_and_rejoins() {
 }
 
 #[test]
+fn deposed_primary_acknowledges_no_stale_result() {
+    // The long election timeout keeps the isolated primary from stepping down.
+    let set = TestReplicaSet::started_with(3, &ARGS, |config| {
+        config.insert("settings", doc! { "electionTimeoutMillis": 60_000 });
+    });
+    let old = set.wait_until_healthy();
+    set.wait_until_all_vote();
+    set.insert(old, 0..1, 3);
+
+    let [new, _] = others(&set, old);
+    enable_fail_point(&set, old, "quirePeerTraffic", doc! { "action": "drop" });
+    set.admin(new, doc! { "replSetStepUp": 1 });
+    set.wait_for_state(new, "PRIMARY");
+
+    // None of these changes anything, and the last two fail.
+    for mut command in [
+        doc! { "findAndModify": "kept", "query": { "_id": 1 }, "remove": true },
+        doc! { "update": "kept", "updates": [{ "q": { "_id": 0 }, "u": { "$unset": { "x": 1 } } }] },
+        doc! { "delete": "kept", "deletes": [{ "q": { "_id": 1 }, "limit": 0 }] },
+        doc! { "drop": "missing" },
+        insert(0),
+        doc! { "collMod": "missing" },
+    ] {
+        let current = set.connect(new).reply("test", command.clone());
+        assert!(!current.contains_key("writeConcernError"), "{current}");
+
+        command.insert("writeConcern", doc! { "w": "majority", "wtimeout": 100 });
+        let stale = set.connect(old).reply("test", command.clone());
+        assert!(stale.contains_key("writeConcernError"), "{command}: {stale}");
+    }
+}
+
+#[test]
 fn dropped_and_delayed_entries_are_delivered_eventually() {
     const POINT: &str = "quirePeerTraffic";
     let (set, primary) = started();

@@ -84,9 +84,10 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
     }
     // The write is not undone, so a failed wait for the write concern is reported as
     // `writeConcernError` alongside the result or error.
-    let remaining = match outcome.is_err() && !context.operation.wrote() {
-        true => WriteActivity::Nothing,
-        false => WriteActivity::Writes,
+    let activity = match outcome {
+        _ if context.operation.wrote() => WriteActivity::Writes,
+        Ok(_) => WriteActivity::NoChange,
+        Err(_) => WriteActivity::Failed,
     };
     context.server.operations().mark_executed(context.operation);
     if context.injected.is_some_and(|injected| injected.write_concern_error().is_some()) {
@@ -94,7 +95,7 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
         return outcome;
     }
     let waited = with_deadline(
-        Box::pin(concerns::wait_for_write_concern(&context.session(), remaining)),
+        Box::pin(concerns::wait_for_write_concern(&context.session(), activity)),
         context,
     )
     .await;

@@ -128,10 +128,12 @@ pub async fn wait_for_read_concern(context: &SessionContext<'_>) -> Result<()> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum WriteActivity {
+    /// The command changed documents.
     Writes,
-    /// The command failed before writing, so there is nothing to wait for. The server only checks
-    /// that the write concern could be satisfied.
-    Nothing,
+    /// The command succeeded without changing a document. It may have changed the catalogue.
+    NoChange,
+    /// The command failed before writing, so there is nothing to replicate.
+    Failed,
 }
 
 /// Waits for the write concern. An error is reported as `writeConcernError` and does not undo the

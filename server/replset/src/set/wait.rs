@@ -48,10 +48,7 @@ impl ReplicaSet {
             concern.check_satisfiable(&detail.config)?;
             let local_status = self.local_status();
             if local_status.state != MemberState::Primary || local_status.term != term {
-                return Err(CommandError::new(
-                    Code::PrimarySteppedDown,
-                    "Primary stepped down while waiting for replication",
-                ));
+                return Err(stepped_down());
             }
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             if left.is_some_and(|left| left.is_zero()) {
@@ -80,13 +77,25 @@ impl ReplicaSet {
     /// Linearizable read barrier: confirms that this member is still the leader and has applied all
     /// acknowledged writes.
     pub async fn read_barrier(&self) -> Result<()> {
-        let parts = self.parts()?;
-        let ticket = parts.replica.read_barrier().map_err(|_| not_primary())?;
-        match ticket.await {
+        let replica = &self.parts()?.replica;
+        let barrier = async { replica.read_barrier()?.await };
+        match barrier.await {
             Ok(_) => Ok(()),
             Err(lost) if lost.cause == LostCause::NotLeader => Err(not_primary()),
             Err(lost) => Err(quire_execution::lost(lost)),
         }
+    }
+
+    /// Confirms that no other member has become primary, so that the data which this primary has read
+    /// was current. An error is a `writeConcernError`.
+    pub async fn confirm_primary(&self) -> Result<()> {
+        if self.parts()?.replica.is_alone() {
+            return Ok(());
+        }
+        self.read_barrier().await.map_err(|error| match error.code() {
+            Code::NotWritablePrimary => stepped_down(),
+            _ => error,
+        })
     }
 
     /// Waits until the primary or term changes, or until no primary has been known for
@@ -196,4 +205,11 @@ impl ReplicaSet {
 
 pub(super) fn not_primary() -> CommandError {
     CommandError::new(Code::NotWritablePrimary, "not primary")
+}
+
+fn stepped_down() -> CommandError {
+    CommandError::new(
+        Code::PrimarySteppedDown,
+        "Primary stepped down while waiting for replication",
+    )
 }

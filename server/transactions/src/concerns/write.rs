@@ -70,7 +70,7 @@ impl EffectiveWriteConcern {
         &self,
         set: &ReplicaSet,
         deadline: &CommitDeadline,
-        left: WriteActivity,
+        activity: WriteActivity,
     ) -> Result<()> {
         if set.is_satisfied_by_commit(&self.concern) && !deadline.has_expired() {
             return Ok(());
@@ -78,11 +78,27 @@ impl EffectiveWriteConcern {
         let Some(detail) = set.bound_config() else { return Ok(()) };
         let waited = match self.concern.check_satisfiable(&detail.config) {
             Ok(()) if deadline.has_expired() => Err(timed_out()),
-            Ok(()) if left == WriteActivity::Nothing => Ok(()),
-            Ok(()) => set.await_replication(&self.concern, deadline.left()).await,
+            Ok(()) => self.await_members(set, deadline, activity).await,
             Err(error) => Err(error),
         };
         waited.map_err(|error| self.with_err_info(error))
+    }
+
+    async fn await_members(
+        &self,
+        set: &ReplicaSet,
+        deadline: &CommitDeadline,
+        activity: WriteActivity,
+    ) -> Result<()> {
+        // A commit proves that the command read current data. Without one, a result such as "no match"
+        // or "duplicate key" could come from a deposed primary.
+        if activity != WriteActivity::Writes {
+            deadline.wait(set.confirm_primary()).await.ok_or_else(timed_out)??;
+        }
+        if activity == WriteActivity::Failed {
+            return Ok(());
+        }
+        set.await_replication(&self.concern, deadline.left()).await
     }
 
     /// Attaches the write concern and its provenance to an error as `errInfo`.
