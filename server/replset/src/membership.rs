@@ -24,6 +24,8 @@ pub struct BoundConfig {
     /// The configuration version from which copied data directories restarted the replica set,
     /// unless an operator has forced a reconfiguration since.
     pub copied_version: Option<i64>,
+    /// Whether those copies turned out to be outdated. No member then serves or stands for election.
+    pub is_outdated: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,7 +52,7 @@ pub enum BindError {
 impl BoundConfig {
     /// Discards the entries of `nodes` for members that are not in `config`.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
-        let mut detail = BoundConfig { config, nodes, copied_version: None };
+        let mut detail = BoundConfig { config, nodes, copied_version: None, is_outdated: false };
         detail.drop_removed_members();
         detail
     }
@@ -67,6 +69,7 @@ impl BoundConfig {
         let mut encoded = doc! { "config": config, "nodes": nodes };
         if let Some(version) = self.copied_version {
             encoded.insert("copiedVersion", version);
+            encoded.insert("outdated", self.is_outdated);
         }
         DocBuf::from(&encoded).into_bytes()
     }
@@ -83,7 +86,8 @@ impl BoundConfig {
         let nodes = decode_nodes(part("nodes")?)?;
         let copied_version =
             doc.get("copiedVersion").and_then(|version| version.to_bson().as_i64());
-        Ok(BoundConfig { config, nodes, copied_version })
+        let is_outdated = doc.get("outdated").and_then(RawValue::as_bool) == Some(true);
+        Ok(BoundConfig { config, nodes, copied_version, is_outdated })
     }
 
     /// Returns a node's `secondaryDelaySecs`. A node has no delay until a configuration includes it.
@@ -212,7 +216,7 @@ impl BoundConfig {
     /// if its address changes; the ids of removed members are dropped.
     pub fn with_config(&self, config: ReplicaSetConfig) -> BoundConfig {
         let next = BoundConfig::new(config, self.nodes.clone());
-        BoundConfig { copied_version: self.copied_version, ..next }
+        BoundConfig { copied_version: self.copied_version, is_outdated: self.is_outdated, ..next }
     }
 
     fn drop_removed_members(&mut self) {

@@ -394,6 +394,8 @@ fn outdated_copy_yields_to_the_original_set() {
         set.stop(0);
         set.start(0);
         set.wait_for_state(0, "RECOVERING");
+        let status = set.admin(0, doc! { "replSetGetStatus": 1 }).to_string();
+        assert!(status.contains("outdated copy") && !status.contains("the log ends"), "{status}");
         set.daemon(set.primary()).logged(7_200_048);
 
         set.kill(0);
@@ -402,6 +404,23 @@ fn outdated_copy_yields_to_the_original_set() {
         wait_until_joined(&set);
         assert_nothing_lost(&set, 10);
     }
+}
+
+#[test]
+fn forced_reconfiguration_revives_an_outdated_copy() {
+    let mut set = TestReplicaSet::uninitiated(1, &[]);
+    let saved = grow_after_copy(&mut set, &[]);
+    set.kill(1);
+    set.kill(2);
+    restore(&mut set, 0, &saved);
+    set.insert(set.primary(), 0..3, 1);
+
+    set.start(1);
+    set.wait_for_state(0, "RECOVERING");
+    set.kill(1);
+
+    set.admin(0, doc! { "replSetReconfig": set.config(0), "force": true });
+    assert_eq!(set.count_on(set.primary()), 3);
 }
 
 #[test]

@@ -9,7 +9,7 @@
 //! | contact | response |
 //! |---|---|
 //! | before the restart, from a host outside the configuration | do not restart |
-//! | after the restart, from a member with a later configuration of the original set | retire this id, and stop serving |
+//! | after the restart, from a member with a later configuration of the original set | mark the configuration as outdated, so that no member serves |
 //!
 //! See `docs/src/design/0002-state-recovery.md`.
 
@@ -19,7 +19,7 @@ use super::rejoin::may_join;
 use super::{Inner, PeerIdentity, ReplicaSet};
 use crate::{BoundConfig, HostPort, MemberConfig, MemberId, ReplicaSetConfig};
 use quire_consensus::incarnation_of;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::Result;
 use quire_log::{IdentityOrigin, LogIndex, Term};
 use std::time::Duration;
 
@@ -40,8 +40,6 @@ pub(super) struct CopyEvidence {
     has_unknown_peer: bool,
     /// The last host outside the configuration that has probed this server.
     unknown_prober: Option<HostPort>,
-    /// Whether this server has found a member of the original set, and has retired its id.
-    pub(super) is_outdated: bool,
 }
 
 impl Inner {
@@ -117,7 +115,8 @@ impl ReplicaSet {
         found: &QuorumAnswers,
     ) -> Result<()> {
         let newest = newest_copy(&detail.config, |member| found.at(&member.host).cloned());
-        if newest.is_none_or(|newest| newest.id != own)
+        if detail.is_outdated
+            || newest.is_none_or(|newest| newest.id != own)
             || self.was_probed_by_later_member(detail).await
         {
             return Ok(());
@@ -185,14 +184,9 @@ impl ReplicaSet {
         }
 
         tracing::error!(target: "REPL", id = 7_200_047, peer = %host, "{OUTDATED_COPY}");
-        self.change_status(|inner| inner.copy_evidence.is_outdated = true);
-        replica.resign();
-
-        // Under a new id, the server is not a voter after its next start either.
-        let unused_id = (self.host_env.random() >> 1).max(1);
-        replica.log().reset_identity(unused_id).map_err(|error| {
-            CommandError::new(Code::InternalError, format!("failed to retire the node id: {error}"))
-        })
+        let _guard = self.begin_configuring_from(detail)?;
+        let outdated = BoundConfig { is_outdated: true, ..detail.clone() };
+        self.install(&outdated, detail.sets_after(&self.voters())).await
     }
 }
 

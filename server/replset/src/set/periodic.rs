@@ -56,6 +56,10 @@ impl ReplicaSet {
         if !has_logged_config {
             return self.finish_interrupted_force().await;
         }
+        if detail.is_outdated {
+            self.parts()?.replica.resign();
+            return Ok(());
+        }
         self.check_restart_from_copies(detail).await?;
 
         let local_status = {

@@ -1,7 +1,6 @@
 //! Replica set reconfiguration (`replSetReconfig`), both safe and forced.
 
 use super::ReplicaSet;
-use super::info_message::OUTDATED_COPY;
 use super::initiate::{ConfigChangeGuard, POLL_INTERVAL, SELF_ELECTION_TIMEOUT, hosts_of};
 use super::quorum_check::{PROBE_TIMEOUT, QuorumAnswers};
 use super::rejoin::may_join;
@@ -87,13 +86,9 @@ impl ReplicaSet {
     /// Forces a reconfiguration without a majority. The replica set continues from this member's
     /// data.
     async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
-        if self.inner.lock().copy_evidence.is_outdated {
-            return Err(CommandError::new(Code::IllegalOperation, OUTDATED_COPY));
-        }
-
         let force = Force::Forced(self.host_env.random() as u32);
         let detail = self.check_next(proposed, force).await?;
-        self.install_by_force(BoundConfig { copied_version: None, ..detail }).await
+        self.install_by_force(BoundConfig::new(detail.config, detail.nodes)).await
     }
 
     /// Starts a new incarnation with this configuration, in which this member is at first the only

@@ -26,7 +26,7 @@ impl ReplicaSet {
         let is_awaiting_admission = inner.is_awaiting_admission(self.startup.node);
         let members = detail.config.members.iter().map(|member| {
             if member.id == own.id {
-                let info = if inner.copy_evidence.is_outdated {
+                let info = if detail.is_outdated {
                     OUTDATED_COPY.to_owned()
                 } else {
                     info_message(&inner.view, is_awaiting_admission, log_end)
