@@ -132,7 +132,7 @@ pub enum WriteActivity {
     Writes,
     /// The command succeeded without changing a document. It may have changed the catalogue.
     NoChange,
-    /// The command failed before writing, so there is nothing to replicate.
+    /// The command failed before writing.
     Failed,
 }
 

@@ -337,6 +337,27 @@ fn restored_arbiter_votes_again() {
 }
 
 #[test]
+fn repeated_command_still_waits_for_a_data_bearing_majority() {
+    let mut set = start_three_with(&[2], &doc! { "arbiterOnly": true });
+    set.wait_until_all_vote();
+    let primary = set.primary();
+    set.insert(primary, 0..1, 2);
+    set.kill(1 - primary);
+    set.insert(primary, 1..2, 1);
+
+    let duplicate = doc! {
+        "findAndModify": "kept",
+        "query": { "_id": 1, "x": 1 },
+        "update": { "$set": { "x": 2 } },
+        "upsert": true,
+        "writeConcern": { "w": "majority", "wtimeout": 1_000 },
+    };
+    let reply = set.connect(primary).reply("test", duplicate);
+    assert_eq!(reply.get_i32("code").ok(), Some(11_000), "{reply}");
+    assert!(reply.contains_key("writeConcernError"), "{reply}");
+}
+
+#[test]
 fn member_of_another_set_with_the_same_name_is_not_added() {
     let set = TestReplicaSet::started(1);
     let other = TestReplicaSet::started(1);
