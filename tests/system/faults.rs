@@ -115,6 +115,21 @@ fn deposed_primary_acknowledges_no_stale_result() {
         let stale = set.connect(old).reply("test", command.clone());
         assert!(stale.contains_key("writeConcernError"), "{command}: {stale}");
     }
+
+    // The new primary may have committed the transaction, so the driver must not run it again.
+    let session = set.admin(old, doc! { "startSession": 1 });
+    for name in ["abortTransaction", "commitTransaction"] {
+        let command = doc! {
+            name: 1,
+            "lsid": session.get_document("id").expect("a session id"),
+            "txnNumber": 1_i64,
+            "autocommit": false,
+            "writeConcern": { "w": "majority", "wtimeout": 100 },
+        };
+        let stale = set.connect(old).reply("admin", command);
+        assert!(stale.contains_key("writeConcernError"), "{name}: {stale}");
+        assert!(!stale.to_string().contains("TransientTransactionError"), "{name}: {stale}");
+    }
 }
 
 #[test]

@@ -11,6 +11,7 @@ use quire_request::arguments::integer;
 use quire_request::command::CommandProperties;
 use quire_request::reply::{
     FinishedReply, Reply, WRITE_CONCERN_ERROR, append_error, append_failure, append_labels,
+    attached_write_concern_error,
 };
 use quire_transactions::error_labels::{self, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole};
 
@@ -145,9 +146,13 @@ impl<'a> Trailer<'a> {
         write_concern_error: Option<&'e CommandError>,
     ) -> ErrorSummary<'e> {
         let injected = self.injected_write_concern_error().map(code_of);
+        let unmet = match error {
+            Some(error) => attached_write_concern_error(error).and_then(code_of),
+            None => write_concern_error.map(CommandError::code),
+        };
         let failures = ReplyFailures {
             code: error.map(CommandError::code),
-            write_concern_code: injected.unwrap_or(write_concern_error.map(CommandError::code)),
+            write_concern_code: injected.unwrap_or(unmet),
             wrote_nothing: self.request.is_some_and(|request| {
                 request.context.client.has_written() && !request.context.operation.wrote()
             }),

@@ -110,6 +110,12 @@ pub fn with_write_concern_error(
     error.with_extra(extra.finish().into_bytes())
 }
 
+/// Returns the `writeConcernError` that [`with_write_concern_error`] has attached.
+pub fn attached_write_concern_error(error: &CommandError) -> Option<RawDoc<'_>> {
+    let extra = RawDoc::from_validated(error.extra());
+    extra.get(WRITE_CONCERN_ERROR)?.as_document()
+}
+
 /// Builds a complete error reply with the default emulated version, for callers without access to
 /// the server.
 pub fn error_reply(error: &CommandError) -> DocBuf {

@@ -21,6 +21,7 @@ use quire_execution::{CommitDeadline, OpenTransaction, SessionStatus};
 use quire_groups::GroupRouter;
 use quire_log::StateMachine;
 use quire_memory::{MemoryCharge, MemoryUser};
+use quire_replset::write_concern::timed_out;
 use quire_request::lsid::session_key;
 use quire_request::transaction_info::TransactionInfo;
 use std::sync::atomic::Ordering;
@@ -225,7 +226,7 @@ async fn committed_before(
     if session.prior_outcome().is_none()
         && let Some(set) = context.manager.groups.replica_set()
     {
-        set.read_barrier().await?;
+        context.concerns.deadline().wait(set.read_barrier()).await.ok_or_else(timed_out)??;
         if matches!(outcome(context, session, name)?, SessionTxnOutcome::Committed) {
             return Ok(());
         }
