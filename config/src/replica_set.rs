@@ -15,6 +15,8 @@ pub struct ReplicaSetSetting {
     /// The hosts with which to initiate the replica set automatically; the first host performs the
     /// initiation. Empty if an operator initiates the set.
     pub initiate: Vec<SeedAddress>,
+    /// Whether the replica set may restart although all its data directories are copies.
+    pub restart_from_copy: bool,
 }
 
 /// The host and port of a server.
@@ -66,7 +68,7 @@ impl ReplicaSetSetting {
         }
         // Test harnesses write a set without seeds as `name/`.
         let seeds = if seeds.is_empty() { Vec::new() } else { read_hosts(seeds)? };
-        Ok(Self { name: name.to_owned(), seeds, initiate: Vec::new() })
+        Ok(Self { name: name.to_owned(), seeds, initiate: Vec::new(), restart_from_copy: false })
     }
 
     /// Parses the members for automatic initiation: `host:port,host:port`.

@@ -500,9 +500,11 @@ fn replica_set(all: &SettingFields<'_>) -> Result<Option<ReplicaSetSetting>, Inv
             ))),
         };
     };
-    let setting = ReplicaSetSetting::parse(&text).map_err(|why| {
+    let mut setting = ReplicaSetSetting::parse(&text).map_err(|why| {
         InvalidConfig::new(format!("Bad value for {key} (--replSet): '{text}': {why}"))
     })?;
+    setting.restart_from_copy = all.flag("replication.restartFromCopy")?;
+
     let Some(members) = members else { return Ok(Some(setting)) };
     let setting = setting.initiated_with(&members).map_err(|why| {
         InvalidConfig::new(format!(

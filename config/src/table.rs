@@ -723,6 +723,15 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("replSetInitiate")]),
     Setting::new(
+        "replication.restartFromCopy",
+        Bool,
+        "Restart the replica set if the data directories of all members are copies, and all have \
+         this option. Writes made after the copies were taken are lost, and the original replica \
+         set must not be running.",
+    )
+    .flags(&[constant_flag("restartFromCopy", "true")])
+    .default("false"),
+    Setting::new(
         "replication.advertise",
         Text,
         "Address (host:port or name/host:port) at which a server without replSet advertises \

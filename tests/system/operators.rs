@@ -1,5 +1,6 @@
 //! Replica set operations, tested with real processes on one machine.
 
+mod copied_set;
 mod forced_reconfig;
 mod forged_messages;
 mod initial_sync;

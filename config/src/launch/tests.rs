@@ -576,6 +576,8 @@ fn repl_set_parses_name_and_seeds() {
     assert_eq!(set(settings("", &[("QUIRE_REPLICATION_REPL_SET_NAME", "rs0")], &[])), named);
     assert_eq!(flags(&["--replSet", "rs0"]).warnings, []);
     assert_eq!(named.initiate, []);
+    assert!(!named.restart_from_copy);
+    assert!(set(flags(&["--replSet", "rs0", "--restartFromCopy"])).restart_from_copy);
     let variable = [("QUIRE_REPLICATION_INITIATE", "a,b:1, [::1]:2")];
     for sources in [
         flags(&["--replSet", "rs0", "--replSetInitiate", "a,b:1, [::1]:2"]),

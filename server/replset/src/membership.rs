@@ -21,11 +21,6 @@ pub struct BoundConfig {
     pub config: ReplicaSetConfig,
     /// The Raft node id of each member. Members that have not been contacted yet have no entry.
     pub nodes: BTreeMap<MemberId, RaftId>,
-    /// The configuration version from which copied data directories restarted the replica set,
-    /// unless an operator has forced a reconfiguration since.
-    pub copied_version: Option<i64>,
-    /// Whether those copies turned out to be outdated. No member then serves or stands for election.
-    pub is_outdated: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,7 +47,7 @@ pub enum BindError {
 impl BoundConfig {
     /// Discards the entries of `nodes` for members that are not in `config`.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
-        let mut detail = BoundConfig { config, nodes, copied_version: None, is_outdated: false };
+        let mut detail = BoundConfig { config, nodes };
         detail.drop_removed_members();
         detail
     }
@@ -65,13 +60,7 @@ impl BoundConfig {
             .map(|(member, node)| (member.to_string(), Bson::Int64(node.cast_signed())))
             .collect();
         let config = self.config.to_document(NewlyAdded::Visible);
-
-        let mut encoded = doc! { "config": config, "nodes": nodes };
-        if let Some(version) = self.copied_version {
-            encoded.insert("copiedVersion", version);
-            encoded.insert("outdated", self.is_outdated);
-        }
-        DocBuf::from(&encoded).into_bytes()
+        DocBuf::from(&doc! { "config": config, "nodes": nodes }).into_bytes()
     }
 
     pub fn decode(bytes: &[u8]) -> Result<BoundConfig, BadBoundConfig> {
@@ -84,10 +73,7 @@ impl BoundConfig {
         let config = ReplicaSetConfig::parse(part("config")?)
             .map_err(|error| BadBoundConfig(error.message().to_owned()))?;
         let nodes = decode_nodes(part("nodes")?)?;
-        let copied_version =
-            doc.get("copiedVersion").and_then(|version| version.to_bson().as_i64());
-        let is_outdated = doc.get("outdated").and_then(RawValue::as_bool) == Some(true);
-        Ok(BoundConfig { config, nodes, copied_version, is_outdated })
+        Ok(BoundConfig { config, nodes })
     }
 
     /// Returns a node's `secondaryDelaySecs`. A node has no delay until a configuration includes it.
@@ -215,8 +201,7 @@ impl BoundConfig {
     /// Carries the members' Raft node ids over to a new configuration. A member keeps its id even
     /// if its address changes; the ids of removed members are dropped.
     pub fn with_config(&self, config: ReplicaSetConfig) -> BoundConfig {
-        let next = BoundConfig::new(config, self.nodes.clone());
-        BoundConfig { copied_version: self.copied_version, is_outdated: self.is_outdated, ..next }
+        BoundConfig::new(config, self.nodes.clone())
     }
 
     fn drop_removed_members(&mut self) {

@@ -68,7 +68,7 @@ pub struct PeerIdentity {
 /// The network, clock and randomness that a replica set member depends on.
 pub trait ReplicaSetHost: Send + Sync {
     /// Requests the identity of the server at `host`, waiting up to `timeout` for each response.
-    /// The error is a message for the operator. The request is sent even if the future is dropped.
+    /// The error is a message for the operator.
     fn probe(
         &self,
         host: &HostPort,
@@ -118,6 +118,8 @@ pub struct MemberStartup {
     pub address: HostPort,
     pub node: RaftId,
     pub process: ObjectId,
+    /// Whether the operator has declared that a copied data directory is current.
+    pub restart_from_copy: bool,
 }
 
 /// A running replica set member.
@@ -182,7 +184,6 @@ struct Inner {
     last_probe: Option<Instant>,
     /// The last process that the leader refused to add for each member, to log that only once.
     refused: BTreeMap<MemberId, ObjectId>,
-    copy_evidence: copies::CopyEvidence,
     /// The configured address at which this server found itself, while its node id was not in the
     /// configuration.
     own_host: Option<HostPort>,

@@ -67,7 +67,7 @@ ELSEWHERE = {
     "A member is overloaded": ["drivers/release/test_monitoring.py::test_every_alert_links_to_a_runbook_section"],
     "A member is stalled": ["system/stalls.rs::primary_with_hung_log_steps_down"],
     "Delayed members": ["system/operators/member_types.rs::delayed_member_keeps_its_delay_across_restarts"],
-    "Move all members": ["system/operators/log_damage.rs::replica_set_survives_copying_all_directories"],
+    "Move all members": ["system/operators/copied_set.rs::moved_set_restarts_with_consent_on_all_members"],
     "Corrupt files": [
         "system/corruption.rs::corrupt_sst_is_reported_by_name"
     ],

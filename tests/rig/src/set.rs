@@ -153,6 +153,7 @@ fn founding() -> MemberStartup {
         address: HostPort::new("localhost", 27017),
         node: NODE,
         process: ObjectId::from_bytes([1; 12]),
+        restart_from_copy: false,
     }
 }
 

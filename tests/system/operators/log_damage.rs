@@ -174,51 +174,6 @@ fn restored_backup_cannot_elect_stale_primary() {
 /// After all data directories are copied, every member suspects a restore from backup. No data was
 /// lost, so a primary must still be elected.
 #[test]
-fn replica_set_survives_copying_all_directories() {
-    let mut set = TestReplicaSet::started(3);
-    let primary = set.wait_until_healthy();
-    set.insert(primary, 0..10, 3);
-    let place = tempfile::tempdir().expect("a directory");
-    for member in 0..3 {
-        set.kill(member);
-        let moved = place.path().join(member.to_string());
-        copy(set.data(member), &moved);
-        set.wipe(member);
-        copy(&moved, set.data(member));
-    }
-    (0..3).for_each(|member| set.start(member));
-    let next = set.wait_until_healthy();
-    assert_eq!(set.count_on(next), 10);
-    set.insert(next, 10..20, 3);
-}
-
-#[test]
-fn single_member_survives_copying_its_directory() {
-    let mut set = TestReplicaSet::started(1);
-    set.insert(0, 0..10, 1);
-    assert_eq!(set.stop(0).code, Some(0));
-    let place = tempfile::tempdir().expect("a directory");
-    copy(set.data(0), &place.path().join("copy"));
-    set.wipe(0);
-    copy(&place.path().join("copy"), set.data(0));
-    set.start(0);
-    assert_eq!((set.primary(), set.count_on(0)), (0, 10));
-}
-
-#[test]
-fn copy_marked_as_outdated_does_not_restart_the_set() {
-    let mut set = TestReplicaSet::started(1);
-    set.insert(0, 0..10, 1);
-    assert_eq!(set.stop(0).code, Some(0));
-    fs::remove_file(set.data(0).join("log.acknowledged")).expect("removed");
-
-    set.start(0);
-    assert_no_primary(&set, &[0], "an outdated copy");
-    set.admin(0, doc! { "replSetReconfig": set.config(0), "force": true });
-    assert_eq!(set.count_on(set.primary()), 10);
-}
-
-#[test]
 fn lost_log_prevents_automatic_initiation() {
     let mut set = TestReplicaSet::started(1);
     set.insert(0, 0..10, 1);

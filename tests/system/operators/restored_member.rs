@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// How long to watch for an election that must not succeed: four election timeouts.
-const ELECTION_WINDOW: Duration = Duration::from_secs(12);
+pub(super) const ELECTION_WINDOW: Duration = Duration::from_secs(12);
 
 /// Time for a step that no command reports, such as the delivery of a peer message.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
 
 /// Returns a crash-consistent copy of a running member's data directory.
-fn save_copy(set: &mut TestReplicaSet, slot: usize) -> TempDir {
+pub(super) fn save_copy(set: &mut TestReplicaSet, slot: usize) -> TempDir {
     let saved = directory();
     set.pause(slot);
     copy(set.data(slot), saved.path());
@@ -28,7 +28,7 @@ fn save_copy(set: &mut TestReplicaSet, slot: usize) -> TempDir {
 }
 
 /// Kills a member, and restarts it from a copy.
-fn restore(set: &mut TestReplicaSet, slot: usize, saved: &TempDir) {
+pub(super) fn restore(set: &mut TestReplicaSet, slot: usize, saved: &TempDir) {
     set.kill(slot);
     set.wipe(slot);
     copy(saved.path(), set.data(slot));
@@ -42,12 +42,12 @@ fn restore(set: &mut TestReplicaSet, slot: usize, saved: &TempDir) {
     set.start(slot);
 }
 
-fn is_primary(set: &TestReplicaSet, slot: usize) -> bool {
+pub(super) fn is_primary(set: &TestReplicaSet, slot: usize) -> bool {
     set.hello(slot).get_bool("isWritablePrimary").unwrap_or(false)
 }
 
 /// Polls a condition, and returns whether it held before the timeout.
-fn holds_within(timeout: Duration, condition: impl Fn() -> bool) -> bool {
+pub(super) fn holds_within(timeout: Duration, condition: impl Fn() -> bool) -> bool {
     let deadline = Instant::now() + timeout;
     while Instant::now() < deadline {
         if condition() {
@@ -59,7 +59,7 @@ fn holds_within(timeout: Duration, condition: impl Fn() -> bool) -> bool {
 }
 
 /// Waits until `members` members acknowledge a new write, retrying across elections.
-fn replicate_barrier(set: &TestReplicaSet, members: usize) {
+pub(super) fn replicate_barrier(set: &TestReplicaSet, members: usize) {
     let concern = doc! { "w": members as i32, "wtimeout": 2_000 };
     let insert = doc! { "insert": "barriers", "documents": [{}], "writeConcern": concern };
     set.wait_until(&format!("{members} members acknowledge a write"), |set| {
@@ -69,7 +69,7 @@ fn replicate_barrier(set: &TestReplicaSet, members: usize) {
 
 /// Waits until all running members replicate and vote, and returns the primary. They must all be
 /// data-bearing.
-fn wait_until_joined(set: &TestReplicaSet) -> usize {
+pub(super) fn wait_until_joined(set: &TestReplicaSet) -> usize {
     // Until a restored member replicates a new write, the voters may still include its previous id.
     replicate_barrier(set, set.running().len());
     set.wait_until_all_vote();
@@ -81,7 +81,7 @@ fn wait_until_joined(set: &TestReplicaSet) -> usize {
 }
 
 /// Asserts that every running member has `count` documents and has discarded no history.
-fn assert_nothing_lost(set: &TestReplicaSet, count: i32) {
+pub(super) fn assert_nothing_lost(set: &TestReplicaSet, count: i32) {
     let count_on = |slot| {
         set.wait_for("a readable member", |set| {
             Some(set.count_on(slot)).filter(|found| *found >= 0)
@@ -97,7 +97,7 @@ fn assert_nothing_lost(set: &TestReplicaSet, count: i32) {
     );
 }
 
-fn add_member(set: &TestReplicaSet, slot: usize) {
+pub(super) fn add_member(set: &TestReplicaSet, slot: usize) {
     let reply = set.reconfigure(set.primary(), |config| {
         let mut members = members_of(config);
         members.push(doc! { "_id": slot as i32, "host": set.host(slot) });
@@ -266,29 +266,6 @@ fn only_electable_member_becomes_primary_again() {
 }
 
 #[test]
-fn copy_from_single_member_set_never_becomes_second_primary() {
-    let mut set = TestReplicaSet::started(1);
-    let founder = set.primary();
-    set.insert(founder, 0..10, 1);
-    let saved = save_copy(&mut set, founder);
-    for _ in 0..2 {
-        let added = set.add_started(&[]);
-        add_member(&set, added);
-        wait_until_joined(&set);
-    }
-    set.kill(founder);
-    set.insert(set.primary(), 10..20, 2);
-
-    // The copy's configuration lists no other voter. The member may lead only after catching up.
-    restore(&mut set, founder, &saved);
-    let is_stale_primary = || is_primary(&set, founder) && set.count_on(founder) != 20;
-    assert!(!holds_within(ELECTION_WINDOW, is_stale_primary), "the copy became a second primary");
-
-    wait_until_joined(&set);
-    assert_nothing_lost(&set, 20);
-}
-
-#[test]
 fn restored_majority_needs_forced_reconfig() {
     let mut set = TestReplicaSet::started(3);
     let intact = wait_until_joined(&set);
@@ -371,96 +348,6 @@ fn member_of_another_set_with_the_same_name_is_not_added() {
     assert!(code == 103 && message.contains("another replica set"), "{code} {message}");
 }
 
-/// Saves a copy of a replica set's only member, and then adds two members and ten documents.
-fn grow_after_copy(set: &mut TestReplicaSet, args: &[&str]) -> TempDir {
-    set.initiate(|_| ());
-    let saved = save_copy(set, 0);
-
-    for id in 1..3 {
-        let slot = set.add_started(args);
-        let reply = set.reconfigure(set.primary(), |config| {
-            let mut members = members_of(config);
-            members.push(doc! { "_id": id, "host": set.host(slot) });
-            config.insert("members", members);
-        });
-        assert_eq!(failure(&reply), None);
-        wait_until_joined(set);
-    }
-    set.insert(set.primary(), 0..10, 3);
-    saved
-}
-
-#[test]
-fn outdated_copy_yields_to_the_original_set() {
-    const KEY: &str = "outdatedcopykey";
-    let keys = directory();
-    let file = key_file(keys.path(), "key", KEY);
-
-    for args in [&[][..], &["--keyFile", file.to_str().expect("a path")]] {
-        let mut set = TestReplicaSet::uninitiated(1, args);
-        if !args.is_empty() {
-            set.log_in(TestLogin::of_member(KEY));
-        }
-        let saved = grow_after_copy(&mut set, args);
-        set.kill(1);
-        set.kill(2);
-        restore(&mut set, 0, &saved);
-        set.wait_for_state(0, "PRIMARY");
-
-        set.start(1);
-        set.wait_for_state(0, "RECOVERING");
-        set.start(2);
-        replicate_barrier(&set, 2);
-
-        set.stop(0);
-        set.start(0);
-        set.wait_for_state(0, "RECOVERING");
-        let status = set.admin(0, doc! { "replSetGetStatus": 1 }).to_string();
-        assert!(status.contains("outdated copy") && !status.contains("the log ends"), "{status}");
-        set.daemon(set.primary()).logged(7_200_048);
-
-        set.kill(0);
-        set.wipe(0);
-        set.start(0);
-        wait_until_joined(&set);
-        assert_nothing_lost(&set, 10);
-    }
-}
-
-#[test]
-fn forced_reconfiguration_revives_an_outdated_copy() {
-    let mut set = TestReplicaSet::uninitiated(1, &[]);
-    let saved = grow_after_copy(&mut set, &[]);
-    set.kill(1);
-    set.kill(2);
-    restore(&mut set, 0, &saved);
-    set.insert(set.primary(), 0..3, 1);
-
-    set.start(1);
-    set.wait_for_state(0, "RECOVERING");
-    set.kill(1);
-
-    set.admin(0, doc! { "replSetReconfig": set.config(0), "force": true });
-    assert_eq!(set.count_on(set.primary()), 3);
-}
-
-#[test]
-fn copy_does_not_restart_after_contact_from_an_unknown_member() {
-    let mut set = TestReplicaSet::uninitiated(1, &[]);
-    let saved = grow_after_copy(&mut set, &[]);
-    set.kill(2);
-    restore(&mut set, 0, &saved);
-    assert!(!holds_within(ELECTION_WINDOW / 2, || is_primary(&set, 0)));
-
-    set.kill(1);
-    assert!(!holds_within(ELECTION_WINDOW / 2, || is_primary(&set, 0)));
-
-    set.start(1);
-    set.start(2);
-    wait_until_joined(&set);
-    assert_nothing_lost(&set, 10);
-}
-
 #[test]
 fn first_write_after_initiation_survives_the_primary() {
     let mut set = TestReplicaSet::uninitiated(3, &[]);
@@ -499,18 +386,4 @@ fn inspected_copy_of_a_single_member_has_its_last_write() {
 
     let inspected = DaemonLaunch::on(saved.path()).start();
     assert_eq!(inspected.connect().documents("test", doc! { "find": "kept" }).len(), 10);
-}
-
-#[test]
-fn copies_of_different_ages_do_not_restart_the_set() {
-    let mut set = TestReplicaSet::uninitiated(1, &[]);
-    let outdated = grow_after_copy(&mut set, &[]);
-    let current = [1, 2].map(|slot| save_copy(&mut set, slot));
-    set.pause(0);
-    set.pause(2);
-    restore(&mut set, 1, &current[0]);
-    restore(&mut set, 2, &current[1]);
-    restore(&mut set, 0, &outdated);
-
-    assert!(!holds_within(ELECTION_WINDOW, || (0..3).any(|slot| is_primary(&set, slot))));
 }

@@ -65,8 +65,14 @@ impl Replication {
             points.clone(),
         ));
         let name = setting.name.clone();
-        let founding =
-            MemberStartup { name, seeds: addresses(&setting.seeds), address, node, process };
+        let founding = MemberStartup {
+            name,
+            seeds: addresses(&setting.seeds),
+            address,
+            node,
+            process,
+            restart_from_copy: setting.restart_from_copy,
+        };
         let outside = Arc::new(PeerLinksHost { links: links.clone(), points: points.clone() });
         let set = Arc::new(ReplicaSet::new(founding, outside));
         Replication { set, links, points, initiate: addresses(&setting.initiate).into() }
@@ -278,14 +284,6 @@ impl LocalMember for LocalReplica {
 
     fn peer_is_dead(&self, node: u64) {
         self.set.peer_is_dead(node);
-    }
-
-    fn link_requested(&self, host: &str) {
-        self.set.note_link_request(host);
-    }
-
-    fn probed_by(&self, host: &str) {
-        self.set.note_probe(host);
     }
 
     fn is_in_configuration(&self) -> bool {

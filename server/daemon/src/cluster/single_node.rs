@@ -60,6 +60,7 @@ pub(crate) fn set(
         address,
         node: NODE,
         process: server_info.process,
+        restart_from_copy: false,
     };
     let sequencer = stores.group.sequencer.clone();
     let set = ReplicaSet::single_node(founding, advertised, Arc::new(NoPeers), replica, sequencer);

@@ -3,41 +3,52 @@
 use super::LogEnd;
 use quire_consensus::MemberView;
 
-pub(super) const OUTDATED_COPY: &str = "This member started from an outdated copy of a data directory, and the replica set has \
-     other members. Save any writes that this member has accepted, and restart it with an empty \
-     data directory; see 'Move all members' in the documentation";
+pub(super) const AWAITING_ADMISSION: &str = "This member's data directory is a copy or has lost part of its \
+    log, so it does not vote until a primary has added it again. If the whole replica set was \
+    copied, see 'Move all members' (--restartFromCopy) in the documentation. If the other members \
+    cannot elect a primary, see 'Lost quorum'";
 
-/// Returns the `infoMessage` for a member, which is empty if it is healthy.
-pub(super) fn info_message(
-    view: &MemberView,
-    is_awaiting_admission: bool,
-    log_end: Option<LogEnd>,
-) -> String {
-    let mut sentences = Vec::from_iter(describe_fault(view, is_awaiting_admission));
+const LED_BY_ARBITER: &str = "An arbiter has the newest log, and is waiting for an electable member \
+    to catch up. If this persists, start the previous primary, or see 'Lost quorum' in the \
+    documentation";
 
-    // An operator compares these before a forced reconfiguration. Optimes omit unapplied entries.
-    if let Some(LogEnd { term, index }) = log_end.filter(|_| view.leader.is_none()) {
-        sentences
-            .push(format!("No primary is known; the log ends in term {term} at entry {index}"));
-    }
-    sentences.join(". ")
+/// The facts about a member that determine its `infoMessage`.
+#[derive(Clone, Copy)]
+pub(super) struct MemberCondition<'a> {
+    pub(super) view: &'a MemberView,
+    pub(super) is_awaiting_admission: bool,
+    pub(super) is_led_by_arbiter: bool,
+    pub(super) log_end: Option<LogEnd>,
 }
 
-fn describe_fault(view: &MemberView, is_awaiting_admission: bool) -> Option<String> {
-    if let Some(reason) = &view.corruption {
-        return Some(format!(
-            "This member cannot apply the log ({reason}). It will resync from a primary that has \
-             applied the entry. If no member can apply it, see 'A log entry cannot be applied' in \
-             the documentation"
-        ));
+impl MemberCondition<'_> {
+    /// Returns the `infoMessage`, which is empty for a healthy member.
+    pub(super) fn info_message(&self) -> String {
+        let mut sentences = Vec::from_iter(self.describe_fault());
+
+        // An operator compares these before a forced reconfiguration. Optimes omit unapplied entries.
+        if (self.view.leader.is_none() || self.is_led_by_arbiter)
+            && let Some(LogEnd { term, index }) = self.log_end
+        {
+            sentences
+                .push(format!("No primary is known; the log ends in term {term} at entry {index}"));
+        }
+        sentences.join(". ")
     }
-    if is_awaiting_admission {
-        let advice = "This member's data directory is a copy or has lost part of its log, so it does not \
-             vote until a primary has added it again. If the other members cannot elect a primary, \
-             see 'Lost quorum' in the documentation";
-        return Some(advice.to_owned());
+
+    fn describe_fault(&self) -> Option<String> {
+        if let Some(reason) = &self.view.corruption {
+            return Some(format!(
+                "This member cannot apply the log ({reason}). It will resync from a primary that has \
+                 applied the entry. If no member can apply it, see 'A log entry cannot be applied' in \
+                 the documentation"
+            ));
+        }
+        if self.is_awaiting_admission {
+            return Some(AWAITING_ADMISSION.to_owned());
+        }
+        self.is_led_by_arbiter.then(|| LED_BY_ARBITER.to_owned())
     }
-    None
 }
 
 #[cfg(test)]
@@ -47,14 +58,25 @@ mod tests {
 
     #[test]
     fn info_message_describes_unhealthy_states() {
-        let end = Some(LogEnd { term: Term(4), index: LogIndex(9) });
-        assert!(info_message(&MemberView::default(), false, end).contains("term 4 at entry 9"));
+        let healthy = MemberCondition {
+            view: &MemberView { leader: Some(2), ..MemberView::default() },
+            is_awaiting_admission: false,
+            is_led_by_arbiter: false,
+            log_end: Some(LogEnd { term: Term(4), index: LogIndex(9) }),
+        };
+        assert_eq!(healthy.info_message(), "");
 
-        let healthy = MemberView { leader: Some(2), ..MemberView::default() };
-        assert_eq!(info_message(&healthy, false, end), "");
-        assert!(info_message(&healthy, true, end).contains("added it again"));
-
-        let corrupt = MemberView { corruption: Some("entry 31".into()), ..healthy };
-        assert!(info_message(&corrupt, false, end).contains("entry 31"));
+        let leaderless = MemberView::default();
+        let corrupt = MemberView { corruption: Some("entry 31".into()), ..healthy.view.clone() };
+        for (condition, expected) in [
+            (MemberCondition { view: &leaderless, ..healthy }, "term 4 at entry 9"),
+            (MemberCondition { view: &corrupt, ..healthy }, "entry 31"),
+            (MemberCondition { is_awaiting_admission: true, ..healthy }, "added it again"),
+            (MemberCondition { is_led_by_arbiter: true, ..healthy }, "previous primary"),
+            (MemberCondition { is_led_by_arbiter: true, ..healthy }, "term 4 at entry 9"),
+        ] {
+            let message = condition.info_message();
+            assert!(message.contains(expected), "{message}");
+        }
     }
 }

@@ -90,7 +90,7 @@ impl Inner {
         if self.logged_config().is_none() {
             return MemberState::Startup2;
         }
-        if self.is_awaiting_admission(node) || bound_config.is_outdated {
+        if self.is_awaiting_admission(node) {
             return MemberState::Recovering;
         }
         if member.arbiter_only {

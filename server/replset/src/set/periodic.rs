@@ -30,7 +30,6 @@ impl ReplicaSet {
         self.refresh_candidacy();
 
         let Some(detail) = self.bound_config() else { return };
-        self.alert_outdated_copies(&detail);
         if view.leader.is_none()
             && detail.member_of(self.startup.node).is_none()
             && let Err(error) = self.await_admission(&detail).await
@@ -56,11 +55,6 @@ impl ReplicaSet {
         if !has_logged_config {
             return self.finish_interrupted_force().await;
         }
-        if detail.is_outdated {
-            self.parts()?.replica.resign();
-            return Ok(());
-        }
-        self.check_restart_from_copies(detail).await?;
 
         let local_status = {
             let inner = self.inner.lock();

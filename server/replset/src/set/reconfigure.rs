@@ -88,7 +88,7 @@ impl ReplicaSet {
     async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
         let force = Force::Forced(self.host_env.random() as u32);
         let detail = self.check_next(proposed, force).await?;
-        self.install_by_force(BoundConfig::new(detail.config, detail.nodes)).await
+        self.install_by_force(detail).await
     }
 
     /// Starts a new incarnation with this configuration, in which this member is at first the only

@@ -4,6 +4,7 @@
 //! it at the member's address, and replaces the old id by an ordinary membership change.
 //! See `docs/src/design/0002-state-recovery.md`.
 
+use super::info_message::AWAITING_ADMISSION;
 use super::quorum_check::PROBE_TIMEOUT;
 use super::{PeerIdentity, ReplicaSet};
 use crate::{BoundConfig, MemberConfig, ReplicaSetConfig};
@@ -74,7 +75,7 @@ impl ReplicaSet {
     }
 
     /// On a server whose node id is not in its configuration: finds its own address there, and
-    /// restarts the replica set if all members are copies.
+    /// restarts the replica set if all members are copies with `--restartFromCopy`.
     pub(super) async fn await_admission(&self, detail: &BoundConfig) -> Result<()> {
         if !self.begin_probe() {
             return Ok(());
@@ -86,12 +87,17 @@ impl ReplicaSet {
             return Ok(());
         };
 
+        let is_first_time = self.inner.lock().own_host.is_none();
+        if is_first_time {
+            tracing::warn!(target: "REPL", id = 7_200_049, "{AWAITING_ADMISSION}");
+        }
+
         self.change_status(|inner| inner.own_host = Some(own.host.clone()));
         self.restart_if_newest_copy(detail, own.id, &found).await
     }
 
     /// Returns whether the next probe is due, and if so restarts the interval.
-    pub(super) fn begin_probe(&self) -> bool {
+    fn begin_probe(&self) -> bool {
         let mut inner = self.inner.lock();
         let is_due = inner.last_probe.is_none_or(|last| last.elapsed() >= PROBE_INTERVAL);
         if is_due {

@@ -1,6 +1,6 @@
 //! Builds the `replSetGetStatus` reply and related status for operators.
 
-use super::info_message::{OUTDATED_COPY, info_message};
+use super::info_message::MemberCondition;
 use super::{Inner, PeerGossip, ReplicaSet};
 use crate::election::ElectionReason;
 use crate::status::{
@@ -23,19 +23,20 @@ impl ReplicaSet {
         };
         let Some(own) = local_status.own_member() else { return Err(status::not_a_member()) };
         let point = point(applied);
-        let is_awaiting_admission = inner.is_awaiting_admission(self.startup.node);
+        let leader = inner.view.leader.and_then(|node| detail.member_of(node));
+        let condition = MemberCondition {
+            view: &inner.view,
+            is_awaiting_admission: inner.is_awaiting_admission(self.startup.node),
+            is_led_by_arbiter: leader.is_some_and(|leader| leader.arbiter_only),
+            log_end,
+        };
         let members = detail.config.members.iter().map(|member| {
             if member.id == own.id {
-                let info = if detail.is_outdated {
-                    OUTDATED_COPY.to_owned()
-                } else {
-                    info_message(&inner.view, is_awaiting_admission, log_end)
-                };
                 return MemberStatus::SelfStatus(SelfStatus {
                     member,
                     uptime_secs: seconds(self.started.elapsed()),
                     elected: inner.elected_at(local_status.state),
-                    info,
+                    info: condition.info_message(),
                 });
             }
             let node = detail.node_of(member.id);

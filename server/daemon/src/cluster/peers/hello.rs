@@ -38,7 +38,7 @@ pub(crate) struct PeerStatus {
     pub(crate) empty: bool,
     /// The `replicaSetId` of the member's configuration.
     pub(crate) set_id: Option<ObjectId>,
-    /// The end of the log, if the member runs on a copy and waits to be added again.
+    /// The end of the log, if the member may take part in a restart from copies.
     pub(crate) waiting_copy: Option<LogEnd>,
     /// The current Raft term.
     pub(crate) term: Term,

@@ -76,14 +76,6 @@ impl PeerLinks {
             if shared.faults.cut(TrafficDirection::In, host) {
                 return;
             }
-
-            // A peer that expects another node id here ends the handshake before it authenticates.
-            if opening.purpose != Purpose::Probe
-                && opening.set_name == shared.identity.set_name
-                && let Some(member) = shared.member()
-            {
-                member.link_requested(&opening.host);
-            }
         }
 
         let us = (&shared.identity, shared.status());
@@ -103,13 +95,7 @@ impl PeerLinks {
                     None => shared.log_impostor(&opening, remote),
                 }
             }
-            Ok(probe) => {
-                if probe.node != shared.identity.node
-                    && let Some(member) = shared.member()
-                {
-                    member.probed_by(&probe.host);
-                }
-            }
+            Ok(_) => {}
             Err(AcceptHandshakeError::Rejected(reason, error)) => {
                 if shared.notices.is_due(reason, 0) {
                     tracing::warn!(

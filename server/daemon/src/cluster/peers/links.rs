@@ -42,12 +42,6 @@ pub(crate) trait LocalMember: Send + Sync {
     /// Reports that a peer's process is known to be dead. May block.
     fn peer_is_dead(&self, node: u64);
 
-    /// Reports that a peer, which is not yet authenticated, wants to open a link to this replica set.
-    fn link_requested(&self, _host: &str) {}
-
-    /// Reports that a peer has completed a handshake, only to ask for this member's status.
-    fn probed_by(&self, _host: &str) {}
-
     /// Returns this member's status, which it reports to peers in handshakes.
     fn status(&self) -> PeerStatus;
 

@@ -76,6 +76,7 @@ fn member(own: ObjectId, rounds: Vec<Answers>) -> (ReplicaSet, Arc<FakeNetwork>)
         address: HostPort::new("elsewhere", 1),
         node: 1,
         process: network.own,
+        restart_from_copy: false,
     };
     (ReplicaSet::new(founding, network.clone()), network)
 }
