@@ -84,10 +84,10 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
     }
     // The write is not undone, so a failed wait for the write concern is reported as
     // `writeConcernError` alongside the result or error.
-    let activity = match outcome {
+    let activity = match &outcome {
         _ if context.operation.wrote() => WriteActivity::Writes,
         Ok(_) => WriteActivity::NoChange,
-        Err(_) => WriteActivity::Failed,
+        Err(error) => WriteActivity::of_failure(error),
     };
     context.server.operations().mark_executed(context.operation);
     if context.injected.is_some_and(|injected| injected.write_concern_error().is_some()) {

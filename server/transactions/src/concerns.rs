@@ -17,7 +17,7 @@ use crate::error_labels::TransactionRole;
 use crate::{SessionContext, TransactionManager};
 use quire_bson::RawDoc;
 use quire_documents::ReadView;
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
 use quire_execution::{CommitDeadline, ReadSnapshot};
 use quire_groups::{GroupRouter, RaftGroup};
 use quire_replset::write_concern::WriteConcern;
@@ -130,10 +130,30 @@ pub async fn wait_for_read_concern(context: &SessionContext<'_>) -> Result<()> {
 pub enum WriteActivity {
     /// The command changed documents.
     Writes,
-    /// The command succeeded without changing a document. It may have changed the catalogue.
+    /// The command changed no document. It may have changed the catalogue, and its result may report
+    /// an earlier write, as a duplicate key error does.
     NoChange,
-    /// The command failed before writing.
-    Failed,
+    /// The command had invalid arguments, so there is nothing to replicate.
+    InvalidRequest,
+}
+
+impl WriteActivity {
+    /// Classifies a command that failed before writing.
+    pub fn of_failure(error: &CommandError) -> WriteActivity {
+        /// The codes for a duplicate, a missing and an unknown field.
+        const FIELD_ERRORS: [i32; 3] = [40413, 40414, 40415];
+
+        match error.code() {
+            Code::BadValue
+            | Code::FailedToParse
+            | Code::TypeMismatch
+            | Code::InvalidLength
+            | Code::InvalidOptions
+            | Code::InvalidNamespace => WriteActivity::InvalidRequest,
+            code if FIELD_ERRORS.contains(&code.number()) => WriteActivity::InvalidRequest,
+            _ => WriteActivity::NoChange,
+        }
+    }
 }
 
 /// Waits for the write concern. An error is reported as `writeConcernError` and does not undo the

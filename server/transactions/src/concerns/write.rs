@@ -11,7 +11,7 @@ use quire_bson::{DocBuf, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::CommitDeadline;
 use quire_replset::ReplicaSet;
-use quire_replset::write_concern::{W, WriteConcern, timed_out};
+use quire_replset::write_concern::{WriteConcern, timed_out};
 use std::time::Duration;
 
 /// Minimum time that a write may wait for a prerequisite, such as collection creation, regardless
@@ -96,9 +96,7 @@ impl EffectiveWriteConcern {
             deadline.wait(set.confirm_primary()).await.ok_or_else(timed_out)??;
         }
 
-        // An error such as "already exists" reports an earlier write. With an arbiter, that write can be
-        // committed without being on a majority of the data-bearing members.
-        if activity == WriteActivity::Failed && self.concern.w != Some(W::Majority) {
+        if activity == WriteActivity::InvalidRequest {
             return Ok(());
         }
         set.await_replication(&self.concern, deadline.left()).await
