@@ -7,7 +7,7 @@ use super::restored_member::{
 };
 use crate::corruption::copy;
 use crate::directory;
-use quire_bson::doc;
+use quire_bson::{Document, doc};
 use quire_tests::{TestLogin, TestReplicaSet, failure, members_of};
 use std::fs;
 use tempfile::TempDir;
@@ -165,9 +165,21 @@ fn original_set_does_not_add_a_forced_copy() {
     });
     set.daemon(primary).logged(7_200_048);
 
+    // Removing the member and adding it again does not circumvent the refusal.
+    let members = members_of(&set.config(primary));
+    let replace_members = |members: &[Document]| {
+        set.reconfigure(primary, |config| {
+            config.insert("members", members);
+        })
+    };
+    assert_eq!(failure(&replace_members(&members[1..])), None);
+    let reply = replace_members(&members);
+    assert!(reply.to_string().contains("a separate history"), "{reply}");
+
     set.kill(0);
     set.wipe(0);
     set.start(0);
+    add_member(&set, 0);
     wait_until_joined(&set);
     assert_nothing_lost(&set, 10);
 }

@@ -4,7 +4,7 @@
 use super::key_file_auth::key_file;
 use crate::corruption::copy;
 use crate::directory;
-use quire_bson::{Document, doc};
+use quire_bson::{Bson, Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{DaemonLaunch, TestLogin, TestReplicaSet, failure, members_of};
 use std::fs;
@@ -322,16 +322,42 @@ fn repeated_command_still_waits_for_a_data_bearing_majority() {
     set.kill(1 - primary);
     set.insert(primary, 1..2, 1);
 
-    let duplicate = doc! {
-        "findAndModify": "kept",
-        "query": { "_id": 1, "x": 1 },
-        "update": { "$set": { "x": 2 } },
-        "upsert": true,
-        "writeConcern": { "w": "majority", "wtimeout": 1_000 },
+    for members in [Bson::from("majority"), Bson::from(2)] {
+        let mut command = doc! {
+            "findAndModify": "kept",
+            "query": { "_id": 1, "x": 1 },
+            "update": { "$set": { "x": 2 } },
+            "upsert": true,
+            "writeConcern": { "w": members, "wtimeout": 3_000 },
+        };
+        let duplicate = set.connect(primary).reply("test", command.clone());
+        assert_eq!(duplicate.get_i32("code").ok(), Some(11_000), "{duplicate}");
+        assert!(duplicate.contains_key("writeConcernError"), "{duplicate}");
+
+        command.insert("unknownField", 1);
+        let invalid = set.connect(primary).reply("test", command);
+        assert_eq!(invalid.get_i32("code").ok(), Some(40_415), "{invalid}");
+        assert!(!invalid.contains_key("writeConcernError"), "{invalid}");
+    }
+}
+
+#[test]
+fn one_server_cannot_be_two_members() {
+    let set = TestReplicaSet::uninitiated(2, &[]);
+    let alias = doc! { "_id": 2, "host": set.host(1).replace("127.0.0.1", "localhost") };
+    let members =
+        vec![doc! { "_id": 0, "host": set.host(0) }, doc! { "_id": 1, "host": set.host(1) }, alias];
+    let assert_rejected = |reply: Document| {
+        assert!(reply.to_string().contains("the same data directory"), "{reply}");
     };
-    let reply = set.connect(primary).reply("test", duplicate);
-    assert_eq!(reply.get_i32("code").ok(), Some(11_000), "{reply}");
-    assert!(reply.contains_key("writeConcernError"), "{reply}");
+
+    let config = doc! { "_id": "rs0", "members": &members };
+    assert_rejected(set.connect(0).reply("admin", doc! { "replSetInitiate": config }));
+
+    set.initiate(|_| ());
+    assert_rejected(set.reconfigure(wait_until_joined(&set), |config| {
+        config.insert("members", &members);
+    }));
 }
 
 #[test]

@@ -59,6 +59,7 @@ impl ReplicaSet {
             return Ok(());
         }
 
+        found.check_distinct_nodes(&detail.config)?;
         let _guard = self.begin_configuring_from(detail)?;
         tracing::warn!(
             target: "REPL",

@@ -5,8 +5,8 @@ use quire_consensus::MemberView;
 
 pub(super) const AWAITING_ADMISSION: &str = "This member's data directory is a copy or has lost part of its \
     log, so it does not vote until a primary has added it again. If the whole replica set was \
-    copied, see 'Move all members' (--restartFromCopy) in the documentation. If the other members \
-    cannot elect a primary, see 'Lost quorum'";
+    copied, including 'log.acknowledged', see 'Move all members' (--restartFromCopy) in the \
+    documentation. Otherwise, if the other members cannot elect a primary, see 'Lost quorum'";
 
 const LED_BY_ARBITER: &str = "An arbiter has the newest log, and is waiting for an electable member \
     to catch up. If this persists, start the previous primary, or see 'Lost quorum' in the \

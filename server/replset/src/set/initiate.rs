@@ -80,6 +80,8 @@ impl ReplicaSet {
         };
         let (mut config, own) = initiate.check(made.as_raw())?;
         found.check_all_new(&config)?;
+        found.check_distinct_nodes(&config)?;
+
         let mut nodes = std::collections::BTreeMap::new();
         for member in &config.members {
             let node = match found.at(&member.host) {

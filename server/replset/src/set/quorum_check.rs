@@ -4,6 +4,7 @@ use super::{PeerIdentity, ReplicaSet};
 use crate::{HostPort, ReplicaSetConfig};
 use quire_bson::ObjectId;
 use quire_errors::{Code, CommandError, Result};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Timeout for a host probe that another operation is waiting for.
@@ -64,6 +65,20 @@ impl QuorumAnswers {
         }
     }
 
+    /// Checks that no two members answered with the same node id. Write concerns count members, so
+    /// one disk would count twice.
+    pub(super) fn check_distinct_nodes(&self, config: &ReplicaSetConfig) -> Result<()> {
+        let mut hosts = BTreeMap::new();
+        for member in &config.members {
+            let Some(identity) = self.at(&member.host) else { continue };
+            let previous = hosts.insert(identity.node, &member.host);
+            if let Some(previous) = previous {
+                return Err(duplicate_node(previous, &member.host));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that every other member responded, has the same replica set name, and has neither a
     /// configuration nor data.
     pub(super) fn check_all_new(&self, config: &ReplicaSetConfig) -> Result<()> {
@@ -90,6 +105,16 @@ impl QuorumAnswers {
             ),
         ))
     }
+}
+
+pub(super) fn duplicate_node(first: &HostPort, second: &HostPort) -> CommandError {
+    CommandError::new(
+        Code::NewReplicaSetConfigurationIncompatible,
+        format!(
+            "{first} and {second} have the same data directory, or clones of one; list only one of \
+             them, or restart {second} with an empty data directory"
+        ),
+    )
 }
 
 fn is_new(identity: &PeerIdentity, host: &HostPort, config: &ReplicaSetConfig) -> Result<()> {

@@ -3,7 +3,6 @@
 use super::ReplicaSet;
 use super::initiate::{ConfigChangeGuard, POLL_INTERVAL, SELF_ELECTION_TIMEOUT, hosts_of};
 use super::quorum_check::{PROBE_TIMEOUT, QuorumAnswers};
-use super::rejoin::may_join;
 use super::wait::not_primary;
 use crate::config::reconfig::{Force, Reconfig};
 use crate::{BoundConfig, HostPort, ReplicaSetConfig};
@@ -79,7 +78,7 @@ impl ReplicaSet {
         }
         detail.nodes.retain(|_, node| *node != self.startup.node);
         detail.nodes.extend(own.map(|own| (own, self.startup.node)));
-        self.bind_new_members(&mut detail, &current.config, &found)?;
+        self.bind_new_members(&mut detail, &current.config, &found, force)?;
         Ok(detail)
     }
 
@@ -134,12 +133,13 @@ impl ReplicaSet {
     }
 
     /// Assigns each new member the Raft node id reported by the server at its address. Unreachable
-    /// members get theirs later. Fails if a new member has unrelated data.
+    /// members get theirs later. Fails if a new member may not join.
     fn bind_new_members(
         &self,
         detail: &mut BoundConfig,
         before: &ReplicaSetConfig,
         found: &QuorumAnswers,
+        force: Force,
     ) -> Result<()> {
         let unbound: Vec<_> = detail
             .config
@@ -152,26 +152,26 @@ impl ReplicaSet {
             let identity = found.at(&host).filter(|identity| {
                 identity.set_name == self.startup.name && identity.process != self.startup.process
             });
-            match identity {
-                Some(identity) if may_join(identity, &detail.config) => {
+            let is_new_member = before.member(id).is_none();
+            let Some(identity) = identity else {
+                if is_new_member {
+                    tracing::info!(
+                        target: "REPL",
+                        id = 7_200_030,
+                        host = host.to_string(),
+                        "New member is not reachable yet; it will be added when it responds"
+                    );
+                }
+                continue;
+            };
+
+            match self.check_admission(&host, identity, detail, force) {
+                Ok(()) => {
                     detail.nodes.insert(id, identity.node);
                 }
-                Some(_) if before.member(id).is_none() => {
-                    return Err(CommandError::new(
-                        Code::NewReplicaSetConfigurationIncompatible,
-                        format!(
-                            "{host} has the data of another replica set or of a standalone server; \
-                             restart it with an empty data directory"
-                        ),
-                    ));
-                }
-                None if before.member(id).is_none() => tracing::info!(
-                    target: "REPL",
-                    id = 7_200_030,
-                    host = host.to_string(),
-                    "New member is not reachable yet; it will be added when it responds"
-                ),
-                _ => {}
+                Err(refusal) if is_new_member => return Err(refusal),
+                // An existing member must not block other changes. The leader probes it again later.
+                Err(_) => {}
             }
         }
         Ok(())

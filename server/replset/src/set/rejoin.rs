@@ -5,11 +5,12 @@
 //! See `docs/src/design/0002-state-recovery.md`.
 
 use super::info_message::AWAITING_ADMISSION;
-use super::quorum_check::PROBE_TIMEOUT;
+use super::quorum_check::{PROBE_TIMEOUT, duplicate_node};
 use super::{PeerIdentity, ReplicaSet};
-use crate::{BoundConfig, MemberConfig, ReplicaSetConfig};
+use crate::config::reconfig::Force;
+use crate::{BoundConfig, HostPort, MemberConfig, ReplicaSetConfig};
 use quire_consensus::incarnation_of;
-use quire_errors::Result;
+use quire_errors::{Code, CommandError, Result};
 use std::time::{Duration, Instant};
 
 /// Interval between attempts to ask members for their Raft node id.
@@ -28,9 +29,12 @@ impl ReplicaSet {
 
         for member in inactive {
             let Some(identity) = found.at(&member.host) else { continue };
-            if identity.process == self.startup.process || !self.admits(member, identity, detail)? {
+            if let Err(refusal) = self.check_admission(&member.host, identity, detail, Force::Safe)
+            {
+                self.log_refusal_once(member, identity, &refusal);
                 continue;
             }
+
             if let Ok(Some((next, sets))) = detail.bound(member.id, identity.node, &self.voters()) {
                 tracing::warn!(
                     target: "REPL",
@@ -46,32 +50,51 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Returns whether the server at a member's address may be added, and logs a refusal once.
-    fn admits(
+    /// Checks that the server at `host` may be the member with that address.
+    pub(super) fn check_admission(
+        &self,
+        host: &HostPort,
+        identity: &PeerIdentity,
+        detail: &BoundConfig,
+        force: Force,
+    ) -> Result<()> {
+        if let Some(other) = detail.member_of(identity.node).filter(|other| other.host != *host) {
+            return Err(duplicate_node(&other.host, host));
+        }
+
+        // A forced reconfiguration is about to start an even later incarnation.
+        let has_later_incarnation = matches!(force, Force::Safe)
+            && incarnation_of(identity.term) > incarnation_of(self.parts()?.replica.term());
+
+        let reason = if !may_join(identity, &detail.config) {
+            "has the data of another replica set or of a standalone server"
+        } else if has_later_incarnation {
+            "has started a separate history from a copy or by a forced reconfiguration"
+        } else {
+            return Ok(());
+        };
+        Err(CommandError::new(
+            Code::NewReplicaSetConfigurationIncompatible,
+            format!("{host} {reason}; restart it with an empty data directory"),
+        ))
+    }
+
+    fn log_refusal_once(
         &self,
         member: &MemberConfig,
         identity: &PeerIdentity,
-        detail: &BoundConfig,
-    ) -> Result<bool> {
-        let reason = if !may_join(identity, &detail.config) {
-            "it belongs to another replica set, or has the data of a standalone server"
-        } else if incarnation_of(identity.term) > incarnation_of(self.parts()?.replica.term()) {
-            "it has started a separate history from a copy or by a forced reconfiguration"
-        } else {
-            return Ok(true);
-        };
-
+        refusal: &CommandError,
+    ) {
         let refused_before = self.inner.lock().refused.insert(member.id, identity.process);
         if refused_before != Some(identity.process) {
             tracing::warn!(
                 target: "REPL",
                 id = 7_200_048,
                 host = %member.host,
-                reason,
-                "Not adding the server at a member's address; restart it with an empty data directory"
+                reason = refusal.message(),
+                "Not adding the server at a member's address"
             );
         }
-        Ok(false)
     }
 
     /// On a server whose node id is not in its configuration: finds its own address there, and
