@@ -47,6 +47,9 @@ pub struct CandidateStatus<'a> {
     /// Whether the member is frozen by `replSetFreeze` or a recent step-down.
     pub is_frozen: bool,
     pub in_maintenance: bool,
+    /// Whether Raft has no other voter. After a forced reconfiguration, this can be true of a member
+    /// without a configured vote, which must then lead to promote the others.
+    pub is_only_voter: bool,
     /// Number of elections that have ended without a winner since the set last had a primary.
     pub failed_elections: u32,
 }
@@ -86,7 +89,7 @@ pub fn protects_delay(config: &ReplicaSetConfig, own: &MemberConfig) -> bool {
 impl CandidateStatus<'_> {
     /// Decides whether the member stands for election now, and for what purpose.
     pub fn decide(&self) -> Result<CandidacyMode, Abstention> {
-        if !self.own.is_voter() {
+        if !self.own.is_voter() && !self.is_only_voter {
             return Err(Abstention::NoVote);
         }
         if !matches!(self.state, MemberState::Secondary | MemberState::Arbiter) {

@@ -295,6 +295,31 @@ fn restored_majority_needs_forced_reconfig() {
 }
 
 #[test]
+fn forced_unelectable_survivor_hands_over_after_a_restart() {
+    const SURVIVOR: usize = 2;
+    let non_voting = doc! { "priority": 0, "votes": 0 };
+    let delayed = doc! { "priority": 0, "secondaryDelaySecs": 1 };
+
+    for fields in [non_voting, delayed] {
+        let mut set = start_three_with(&[SURVIVOR], &fields);
+        set.insert(set.primary(), 0..10, 2);
+        set.wait_for_count(SURVIVOR, 10);
+        for lost in [0, 1] {
+            set.kill(lost);
+            set.wipe(lost);
+        }
+
+        set.admin(SURVIVOR, doc! { "replSetReconfig": set.config(SURVIVOR), "force": true });
+        set.stop(SURVIVOR);
+        for slot in [SURVIVOR, 0, 1] {
+            set.start(slot);
+        }
+
+        assert_eq!(set.count_on(set.primary()), 10, "{fields}");
+    }
+}
+
+#[test]
 fn restored_arbiter_votes_again() {
     const ARBITER: usize = 2;
     let mut set = start_three_with(&[ARBITER], &doc! { "arbiterOnly": true });

@@ -164,7 +164,7 @@ fn open_log(
             damage,
             "The log is corrupt. Starting with an empty log and recovering from the other \
              members. The old files were moved to the log's 'damaged' directory and can be \
-             deleted once the replica set is healthy"
+             deleted once the replica set is healthy. If there is no other member, restore a backup"
         );
     }
     Ok(Arc::new(log))

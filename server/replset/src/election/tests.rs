@@ -22,7 +22,14 @@ fn config() -> ReplicaSetConfig {
 fn local_status(config: &ReplicaSetConfig, member: usize) -> CandidateStatus<'_> {
     let own = &config.members[member];
     let state = if own.arbiter_only { MemberState::Arbiter } else { MemberState::Secondary };
-    CandidateStatus { own, state, is_frozen: false, in_maintenance: false, failed_elections: 0 }
+    CandidateStatus {
+        own,
+        state,
+        is_frozen: false,
+        in_maintenance: false,
+        is_only_voter: false,
+        failed_elections: 0,
+    }
 }
 
 #[test]

@@ -312,6 +312,7 @@ impl ReplicaSet {
         let never = Candidacy { is_electable: false, delay_ticks: 0 };
         let Some(own) = inner.own_member(node) else { return never };
         let state = inner.local_status(node).state;
+        let is_only_voter = inner.view.membership.voters.iter().eq([&node]);
         let local_status = election::CandidateStatus {
             own,
             // Treat a primary as a secondary: its eligibility matters only after it loses
@@ -319,13 +320,14 @@ impl ReplicaSet {
             state: if state == MemberState::Primary { MemberState::Secondary } else { state },
             is_frozen: self.is_barred_from_election(inner) || inner.stepping_down,
             in_maintenance: inner.maintenance > 0,
+            is_only_voter,
             failed_elections: inner.failed_elections,
         };
         let Some(config) = inner.bound_config.as_ref().map(|bound_config| &bound_config.config)
         else {
             return never;
         };
-        if election::protects_delay(config, own) && !inner.view.blocks_election {
+        if election::protects_delay(config, own) && !inner.view.blocks_election && !is_only_voter {
             return never;
         }
 
