@@ -14,12 +14,13 @@ const ORDER: &[(&str, &[&str])] = &[
     ("wire", &["quire-errors", "quire-x509", "quire-auth"]),
     ("wire", &["quire-bson"]),
     ("wire", &["quire-protocol"]),
-    ("storage", &["quire-file-hook"]),
+    ("storage", &["quire-file-hook", "quire-bucket"]),
     ("storage", &["quire-engine", "quire-log", "quire-collation", "quire-text", "quire-geometry"]),
-    ("storage", &["quire-keys", "quire-analysis", "quire-vectors"]),
-    ("storage", &["quire-documents", "quire-segments"]),
+    ("storage", &["quire-keys"]),
+    ("storage", &["quire-documents"]),
+    ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-recordings", "quire-access", "quire-failpoints"]),
-    ("server", &["quire-query", "quire-consensus", "quire-bucket", "quire-console"]),
+    ("server", &["quire-query", "quire-consensus", "quire-segments", "quire-console"]),
     (
         "server",
         &["quire-javascript", "quire-execution", "quire-backup", "quire-search", "quire-tiering"],
@@ -157,7 +158,7 @@ fn crate_dependencies_follow_order() {
             let allowed_in_tests = target.layer == *layer
                 || below.contains(&&*target.layer)
                 || layer == "server" && target.layer == "tests"
-                || name == "quire-engine" && matches!(&**import, "quire-bucket" | "quire-tiering");
+                || name == "quire-engine" && import == "quire-tiering";
             if !(allowed || *for_tests && allowed_in_tests) {
                 forbidden.push(format!("{name} may not import {import}"));
             }

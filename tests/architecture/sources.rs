@@ -126,7 +126,7 @@ fn concurrency_control_is_deterministic() {
         "quire_consensus",
         "crate::sequencer",
     ];
-    let core = |path: &str| path.starts_with("server/execution/src/concurrency");
+    let core = |path: &str| path.starts_with("server/query/execution/src/concurrency");
     let own =
         files("rs").into_iter().filter(|(path, _)| core(path) && !path.ends_with("/tests.rs"));
     let mut found = Vec::new();

@@ -1,4 +1,4 @@
-//! Commands reach storage only through the functions that check privileges (`server/context/src/namespaces.rs`).
+//! Commands reach storage only through the functions that check privileges (`server/api/server_state/src/namespaces.rs`).
 //!
 //! The storage interfaces are public because the daemon and background jobs use them, so visibility alone cannot keep
 //! a command from calling them. This test lists the exceptions. Each must check the privilege itself, or receive
@@ -6,7 +6,7 @@
 
 use crate::sources::files;
 
-const COMMANDS: &str = "server/commands/src/";
+const COMMANDS: &str = "server/api/commands/src/";
 
 /// Calls that bypass the privilege checks, and the files that may contain them.
 const RESTRICTED: &[(&[&str], &[&str])] = &[

@@ -55,8 +55,8 @@ ELSEWHERE = {
         "system/backup/failures.rs::other_clusters_are_stopped"
     ],
     "An object is missing or corrupt": [
-        "../server/backup/tests/backup/damage.rs::server_recovers_from_damage_to_any_object",
-        "../server/backup/tests/backup/damage.rs::spare_replaces_a_lost_manifest",
+        "../server/operations/backup/tests/backup/damage.rs::server_recovers_from_damage_to_any_object",
+        "../server/operations/backup/tests/backup/damage.rs::spare_replaces_a_lost_manifest",
     ],
     "Upgrade the members": ["drivers/release/test_upgrade.py::test_rolling_upgrade_and_rollback"],
     "Finalise an upgrade": ["drivers/release/test_upgrade.py::test_old_release_acknowledges_nothing_after_finalising"],

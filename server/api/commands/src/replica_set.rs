@@ -1,4 +1,4 @@
-//! Replica set commands. They parse requests and format replies; the logic is in `server/replset`.
+//! Replica set commands. They parse requests and format replies; the logic is in `server/replication/replset`.
 //!
 //! A standalone rejects all of these commands. A server started without `--replSet`, which runs as
 //! a single-node replica set, rejects the commands that would change the replica set.

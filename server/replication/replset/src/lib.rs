@@ -3,7 +3,7 @@
 //! Defines which configurations and reconfigurations are valid, which members may vote or be
 //! elected, when a write concern is satisfied, and the replies to `hello` and `replSetGetStatus`.
 //! These rules are pure functions; [`set`] applies them to a running member. Consensus itself is in
-//! `server/consensus`.
+//! `server/replication/consensus`.
 
 pub mod config;
 pub mod election;

@@ -34,7 +34,7 @@ fn chain(chars: Value, tokenizer: &str, filters: Value) -> Result<Analyzer> {
 }
 
 fn recorded_cases() -> Vec<Value> {
-    serde_json::from_str(include_str!("../../../tests/lucene/tokens.json")).unwrap()
+    serde_json::from_str(include_str!("../../../../tests/lucene/tokens.json")).unwrap()
 }
 
 #[test]

@@ -45,7 +45,7 @@ type Names = BTreeSet<&'static str>;
 
 #[test]
 fn reference_page_is_up_to_date() {
-    let path = directory().join("../../docs/src/reference/commands.md");
+    let path = directory().join("../../../docs/src/reference/commands.md");
     let page = fs::read_to_string(&path).unwrap();
     let (before, rest) = page.split_once(BEGIN).unwrap();
     let (listed, after) = rest.split_once(END).unwrap();
@@ -67,7 +67,7 @@ fn readmes_mention_only_existing_operators() {
     const OTHERS: &[&str] = &["$clusterTime", "$natural"];
     let rig = Rig::new();
     let support: Names = lists(&rig).into_iter().flat_map(|(_, names)| names).collect();
-    for page in ["../../docs/src/compatibility/differences.md", "../../README.md"] {
+    for page in ["../../../docs/src/compatibility/differences.md", "../../../README.md"] {
         let text = fs::read_to_string(directory().join(page)).unwrap();
         let is_name = |name: &&str| {
             name.strip_prefix('$').is_some_and(|rest| rest.chars().all(char::is_alphanumeric))
