@@ -1,8 +1,8 @@
 //! SCRAM authentication for test connections.
 
 use crate::connection::{Connection, failure};
-use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
+use quire_sasl::{ScramClientFirst, ScramMechanism};
 use std::io;
 
 /// The user name and database with which replica set members authenticate to each other.

@@ -2,8 +2,8 @@
 //! provider.
 
 use crate::directory;
-use quire_auth::provider::TestProvider;
 use quire_bson::{Binary, BinarySubtype, DocBuf, Document, doc};
+use quire_sasl::provider::TestProvider;
 use quire_tests::{DaemonLaunch, TestLogin};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};

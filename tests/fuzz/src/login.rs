@@ -4,11 +4,11 @@
 //! The first input byte selects what follows: two NUL-separated SCRAM messages, a JWT, or a
 //! document.
 
-use quire_access::{IdentityProviders, RoleRecord, UserRecord};
-use quire_auth::{
+use quire_bson::{DocumentLimits, RawDoc, validate};
+use quire_privileges::{IdentityProviders, RoleRecord, UserRecord};
+use quire_sasl::{
     ScramCredentials, ScramMechanism, ScramServerStart, TokenClaims, TokenKeys, TokenRules,
 };
-use quire_bson::{DocumentLimits, RawDoc, validate};
 
 const KEYS: &str = r#"{"keys":[{"kty":"EC","crv":"P-256",
     "x":"OQj9xGPKSD3d_54oOLo927sWrLfnH_fTOp9TqhFQvDE",

@@ -1,9 +1,9 @@
 //! SCRAM authentication for the in-process test server, performed as a driver does it.
 
 use crate::Rig;
-pub use quire_auth::provider::TestProvider;
-use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
+pub use quire_sasl::provider::TestProvider;
+use quire_sasl::{ScramClientFirst, ScramMechanism};
 
 impl Rig {
     pub fn log_in(

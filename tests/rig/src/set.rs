@@ -2,15 +2,14 @@
 //! replica with no peers.
 
 use crate::{FakeHost, Rig, block_on};
-use quire_access::MemberKeys;
 use quire_bson::{ObjectId, doc};
 use quire_compat::emulated_version::EmulatedVersion;
 use quire_consensus::{Replica, ReplicaContext, ReplicaOptions};
-use quire_context::{Server, ServerParts};
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
 use quire_groups::LocalGroup;
 use quire_log::{LogStore, StateMachine};
+use quire_privileges::MemberKeys;
 use quire_query::Workspace;
 use quire_replset::set::{
     AdvertisedAddress, MemberStartup, PeerIdentity, PeerNotice, ReplicaSetHost, ReplicaSetListener,
@@ -20,6 +19,7 @@ use quire_request::client::Client;
 use quire_request::host::Host;
 use quire_security::access::AccessControl;
 use quire_security::audit::{AuditFormat, AuditLog};
+use quire_server_state::{Server, ServerParts};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 

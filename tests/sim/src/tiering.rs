@@ -14,7 +14,7 @@ use crate::options::{MILLI, Micros};
 use crate::planted::Planted;
 use crate::random::RunRandom;
 use cluster::{NodeStatus, running};
-use quire_bucket::Bytes;
+use quire_object_store::Bytes;
 use quire_tiering::TableObject;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

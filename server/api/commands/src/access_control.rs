@@ -1,7 +1,7 @@
 //! Authentication, user management and role management commands.
 //!
 //! Users and roles are replicated documents in the `admin` database. The privilege model is in
-//! `quire-access`.
+//! `quire-privileges`.
 
 mod authenticate;
 mod create_role;
@@ -27,7 +27,7 @@ mod users_info;
 
 pub(crate) use sasl::speculate;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &authenticate::COMMAND,

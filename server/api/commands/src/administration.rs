@@ -19,7 +19,7 @@ mod user_write_block;
 pub use cluster_parameters::{default_read_limit, image_lifetime};
 pub(crate) use fsync::FsyncLockGuard;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &cluster_parameters::GET,

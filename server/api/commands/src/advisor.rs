@@ -8,7 +8,7 @@ mod query_shapes;
 #[cfg(test)]
 mod tests;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] =
     &[&advise_index::COMMAND, &index_report::COMMAND, &query_shapes::COMMAND];

@@ -13,10 +13,10 @@ mod views;
 
 use operation::AppliedOperation;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "applyOps",

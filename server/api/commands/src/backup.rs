@@ -6,9 +6,9 @@ pub(crate) mod status;
 
 use ::quire_backup::{BackupError, BackupService, RestorePoint};
 use quire_bson::{DocBuilder, RawValue};
-use quire_context::{Command, Context};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::PrivilegeAction;
+use quire_server_state::{Command, Context};
 use std::sync::Arc;
 use std::time::Duration;
 

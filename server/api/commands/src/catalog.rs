@@ -42,7 +42,7 @@ pub use create::{create_as, rejections};
 pub(crate) use sizes::Sizes;
 pub use time_series::describe as describe_series;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &clone_as_capped::COMMAND,

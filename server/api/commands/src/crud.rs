@@ -34,7 +34,7 @@ pub use aggregate::{check_in_view, demand_stages};
 pub use collation::{of_collection as order_of_collection, read as read_collation};
 pub use find::for_each_found;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &aggregate::COMMAND,

@@ -1,12 +1,11 @@
 //! Output of the `currentOp` command and the `$currentOp` stage: running operations, idle
 //! connections, cursors and sessions.
 
-use quire_access::{AccessTarget, PrivilegeAction};
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
-use quire_context::Context;
 use quire_cursors::{Cursor, CursorUse};
 use quire_documents::SessionKey;
 use quire_errors::{CommandError, Result};
+use quire_privileges::{AccessTarget, PrivilegeAction};
 use quire_request::arguments::integer;
 use quire_request::client::Client;
 use quire_request::lsid::lsid_of;
@@ -14,6 +13,7 @@ use quire_request::operations::{Operation, RETAINED_BODY_BYTES};
 use quire_request::redaction;
 use quire_request::transaction_info::TransactionInfo;
 use quire_security::access::is_owner;
+use quire_server_state::Context;
 use quire_telemetry::operation_report::operation_kind;
 use quire_transactions::checkouts::SessionTransaction;
 use std::collections::HashSet;

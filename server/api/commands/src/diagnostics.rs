@@ -20,7 +20,7 @@ mod tests;
 mod top;
 mod whats_my_uri;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &build_info::COMMAND,

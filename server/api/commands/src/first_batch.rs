@@ -1,15 +1,15 @@
 //! Cursor replies for commands whose results are already in memory.
 
-use quire_access::RequiredPrivileges;
 use quire_bson::{DocBuf, FieldReader};
-use quire_context::Context;
 use quire_cursors::{Cursor, CursorUse};
 use quire_errors::Result;
 use quire_execution::Query;
 use quire_memory::{MemoryCharge, MemoryUser};
+use quire_privileges::RequiredPrivileges;
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
 use quire_security::access::owner;
+use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;
 

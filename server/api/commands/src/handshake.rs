@@ -7,6 +7,6 @@ mod tests;
 
 pub(crate) use hello::append_set;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[&hello::COMMAND, &hello::LEGACY, &ping::COMMAND];

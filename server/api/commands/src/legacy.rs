@@ -7,6 +7,6 @@ mod tests;
 
 pub use last_error::record_outcome;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[&last_error::GET, &last_error::RESET, &nonce::COMMAND];

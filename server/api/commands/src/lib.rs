@@ -1,7 +1,7 @@
 //! The command handlers: one file for each command, and one registration table for each family of
 //! commands.
 //!
-//! Only this crate and `quire-context` convert storage and consensus errors to MongoDB error codes.
+//! Only this crate and `quire-server-state` convert storage and consensus errors to MongoDB error codes.
 
 pub mod access_control;
 pub mod administration;
@@ -24,7 +24,7 @@ pub mod test_commands;
 #[cfg(test)]
 mod tests;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 /// All commands, by family. Register a new command in its family's `COMMANDS` table.
 pub const FAMILIES: &[&[&Command]] = &[

@@ -1,18 +1,18 @@
 //! `quireMigrate` and `quireMigrationStatus`, which `quired migrate` and the console use.
 
-use quire_access::{AccessTarget, RoleRecord, UserRecord};
 use quire_bson::{DocBuf, Document, FieldReader, RawDoc};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_migration::{
     CutoverOptions, Definition, NamespaceFilter, QuerySample, Validator, control,
 };
+use quire_privileges::{AccessTarget, RoleRecord, UserRecord};
 use quire_protocol::Request;
 use quire_request::command::PrivilegeAction::{
     CreateUser, Find, GrantRole, Insert, ReplSetConfigure, ServerStatus,
 };
 use quire_request::command::{AccessRequest, Authorization, DataUse, RequiredPrivileges, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMANDS: &[&Command] = &[&MIGRATE, &STATUS];
 

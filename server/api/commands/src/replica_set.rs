@@ -23,7 +23,7 @@ mod tests;
 
 pub use get_rollback_id::ROLLBACK_ID;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &abort_catch_up::COMMAND,

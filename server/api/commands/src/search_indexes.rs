@@ -1,7 +1,6 @@
 //! `createSearchIndexes`, `updateSearchIndex`, `dropSearchIndex` and `listSearchIndexes`.
 
 use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Effect};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::IdentitySource;
@@ -12,6 +11,7 @@ use quire_request::command::{Authorization, DataUse, Resource};
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
 use quire_search::{IndexType, SearchDefinition, StoredIndex};
+use quire_server_state::{Command, Context, Handler};
 use std::time::{Duration, Instant};
 
 const fn command(

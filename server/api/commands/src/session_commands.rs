@@ -8,7 +8,7 @@ mod start;
 mod tests;
 mod transactions;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &end::COMMAND,

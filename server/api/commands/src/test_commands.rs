@@ -26,7 +26,7 @@ mod tests;
 mod time_tests;
 mod wait_for_fail_point;
 
-use quire_context::Command;
+use quire_server_state::Command;
 
 pub const COMMANDS: &[&Command] = &[
     &api_versions::TEST_DEPRECATION,

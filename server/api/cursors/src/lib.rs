@@ -4,12 +4,12 @@
 //! it.
 
 use parking_lot::Mutex;
-use quire_access::RequiredPrivileges;
 use quire_bson::{Bson, DocBuf};
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
 use quire_memory::MemoryCharge;
+use quire_privileges::RequiredPrivileges;
 use quire_query::scripts::Scripts;
 use quire_request::lsid::{format_session, session_key};
 use quire_request::operations::{Operation, Stop};

@@ -2,10 +2,10 @@
 //! UUID.
 
 use quire_bson::{DocBuilder, RawValue, fields};
-use quire_context::Server;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{CommandProperties, DatabaseScope};
 use quire_request::operations::Operation;
+use quire_server_state::Server;
 
 /// Rejects a command whose collection does not have the expected UUID. A rename while the command
 /// runs is not detected.

@@ -3,12 +3,12 @@
 //!
 //! Every step can be ended by `maxTimeMS` or an interruption.
 
-use quire_context::{Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_execution::writes::ends_command;
 use quire_request::compute_pool::{ComputeFuture, compute};
 use quire_request::reply::{Reply, with_write_concern_error};
+use quire_server_state::{Context, Handler};
 use quire_transactions::checkouts::TransactionStatement;
 use quire_transactions::concerns::{self, WriteActivity};
 use quire_transactions::error_labels::TransactionRole;

@@ -4,12 +4,12 @@
 //! Its other actions, such as returning an error, are applied during dispatch and when the reply is
 //! completed.
 
-use quire_context::Server;
 use quire_execution::wait::race;
 use quire_failpoints::{FailCommand, FailPointRequest};
 use quire_request::client::Client;
 use quire_request::command::CommandProperties;
 use quire_request::operations::Operation;
+use quire_server_state::Server;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -7,7 +7,6 @@ mod txn_number;
 
 use quire_bson::RawDoc;
 use quire_compat::emulated_version::Behaviour;
-use quire_context::Server;
 use quire_errors::{CommandError, Result};
 use quire_groups::LOCAL;
 use quire_replset::read_preference::{MemberRequirement, check_may_serve};
@@ -15,6 +14,7 @@ use quire_request::client::Client;
 use quire_request::command::{CommandProperties, DataUse, DatabaseScope};
 use quire_request::generic_arguments::GenericArguments;
 use quire_security::access::observe_cluster_time;
+use quire_server_state::Server;
 
 /// Rejects a command that this server may not run in its current state.
 pub fn check(

@@ -1,10 +1,10 @@
 //! Selects the requests recorded for `$queryStats` and adds their metrics.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_context::Context;
 use quire_documents::Catalog;
 use quire_request::command::DataUse;
 use quire_request::generic_arguments::is_generic;
+use quire_server_state::Context;
 use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::query_stats::{QueryKey, QueryRecord, QueryRun};
 use std::sync::Arc;

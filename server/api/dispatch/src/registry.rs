@@ -1,7 +1,7 @@
 //! The global command registry, built from the command tables of `quire-commands`.
 
 use quire_commands::FAMILIES;
-use quire_context::CommandRegistry;
+use quire_server_state::CommandRegistry;
 use std::sync::LazyLock;
 
 static REGISTRY: LazyLock<CommandRegistry> = LazyLock::new(|| CommandRegistry::new(FAMILIES));

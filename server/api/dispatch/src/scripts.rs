@@ -5,10 +5,10 @@
 //! possible.
 
 use quire_bson::{RawDoc, RawValue};
-use quire_context::Server;
-use quire_context::views::DEPTH_MAX;
 use quire_protocol::Request;
 use quire_request::command::Authorization;
+use quire_server_state::Server;
+use quire_server_state::views::DEPTH_MAX;
 
 /// The JavaScript operators, as NUL-terminated BSON field names.
 const NAMES: [&[u8]; 3] = [b"$where\0", b"$function\0", b"$accumulator\0"];

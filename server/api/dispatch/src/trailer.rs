@@ -3,7 +3,6 @@
 
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
-use quire_context::{Context, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_failpoints::FailCommand;
 use quire_oplog::change_streams;
@@ -13,6 +12,7 @@ use quire_request::reply::{
     FinishedReply, Reply, WRITE_CONCERN_ERROR, append_error, append_failure, append_labels,
     attached_write_concern_error,
 };
+use quire_server_state::{Context, Server};
 use quire_transactions::error_labels::{self, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole};
 
 /// Errors which mean that this member's role is not what the client assumed.

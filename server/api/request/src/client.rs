@@ -4,9 +4,9 @@
 use crate::last_outcome::LastOutcome;
 use crate::tls::ClientTls;
 use parking_lot::Mutex;
-use quire_access::{LoginState, PresentedCertificate, RoleName};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::OnceLock;

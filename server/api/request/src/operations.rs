@@ -10,11 +10,11 @@ use crate::query_settings::QuerySettings;
 use crate::redaction;
 use crate::transaction_info::TransactionInfo;
 use parking_lot::Mutex;
-use quire_access::{AccessRights, RequiredPrivileges};
 use quire_bson::{Bson, DocBuf, RawDoc};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::MemoryBudget;
+use quire_privileges::{AccessRights, RequiredPrivileges};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{

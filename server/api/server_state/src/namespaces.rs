@@ -16,11 +16,11 @@
 
 use crate::context::Context;
 use crate::write_block;
-use quire_access::{AccessTarget, ActionSet, PrivilegeAction};
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 use quire_execution::Sequencer;
 use quire_execution::writes::{WriteContext, ends_command};
+use quire_privileges::{AccessTarget, ActionSet, PrivilegeAction};
 use quire_query::Constants;
 use quire_security::access::unauthorized_error;
 use std::sync::Arc;

@@ -7,10 +7,10 @@
 
 use crate::context::Context;
 use crate::virtual_collections::{self, Shape, VirtualCollection};
-use quire_access::{AccessTarget, PrivilegeAction};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
 use quire_documents::{Catalog, Collection, Documents, Namespace};
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{AccessTarget, PrivilegeAction};
 use quire_query::pipeline::{Pipeline, foreign_collections, nested_constants};
 use quire_query::{Constants, ValueOrder};
 use quire_request::query_settings::QuerySettings;

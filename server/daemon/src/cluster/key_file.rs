@@ -4,8 +4,8 @@
 //! Validates the file's format and permissions. Its content is never logged or included in errors.
 
 use crate::process::exit::FatalError;
-use quire_auth::Zeroizing;
 use quire_config::exit::FAILURE;
+use quire_sasl::Zeroizing;
 use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;

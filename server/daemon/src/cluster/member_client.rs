@@ -7,12 +7,12 @@
 use crate::cluster::key_file::SecretKey;
 use crate::process::random;
 use crate::transport::tls::{MaybeTlsStream, TlsContext};
-use quire_access::EXTERNAL;
-use quire_auth::{ScramClientFirst, ScramMechanism, X509};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64};
+use quire_privileges::EXTERNAL;
 use quire_protocol::{
     ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags, MsgRequest,
 };
+use quire_sasl::{ScramClientFirst, ScramMechanism, X509};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,7 +101,7 @@ async fn authenticate_scram(
 ) -> Result<(), String> {
     let mechanism = ScramMechanism::Sha256;
     let failed =
-        |fault: quire_auth::ScramError| format!("authentication to the member failed: {fault}");
+        |fault: quire_sasl::ScramError| format!("authentication to the member failed: {fault}");
     let nonce = format!("{:016x}{:016x}", random::bits(), random::bits());
     let (asking, first) =
         ScramClientFirst::start(mechanism, (MEMBER.0, key), &nonce).map_err(failed)?;

@@ -3,11 +3,11 @@
 use crate::process::shutdown::Shutdown;
 use crate::storage::data_directory::RESTORED_MIGRATION;
 use quire_bson::DocBuf;
-use quire_context::Server;
 use quire_dispatch::Response;
 use quire_execution::wait::{BoxedFuture, Either, race};
 use quire_protocol::Request;
 use quire_request::client::Client;
+use quire_server_state::Server;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;

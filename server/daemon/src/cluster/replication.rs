@@ -18,7 +18,6 @@ use quire_consensus::{
     ConsensusKind, Message, RecoveryError, Replica, ReplicaContext, ReplicaOptions, Retention,
     Role, Transport,
 };
-use quire_context::Server;
 use quire_documents::Documents;
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
@@ -29,6 +28,7 @@ use quire_replset::set::{
     ReplicaSetListener,
 };
 use quire_replset::{BoundConfig, HostPort, ReplicaSet};
+use quire_server_state::Server;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -1,8 +1,8 @@
 //! Samples the server's metrics for `quireMetricsHistory`.
 
 use quire_bson::DateTime;
-use quire_context::Server;
 use quire_replset::MemberState;
+use quire_server_state::Server;
 use quire_telemetry::history::{ActivityMeter, SAMPLE_INTERVAL, SampledActivity, ServerSample};
 use std::sync::Arc;
 use std::time::Instant;

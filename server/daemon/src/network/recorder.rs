@@ -8,17 +8,17 @@
 use crate::process::exit::FatalError;
 use crate::runtime::compute_threads::work_on;
 use parking_lot::Mutex;
-use quire_auth::Zeroize;
 use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
 use quire_config::RecordingSetting;
 use quire_config::exit::{BAD_OPTIONS, FAILURE};
-use quire_context::Server;
 use quire_dispatch::Response;
 use quire_protocol::Request;
 use quire_recordings::{ExchangeOutcome, RecordingHeader, ServedExchange, full_marker};
 use quire_request::client::Client;
 use quire_request::redaction::{has_credentials, has_secrets};
+use quire_sasl::Zeroize;
+use quire_server_state::Server;
 use std::fs::File;
 use std::io::{self, Write};
 

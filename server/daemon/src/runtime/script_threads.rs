@@ -6,12 +6,12 @@
 use crate::logging::in_context;
 use crate::runtime::compute_threads::STACK_BYTES;
 use quire_bson::as_exact_i64;
-use quire_context::Server;
 use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
 use quire_protocol::Request;
 use quire_request::client::Client;
 use quire_request::reply::{FinishedReply, error_reply};
+use quire_server_state::Server;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -17,7 +17,7 @@ const SCRATCH_CACHE_BYTES: u64 = 128 << 20;
 
 /// Does not access the destination. With `create`, a missing directory is created on first use.
 pub(crate) fn open(location: &BackupLocation, create: bool) -> Result<Repository, FatalError> {
-    let bucket = quire_bucket::open(&location.url, create).map_err(|error| {
+    let bucket = quire_object_store::open(&location.url, create).map_err(|error| {
         FatalError::new(BAD_OPTIONS, format!("cannot use the backup at {}: {error}", location.url))
     })?;
     Ok(Repository::new(bucket, location.key_file.as_deref().map(read_key).transpose()?))

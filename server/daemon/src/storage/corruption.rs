@@ -2,7 +2,7 @@
 
 use crate::process::exit::FatalError;
 use quire_config::exit::{ABRUPT, NEED_DOWNGRADE};
-use quire_context::Server;
+use quire_server_state::Server;
 use std::time::Duration;
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);

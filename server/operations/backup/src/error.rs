@@ -1,8 +1,8 @@
 //! The errors of backup and restore.
 
-use quire_bucket::BucketError;
 use quire_documents::EngineError;
 use quire_log::{Fatal, LogError};
+use quire_object_store::BucketError;
 
 pub type BackupResult<T> = Result<T, BackupError>;
 

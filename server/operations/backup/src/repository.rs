@@ -18,7 +18,7 @@ use crate::manifest::{LIST_LEVEL, LogSegment, Manifest};
 use crate::{BackupError, BackupResult, BackupSummary};
 use envelope::{ObjectEnvelope, seal};
 use parking_lot::Mutex;
-use quire_bucket::{Bucket, Bytes};
+use quire_object_store::{Bucket, Bytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;

@@ -11,8 +11,8 @@ use crate::remote::{DeploymentKind, Remote};
 use crate::state::{CutoverOptions, MigrationProgress, MigrationState, Phase, encode, records};
 use crate::verify::QuerySample;
 use quire_bson::{Bson, Document, ObjectId, doc};
-use quire_context::Server;
 use quire_errors::{CommandError, Result};
+use quire_server_state::Server;
 use std::sync::Arc;
 
 fn rejected(message: &str) -> CommandError {

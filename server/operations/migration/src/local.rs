@@ -3,11 +3,11 @@
 use crate::error::transient;
 use crate::remote::checked;
 use quire_bson::{DocBuf, Document, RawValue};
-use quire_context::Server;
 use quire_documents::{Catalog, Collection, Effect, Layout, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{CurrentRow, RowChange, Sequenced, Sequencer, rules_of};
+use quire_server_state::Server;
 use std::sync::Arc;
 
 /// Runs a command in the given database with all privileges and despite write blocks, and returns

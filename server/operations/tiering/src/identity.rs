@@ -2,7 +2,7 @@
 
 use crate::liveness::{latest_report, reporting_nodes};
 use crate::records::{decode, encode, if_exists, random, write_file};
-use quire_bucket::Bucket;
+use quire_object_store::Bucket;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;

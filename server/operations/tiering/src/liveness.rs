@@ -6,7 +6,7 @@
 //! Raft's membership decides whose reports count.
 
 use crate::records::{decode, encode};
-use quire_bucket::Bucket;
+use quire_object_store::Bucket;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::{fmt, io};

@@ -4,7 +4,7 @@ use crate::identity::BucketIdentity;
 use crate::liveness::TableObject;
 use crate::records::corrupt;
 use parking_lot::Mutex;
-use quire_bucket::Bucket;
+use quire_object_store::Bucket;
 use std::fs::File;
 use std::io;
 use std::ops::Range;

@@ -79,7 +79,7 @@ impl Tiering {
     ) -> io::Result<(Arc<dyn Engine>, Arc<Tiering>)> {
         let binding = BucketBinding::read(&options.data_directory)?;
         let objects =
-            Arc::new(TableObjects::new(quire_bucket::open(&options.url, binding.is_none())?));
+            Arc::new(TableObjects::new(quire_object_store::open(&options.url, binding.is_none())?));
         let mut donors = BTreeSet::new();
         if let Some(BucketBinding { id, url }) = binding {
             objects.id.get_or_init(|| id);

@@ -11,7 +11,7 @@ use crate::definition::{Autocomplete, FieldMapping, Mapping, SearchDefinition, T
 use crate::terms::{self, MULTI_SEPARATOR, TermKind};
 use quire_analysis::AnalysisBudget;
 use quire_bson::{RawDoc, RawValue};
-use quire_segments::{IndexedDocument, TERM_BYTES_MAX};
+use quire_inverted_index::{IndexedDocument, TERM_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 

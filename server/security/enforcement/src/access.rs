@@ -1,6 +1,6 @@
 //! Authentication, and the privilege check before a command runs ([`authorize`]).
 //!
-//! `quire-access` defines users, roles and privileges, and `quire-auth` the authentication
+//! `quire-privileges` defines users, roles and privileges, and `quire-sasl` the authentication
 //! protocols.
 
 mod attempts;

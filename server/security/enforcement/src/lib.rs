@@ -1,6 +1,6 @@
 //! Authentication, authorization and the audit log of a running server.
 //!
-//! The data model (users, roles, privileges) is in the lower-level crate `quire-access`, because
+//! The data model (users, roles, privileges) is in the lower-level crate `quire-privileges`, because
 //! connections, commands and server parameters also depend on it.
 
 pub mod access;

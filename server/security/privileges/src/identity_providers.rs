@@ -2,13 +2,13 @@
 //! parameter.
 //!
 //! Selects the provider for a token or principal, and maps token claims to a user name and roles.
-//! Token verification is in `quire-auth`, and the caller fetches the signing keys.
+//! Token verification is in `quire-sasl`, and the caller fetches the signing keys.
 
 use crate::EXTERNAL;
 use crate::names::{RoleName, UserName};
-use quire_auth::{TokenClaims, TokenOrigin, TokenRules};
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
+use quire_sasl::{TokenClaims, TokenOrigin, TokenRules};
 use regex_automata::meta::Regex;
 
 /// Default lifetime of cached signing keys, in seconds (`JWKSPollSecs`).

@@ -2,7 +2,7 @@
 
 use crate::{AccessRights, MemberKeys, RoleName, UserName, digest_of};
 use parking_lot::Mutex;
-use quire_auth::ScramServerChallenge;
+use quire_sasl::ScramServerChallenge;
 use std::fmt;
 use std::sync::Arc;
 

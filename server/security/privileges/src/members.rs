@@ -5,8 +5,8 @@
 //! file but no user account. Raft traffic uses separate connections.
 
 use crate::{AccessRights, Privileges, RoleName, UserName};
-use quire_auth::{ScramCredentials, ScramMechanism, Zeroizing};
 use quire_errors::{CommandError, Result};
+use quire_sasl::{ScramCredentials, ScramMechanism, Zeroizing};
 use std::sync::{Arc, OnceLock};
 
 const NAME: &str = "__system";

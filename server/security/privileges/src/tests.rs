@@ -5,8 +5,8 @@ use crate::{
     RequiredPrivileges, ResourcePattern, Restrictions, RoleName, RoleRecord, UserRecord,
     append_credentials, builtin_roles, is_builtin, resolve, role_names,
 };
-use quire_auth::{ScramCredentials, ScramMechanism};
 use quire_bson::{Bson, DocBuf, DocBuilder, Document, RawDoc, RawValue, doc};
+use quire_sasl::{ScramCredentials, ScramMechanism};
 use std::net::IpAddr;
 
 fn collection(database: &str, collection: &str) -> AccessTarget {

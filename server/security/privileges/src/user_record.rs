@@ -4,9 +4,9 @@ use crate::names::{RoleName, UserName, role_names};
 use crate::restrictions::Restrictions;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_auth::{ScramCredentials, ScramMechanism};
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, as_exact_i64};
 use quire_errors::{Code, CommandError, Result};
+use quire_sasl::{ScramCredentials, ScramMechanism};
 
 /// A stored user. It does not implement `Debug`, because leaked credentials allow offline password
 /// guessing.

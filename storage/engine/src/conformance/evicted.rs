@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 pub(super) fn open(options: &RocksOptions) -> Arc<dyn Engine> {
     let prefix = std::env::var("QUIRE_TEST_BUCKET").unwrap_or_default();
-    let bucket = quire_bucket::open(
+    let bucket = quire_object_store::open(
         &format!("{prefix}{}", options.path.with_file_name("bucket").display()),
         true,
     )

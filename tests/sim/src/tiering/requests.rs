@@ -6,7 +6,7 @@
 use super::{Process, State};
 use crate::options::MILLI;
 use parking_lot::Mutex;
-use quire_bucket::{Bucket, BucketError, BucketResult, Bytes};
+use quire_object_store::{Bucket, BucketError, BucketResult, Bytes};
 use std::collections::BTreeSet;
 use std::task::Poll;
 use std::{future, io, mem, slice};

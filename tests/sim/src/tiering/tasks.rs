@@ -3,7 +3,7 @@
 use super::{GRACE_MILLIS, Process, Store};
 use crate::options::MILLI;
 use crate::planted::Planted;
-use quire_bucket::{Bucket, Bytes};
+use quire_object_store::{Bucket, Bytes};
 use quire_tiering::{Holder, HolderReport, ReportedTable, collect_garbage, latest_report};
 use std::cell::RefMut;
 

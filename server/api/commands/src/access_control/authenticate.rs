@@ -1,14 +1,14 @@
 //! `authenticate`: X.509 authentication with the connection's client certificate.
 
-use quire_access::{EXTERNAL, UserName};
-use quire_auth::X509;
 use quire_bson::{DocBuilder, FieldReader};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{EXTERNAL, UserName};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_sasl::X509;
 use quire_security::access::log_in_with_certificate;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "authenticate",

@@ -2,16 +2,16 @@
 
 use super::required_privileges;
 use super::stored::{self, Principals};
-use quire_access::{
+use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{
     EXTERNAL, Privileges, Restrictions, RoleName, RoleRecord, is_builtin, resolve, role_names,
 };
-use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "createRole",

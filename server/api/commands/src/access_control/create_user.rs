@@ -2,14 +2,14 @@
 
 use super::new_password::NewPassword;
 use super::{required_privileges, stored};
-use quire_access::{Restrictions, UserName, append_role_names, role_names};
 use quire_bson::{Binary, BinarySubtype, DocBuilder, RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
+use quire_privileges::{Restrictions, UserName, append_role_names, role_names};
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use stored::Principals;
 
 pub const COMMAND: Command = Command::new(

@@ -4,12 +4,12 @@
 use super::create_role::changed_role_name;
 use super::stored::{Principals, missing_role};
 use super::update_user::role_documents;
-use quire_access::RoleName;
 use quire_bson::{RawValue, doc};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
+use quire_privileges::RoleName;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const ONE: Command = Command::new(
     "dropRole",

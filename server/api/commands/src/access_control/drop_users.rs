@@ -4,10 +4,10 @@
 use super::create_user::user_name;
 use super::stored::Principals;
 use quire_bson::doc;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const ONE: Command = Command::new(
     "dropUser",

@@ -1,8 +1,8 @@
 //! `invalidateUserCache`: a no-op, because cached users are refreshed whenever they change.
 
-use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Handler};
 
 pub const COMMAND: Command = Command::new(
     "invalidateUserCache",

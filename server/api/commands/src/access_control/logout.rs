@@ -1,8 +1,8 @@
 //! `logout`: ends a connection's authentication.
 
-use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Handler};
 
 pub const COMMAND: Command = Command::new(
     "logout",

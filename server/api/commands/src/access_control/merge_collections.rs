@@ -2,15 +2,15 @@
 //! collections, including their credentials.
 
 use super::stored::{Principals, documents_of};
-use quire_access::{RoleRecord, UserRecord};
 use quire_bson::{DocBuf, RawDoc, RawValue, doc};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
+use quire_privileges::{RoleRecord, UserRecord};
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(

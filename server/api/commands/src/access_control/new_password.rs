@@ -3,12 +3,12 @@
 //! The password is zeroed after use and never reaches the replicated log.
 
 use parking_lot::Mutex;
-use quire_access::{EXTERNAL, UserName, append_credentials};
-use quire_auth::{ScramCredentials, ScramError, ScramMechanism, Zeroizing};
 use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
-use quire_context::Context;
 use quire_errors::{CommandError, Result};
+use quire_privileges::{EXTERNAL, UserName, append_credentials};
+use quire_sasl::{ScramCredentials, ScramError, ScramMechanism, Zeroizing};
 use quire_security::access::salt;
+use quire_server_state::Context;
 use std::sync::Arc;
 
 /// The password and credential options of a `createUser` or `updateUser` command.

@@ -1,10 +1,10 @@
 //! `oidcListKeys` and `oidcRefreshKeys`: list and refresh the signing keys (JWKS) of OIDC identity
 //! providers.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const LIST: Command = Command::new(
     "oidcListKeys",

@@ -1,9 +1,9 @@
 //! The privileges required by user and role management commands, such as `grantRole` on each
 //! granted role's database.
 
-use quire_access::{Privileges, RoleName, role_names};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
+use quire_privileges::{Privileges, RoleName, role_names};
 use quire_request::command::{AccessRequest, AccessTarget, PrivilegeAction, RequiredPrivileges};
 
 pub fn command_database(access: &AccessRequest<'_>) -> AccessTarget {

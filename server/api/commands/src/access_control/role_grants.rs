@@ -6,13 +6,13 @@ use super::required_privileges;
 use super::stored::{Principals, missing_role};
 use super::update_role::{change, privilege_documents};
 use super::update_user::{require_non_empty, role_documents};
-use quire_access::{Privileges, role_names};
 use quire_bson::doc;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
+use quire_privileges::{Privileges, role_names};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
+use quire_server_state::{Command, Context, Handler};
 
 pub const GRANT_PRIVILEGES: Command = Command::new(
     "grantPrivilegesToRole",

@@ -2,13 +2,12 @@
 
 use super::required_privileges;
 use super::stored::Principals;
-use quire_access::{
+use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_errors::{CommandError, Result};
+use quire_privileges::{
     Privileges, RoleName, RoleRecord, append_privileges, append_role_names, builtin_roles,
     is_builtin, resolve,
 };
-use quire_bson::{DocBuf, DocBuilder, RawValue};
-use quire_context::{Command, Context, Handler};
-use quire_errors::{CommandError, Result};
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
@@ -16,6 +15,7 @@ use quire_request::command::{
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "rolesInfo",
@@ -28,7 +28,7 @@ pub const COMMAND: Command = Command::new(
 /// Parses the requested role names; `None` means all roles of the database.
 fn named(value: RawValue<'_>, database: &str) -> Result<Option<Vec<RoleName>>> {
     match value {
-        RawValue::Array(names) => quire_access::role_names(names, database).map(Some),
+        RawValue::Array(names) => quire_privileges::role_names(names, database).map(Some),
         one if integer(one) == Some(1) => Ok(None),
         one => RoleName::read(one, database).map(|name| Some(vec![name])),
     }

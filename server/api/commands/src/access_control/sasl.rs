@@ -3,15 +3,15 @@
 use super::authenticate;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_access::EXTERNAL;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
+use quire_privileges::EXTERNAL;
 use quire_request::arguments::{integer, read_arguments};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_security::access::{self, SaslMessage, SaslReply};
+use quire_server_state::{Command, Context, Handler};
 
 pub const START: Command = Command::new(
     "saslStart",

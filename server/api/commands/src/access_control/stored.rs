@@ -1,17 +1,17 @@
 //! Writes user and role documents through the ordinary write path. The `quire-security` crate reads
 //! them.
 
-use quire_access::{RoleName, is_builtin};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
-use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{self, DeleteStatement, InsertOptions, Selection, UpdateStatement};
+use quire_privileges::{RoleName, is_builtin};
 use quire_query::ValueOrder;
 use quire_query::interruption::checkpoint;
 use quire_query::update::{Update, UpdateOptions};
 use quire_request::namespaces::namespace;
 use quire_security::access::read_role;
+use quire_server_state::Context;
 use std::ops::ControlFlow;
 
 const DATABASE: &str = "admin";

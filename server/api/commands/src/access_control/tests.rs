@@ -5,11 +5,11 @@ mod http_auth;
 mod oidc;
 mod user_roles_variable;
 
-use quire_access::{PresentedCertificate, RoleName};
-use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Bson, Document, doc};
+use quire_privileges::{PresentedCertificate, RoleName};
 use quire_rig::login::binary;
 use quire_rig::{Rig, first_batch};
+use quire_sasl::{ScramClientFirst, ScramMechanism};
 use std::net::SocketAddr;
 
 const SHA1: ScramMechanism = ScramMechanism::Sha1;

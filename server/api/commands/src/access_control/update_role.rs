@@ -5,15 +5,15 @@ use super::create_user::present;
 use super::required_privileges;
 use super::stored::{Principals, missing_role};
 use super::update_user::{change_restrictions, changes, role_documents};
-use quire_access::{Privileges, RoleName, append_privileges, role_names};
 use quire_bson::{ArrayBuilder, Bson, Document, RawValue, doc};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
+use quire_privileges::{Privileges, RoleName, append_privileges, role_names};
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "updateRole",

@@ -4,17 +4,17 @@ use super::create_user::{present, user_name};
 use super::new_password::{self, NewPassword};
 use super::required_privileges;
 use super::stored::{self, Principals};
-use quire_access::{Restrictions, UserName, role_names};
-use quire_auth::ScramMechanism;
 use quire_bson::{Bson, Document, RawDoc, RawValue, doc};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{Restrictions, UserName, role_names};
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_sasl::ScramMechanism;
 use quire_security::access::read_user;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "updateUser",
@@ -154,10 +154,10 @@ pub fn missing(name: &UserName) -> CommandError {
 }
 
 pub fn role_documents<'a>(
-    roles: impl IntoIterator<Item = &'a quire_access::RoleName>,
+    roles: impl IntoIterator<Item = &'a quire_privileges::RoleName>,
 ) -> Vec<Document> {
     let document =
-        |role: &quire_access::RoleName| doc! { "role": &role.role, "db": &role.database };
+        |role: &quire_privileges::RoleName| doc! { "role": &role.role, "db": &role.database };
     roles.into_iter().map(document).collect()
 }
 

@@ -3,15 +3,15 @@
 use super::create_user::user_name;
 use super::update_user::{change, missing, require_non_empty, role_documents};
 use super::{required_privileges, stored};
-use quire_access::role_names;
 use quire_bson::doc;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
+use quire_privileges::role_names;
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_user;
+use quire_server_state::{Command, Context, Handler};
 
 pub const GRANT: Command = Command::new(
     "grantRolesToUser",

@@ -2,12 +2,11 @@
 
 use super::required_privileges;
 use super::stored::Principals;
-use quire_access::{
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_errors::{CommandError, Result};
+use quire_privileges::{
     GrantedRoles, UserName, UserRecord, append_privileges, append_role_names, resolve,
 };
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
-use quire_errors::{CommandError, Result};
 use quire_query::ValueOrder;
 use quire_query::filter::Filter;
 use quire_request::arguments::{integer, is_true};
@@ -17,6 +16,7 @@ use quire_request::command::{
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "usersInfo",

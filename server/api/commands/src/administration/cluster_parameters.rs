@@ -2,11 +2,11 @@
 //! members.
 
 use quire_bson::{DocBuf, Document, FieldReader, RawDoc, RawValue, Timestamp, doc, fields};
-use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_groups::shared_settings::SharedSetting;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, Server};
 use std::time::Duration;
 
 pub const GET: Command = Command::new(

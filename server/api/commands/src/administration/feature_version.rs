@@ -5,10 +5,10 @@
 
 use quire_bson::RawValue;
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "setFeatureCompatibilityVersion",

@@ -1,10 +1,10 @@
 //! `quireFinalizeUpgrade`: raises the format version to the newest one of this release.
 
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Effect, FormatVersion};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "quireFinalizeUpgrade",

@@ -3,12 +3,12 @@
 //! Acknowledged writes are already durable in the log. `fsync` also flushes the data files, so that
 //! a copy taken under the lock needs no log replay.
 
-use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_request::arguments::is_true;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, Server};
 use std::time::Duration;
 
 pub const FSYNC: Command = Command::new(

@@ -1,6 +1,5 @@
 //! `killOp`: interrupts a running operation.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
 use quire_request::command::{
@@ -9,6 +8,7 @@ use quire_request::command::{
 use quire_request::operations::Stop;
 use quire_request::reply::Reply;
 use quire_security::access::{is_allowed, is_owner};
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "killOp",

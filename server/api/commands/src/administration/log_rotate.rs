@@ -1,10 +1,10 @@
 //! `logRotate`: rotates the server log and the audit log.
 
 use quire_bson::{RawValue, fields};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "logRotate",

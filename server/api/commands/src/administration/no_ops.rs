@@ -3,10 +3,10 @@
 
 use crate::catalog::free_space_target;
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const AUTO_COMPACT: Command = Command::new(
     "autoCompact",

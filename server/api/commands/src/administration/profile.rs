@@ -1,7 +1,6 @@
 //! `profile`: configures a database's profiler and the slow operation threshold.
 
 use quire_bson::{RawValue, fields};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::{integer, number};
 use quire_request::command::{
@@ -9,6 +8,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::profiling::{ProfileFilter, ProfilingLevel};
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     // `system.profile` is a replicated collection, so a secondary cannot write to it and only logs
     // slow operations.
     if records && context.server.groups().accepts_writes() {
-        quire_context::profiler::ensure_collection(context.server, context.database()).await?;
+        quire_server_state::profiler::ensure_collection(context.server, context.database()).await?;
     }
     apply(context, change);
     Ok(Reply::with(|b| {

@@ -1,12 +1,12 @@
 //! `rotateCertificates`: reloads the TLS certificates without affecting open connections.
 
 use parking_lot::Mutex;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_request::tls::tls_not_enabled;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -2,12 +2,12 @@
 
 use quire_bson::Bson;
 use quire_compat::parameters::{Levels, tls_mode};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 use quire_request::tls::tls_not_enabled;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "setParameter",

@@ -1,11 +1,11 @@
 //! `shutdown`: shuts the server down gracefully.
 
 use quire_compat::emulated_version::Behaviour;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::ShutdownRequest;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(

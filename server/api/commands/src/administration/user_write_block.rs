@@ -1,9 +1,9 @@
 //! `setUserWriteBlockMode`: blocks or unblocks writes to user databases.
 
-use quire_context::{Command, Context, Handler, write_block};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, write_block};
 
 pub const COMMAND: Command = Command::new(
     "setUserWriteBlockMode",

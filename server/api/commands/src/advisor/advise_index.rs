@@ -4,8 +4,6 @@ use super::candidates::{IndexableFields, KEY_FIELDS_MAX, array_prefix, branches}
 use super::hypothetical_plan::HypotheticalPlan;
 use crate::crud::{for_each_found, read_collation};
 use quire_bson::{ArrayBuilder, DocBuf, Document, RawDoc, RawValue, as_exact_i64, doc};
-use quire_context::views::{self, ResolvedNamespace};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, IndexSpec, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_protocol::Request;
@@ -19,6 +17,8 @@ use quire_request::command::{
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
+use quire_server_state::views::{self, ResolvedNamespace};
+use quire_server_state::{Command, Context, Handler};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -2,13 +2,13 @@
 
 use crate::catalog::Sizes;
 use quire_bson::{DateTime, Document, doc};
-use quire_context::namespaces::target_of;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, FieldOrder, Index, IndexKind, IndexState};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource, own_resources};
 use quire_request::reply::Reply;
+use quire_server_state::namespaces::target_of;
+use quire_server_state::{Command, Context, Handler};
 
 const INDEXES_MAX: usize = 500;
 

@@ -1,11 +1,11 @@
 //! The `quireQueryShapes` command.
 
-use quire_access::AccessTarget;
 use quire_bson::{Document, doc};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
+use quire_privileges::AccessTarget;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::query_stats::QueryShapeSummary;
 
 const SHAPES_MAX: usize = 100;

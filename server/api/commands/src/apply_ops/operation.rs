@@ -4,10 +4,10 @@
 
 use super::views::ViewOperation;
 use quire_bson::{RawDoc, RawValue, fields};
-use quire_context::virtual_collections::views;
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::is_true;
+use quire_server_state::virtual_collections::views;
 
 /// Maximum nesting depth of `applyOps`.
 const DEPTH_MAX: usize = 10;

@@ -7,13 +7,13 @@ use super::ApplyOpsOptions;
 use super::operation::{RowOperation, RowOperationKind};
 use crate::crud::{order_of_collection, restored_buckets};
 use quire_bson::{DocBuf, DocBuilder, RawValue};
-use quire_context::Context;
-use quire_context::virtual_collections::buckets;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, UpdateStatement, WriteContext};
 use quire_query::update::Update;
 use quire_request::command::PrivilegeAction;
+use quire_server_state::Context;
+use quire_server_state::virtual_collections::buckets;
 
 pub(super) async fn apply(
     context: &Context<'_>,

@@ -4,10 +4,10 @@
 use super::commands;
 use super::operation::{CatalogOperation, RowOperation, RowOperationKind};
 use quire_bson::{DocBuf, DocBuilder, RawValue, doc};
-use quire_context::Context;
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 use quire_execution::BUCKETS;
+use quire_server_state::Context;
 
 /// An `applyOps` operation that replaces or removes a view.
 pub(super) struct ViewOperation {

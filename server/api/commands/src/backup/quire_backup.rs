@@ -1,12 +1,12 @@
 //! `quireBackup`: takes a base backup now, and waits for it.
 
 use super::{BACKUP_ACTION, append_point, command_error, service, wait_for};
-use quire_access::AccessTarget;
 use quire_backup::BackupError;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
+use quire_privileges::AccessTarget;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::time::{Duration, Instant};
 
 pub const COMMAND: Command = Command::new(

@@ -5,10 +5,8 @@
 
 use super::{BACKUP_ACTION, append_point, command_error, service, wait_for};
 use crate::dedicated_thread::run_on_thread;
-use quire_access::AccessTarget;
 use quire_backup::{BackupError, RestorePoint, RestoreTarget, ScratchStore};
 use quire_bson::{DocBuf, RawValue, doc};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{
     Catalog, Collection, CollectionId, Direction, IndexState, Namespace, Range, check_database,
 };
@@ -16,12 +14,14 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
+use quire_privileges::AccessTarget;
 use quire_request::command::PrivilegeAction::{self, CreateCollection, CreateIndex, Find, Insert};
 use quire_request::command::{AccessRequest, Authorization, DataUse, RequiredPrivileges, Resource};
 use quire_request::host::Host;
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
 use quire_security::audit::AuditEvent;
+use quire_server_state::{Command, Context, Handler};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

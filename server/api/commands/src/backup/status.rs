@@ -2,7 +2,7 @@
 
 use super::append_point;
 use quire_bson::{DocBuilder, RawValue};
-use quire_context::Context;
+use quire_server_state::Context;
 
 pub(crate) const NAME: &str = "backup";
 

@@ -6,14 +6,14 @@
 use super::create::{append_integer, capped_size};
 use crate::crud::PipelineDocuments;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
-use quire_context::Context;
-use quire_context::views::{self, ResolvedNamespace};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_request::arguments::integer;
 use quire_request::command::PrivilegeAction;
+use quire_server_state::Context;
+use quire_server_state::views::{self, ResolvedNamespace};
 
 /// Options of the source collection that the capped copy does not inherit.
 const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAfterSeconds"];

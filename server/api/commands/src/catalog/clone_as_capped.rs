@@ -2,7 +2,6 @@
 
 use super::{capped_copy, target};
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_creatable;
 use quire_execution::writes::reject_view;
@@ -11,6 +10,7 @@ use quire_request::command::{
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "cloneCollectionAsCapped",

@@ -3,10 +3,10 @@
 
 use super::list_collections::entries;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawValue};
-use quire_context::Context;
 use quire_errors::{CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_security::access::is_allowed;
+use quire_server_state::Context;
 
 /// Returns the output documents of `$listClusterCatalog`, covering the databases in which the user
 /// may run `listCollections`.

@@ -9,7 +9,6 @@ use index::IndexChange;
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_compat::stable_api::{Api, not_stable};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_view::Modification;
@@ -17,6 +16,7 @@ use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -3,14 +3,14 @@
 use super::collection_usage;
 use super::sizes::{self, Sizes};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
-use quire_context::views::DescribedNamespace;
-use quire_context::{Command, Context, Handler, Server};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes;
 use quire_oplog::oplog_view;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::views::DescribedNamespace;
+use quire_server_state::{Command, Context, Handler, Server};
 
 pub const COMMAND: Command = Command::new(
     "collStats",

@@ -6,12 +6,12 @@
 use super::{sizes, target};
 use crate::dedicated_thread::run_on_thread;
 use quire_bson::FieldReader;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::arguments::number;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "compact",

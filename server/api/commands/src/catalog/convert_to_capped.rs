@@ -3,11 +3,11 @@
 //! Writers wait during the conversion; readers see the old collection until it completes.
 
 use super::{capped_copy, target};
-use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, virtual_collections};
 
 pub const COMMAND: Command = Command::new(
     "convertToCapped",

@@ -9,8 +9,6 @@ use super::{index_spec, listing, view_definition};
 use options::CreateOptions;
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, shell_text};
 use quire_compat::stable_api::{Api, check_pipeline};
-use quire_context::namespaces::target_of;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
@@ -20,6 +18,8 @@ use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::namespaces::target_of;
+use quire_server_state::{Command, Context, Handler};
 
 pub use options::{
     LEVELS, actions, append_images, append_integer, capped_size, check_encryption_is_enforced,

@@ -8,8 +8,6 @@ use super::{index_spec, listing, target};
 use index_spec::Conflict;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, fields};
 use quire_compat::stable_api::{Api, not_stable};
-use quire_context::virtual_collections::buckets;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, IndexSpec, IndexState, Namespace,
 };
@@ -19,6 +17,8 @@ use quire_execution::{CommitDeadline, plan_collection};
 use quire_groups::commit_quorums::CommitQuorum;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::virtual_collections::buckets;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -2,7 +2,6 @@
 //! range.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, compare_docs};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, CollectionCounts, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
@@ -12,6 +11,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "dataSize",

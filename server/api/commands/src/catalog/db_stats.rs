@@ -2,11 +2,11 @@
 
 use super::sizes::{self, Sizes};
 use quire_bson::fields;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::arguments::number;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "dbStats",

@@ -2,13 +2,13 @@
 
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
-use quire_context::virtual_collections::views;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_view;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::virtual_collections::views;
+use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::profiling::ProfilingLevel;
 use std::sync::Arc;
 

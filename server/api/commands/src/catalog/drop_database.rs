@@ -2,12 +2,12 @@
 
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_documents::Effect;
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::number;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "dropDatabase",

@@ -3,11 +3,11 @@
 use super::{index_spec, listing, target};
 use quire_bson::{RawDoc, RawValue, fields, shell_text};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

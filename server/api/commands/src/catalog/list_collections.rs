@@ -4,7 +4,6 @@ use super::listing;
 use crate::first_batch;
 use quire_bson::{DocBuf, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_documents::Catalog;
 use quire_errors::Result;
 use quire_query::filter::Filter;
@@ -14,6 +13,7 @@ use quire_request::command::{
 };
 use quire_request::reply::Reply;
 use quire_security::access::enforced_rights;
+use quire_server_state::{Command, Context, Handler, virtual_collections};
 
 pub const COMMAND: Command = Command::new(
     "listCollections",

@@ -3,7 +3,6 @@
 use super::sizes::Sizes;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, Server};
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::command::{
@@ -12,6 +11,7 @@ use quire_request::command::{
 };
 use quire_request::reply::Reply;
 use quire_security::access::{enforced_rights, is_allowed};
+use quire_server_state::{Command, Context, Handler, Server};
 use std::collections::BTreeSet;
 
 pub const COMMAND: Command = Command::new(

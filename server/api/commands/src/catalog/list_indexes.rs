@@ -4,11 +4,11 @@ use super::{listing, target};
 use crate::first_batch;
 use quire_bson::DocBuilder;
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_documents::Index;
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, virtual_collections};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -5,13 +5,13 @@
 
 use super::create_indexes::create_effects;
 use super::{listing, target};
-use quire_context::maintenance::BackgroundWork;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Effect, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::maintenance::BackgroundWork;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "reIndex",

@@ -4,7 +4,6 @@
 
 use super::target;
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Sequencer, check_case, check_creatable};
@@ -14,6 +13,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -1,10 +1,10 @@
 //! The `setIndexCommitQuorum` command: changes the commit quorum of a running index build.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_groups::commit_quorums::CommitQuorum;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

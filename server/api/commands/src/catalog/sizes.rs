@@ -4,11 +4,11 @@
 //! bytes.
 
 use quire_bson::{DocBuilder, FieldReader};
-use quire_context::Server;
 use quire_documents::{Collection, IndexState, ReadView};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_oplog::oplog_view;
+use quire_server_state::Server;
 
 #[derive(Clone, Debug, Default)]
 pub struct Sizes {

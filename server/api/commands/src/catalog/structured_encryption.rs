@@ -5,10 +5,10 @@
 //! that the collection is not encrypted.
 
 use super::target;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMPACT: Command = Command::new(
     "compactStructuredEncryptionData",

@@ -10,13 +10,13 @@ use super::{listing, target};
 use crate::dedicated_thread::run_on_thread;
 use options::{Repair, SetMembership};
 use quire_bson::{RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Index, ReadView, ValidationReport};
 use quire_errors::{Code, Result};
 use quire_execution::{DocumentRules, local_failure, rules_of};
 use quire_query::Constants;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -3,7 +3,6 @@
 use super::create_indexes::check_stable_index;
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_compat::stable_api::check_pipeline;
-use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
@@ -11,6 +10,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "validateDBMetadata",

@@ -4,12 +4,12 @@
 //! acyclic and within the depth limit.
 
 use quire_bson::{DocBuf, RawDoc, RawValue};
-use quire_context::Server;
 use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::{Pipeline, foreign_collections};
 use quire_query::{Constants, ValueOrder};
 use quire_request::command::{AccessRequest, PrivilegeAction, RequiredPrivileges};
+use quire_server_state::Server;
 use std::collections::HashSet;
 use std::sync::Arc;
 

@@ -17,7 +17,6 @@ use super::{collation, explain};
 use crate::crud::query_settings::store::apply;
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_compat::stable_api::{Api, check_pipeline};
-use quire_context::{Command, Context, Handler, views};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::change_streams::is_change_stream;
 use quire_query::pipeline::{Pipeline, ends_in_sink};
@@ -28,6 +27,7 @@ use quire_request::command::{
     RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, views};
 pub(crate) use sinks::PipelineDocuments;
 use sinks::{Sink, SinkContext};
 pub use sources::{check_in_view, prepare as prepare_source, prepare_on as prepare_source_on};

@@ -4,7 +4,6 @@
 use super::foreign::RequestForeignPlanner;
 use super::idle_spill::spill_if_needed;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawValue};
-use quire_context::Context;
 use quire_cursors::{Cursor, CursorUse};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::yield_now;
@@ -15,6 +14,7 @@ use quire_query::pipeline::{Flow, Stopped};
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
 use quire_security::access::owner;
+use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

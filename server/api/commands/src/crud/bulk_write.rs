@@ -15,7 +15,6 @@ use crate::first_batch;
 use quire_bson::RawDoc;
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{InsertOptions, WriteContext};
@@ -26,6 +25,7 @@ use quire_request::command::{
     RequiredPrivileges,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use quire_transactions::retryable_writes;
 use request::{Action, BulkOperation, BulkWriteRequest};
 use results::Results;

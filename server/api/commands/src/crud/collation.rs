@@ -1,10 +1,10 @@
 //! Parses the `collation` option of commands and statements, and resolves the default collation.
 
 use quire_bson::{FieldReader, RawDoc};
-use quire_context::Context;
 use quire_documents::Namespace;
 use quire_errors::Result;
 use quire_query::{Constants, ValueOrder};
+use quire_server_state::Context;
 use std::sync::Arc;
 
 /// Takes the `collation` argument. `None` means the collection's default.

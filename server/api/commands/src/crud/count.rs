@@ -8,8 +8,6 @@ use super::collation;
 use super::preparation::{PreparedQuery, ResultKind, hint, prepare_query};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::views::{self, ResolvedNamespace};
-use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
@@ -17,6 +15,8 @@ use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::read_arguments;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadLevels, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::views::{self, ResolvedNamespace};
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

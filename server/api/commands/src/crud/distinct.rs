@@ -8,8 +8,6 @@ use super::collation;
 use super::preparation::{PreparedQuery, ResultKind, hint, prepare_query};
 use crate::crud::query_settings::store::apply;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, RawElement, RawValue};
-use quire_context::views::{self, ResolvedNamespace};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_memory::MemoryBudget;
 use quire_query::interruption::checkpoint;
@@ -19,6 +17,8 @@ use quire_request::arguments::read_arguments;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadLevels, Resource};
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
+use quire_server_state::views::{self, ResolvedNamespace};
+use quire_server_state::{Command, Context, Handler};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

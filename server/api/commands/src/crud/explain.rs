@@ -17,8 +17,6 @@ use super::preparation::PreparedQuery;
 use crate::crud::query_settings::store::apply;
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::views::{self, ResolvedNamespace};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::PlanNode;
 use quire_protocol::Request;
@@ -27,6 +25,8 @@ use quire_request::command::{
     AccessRequest, Authorization, CommandProperties, DataUse, PrivilegeAction, RequiredPrivileges,
 };
 use quire_request::reply::Reply;
+use quire_server_state::views::{self, ResolvedNamespace};
+use quire_server_state::{Command, Context, Handler};
 use reply::ExplainRunStats;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

@@ -4,7 +4,6 @@ use super::batch::each;
 use super::preparation::prepare_pipeline;
 use md5::{Digest, Md5};
 use quire_bson::{DocBuf, RawDoc, RawValue, as_exact_i64, doc, hex_text};
-use quire_context::{Command, Context, Handler, views};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, ReadLevels, RequiredPrivileges,
@@ -12,6 +11,7 @@ use quire_request::command::{
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, views};
 
 pub const COMMAND: Command = Command::new(
     "filemd5",

@@ -18,8 +18,6 @@ use super::preparation::{
 use crate::crud::query_settings::store::apply;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_compat::stable_api::Api;
-use quire_context::views::{self, ResolvedNamespace};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
@@ -37,6 +35,8 @@ use quire_request::command::{
     Authorization, DataUse, OperationClass, PrivilegeAction, ReadLevels, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::views::{self, ResolvedNamespace};
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

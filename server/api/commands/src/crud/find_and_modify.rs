@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_compat::emulated_version::dollar_names;
 use quire_compat::stable_api::{Api, check_written};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{FindAndModifyChange, StatementResult};
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::{self, FoundAndModified, Selection, UpdateStatement};
@@ -21,6 +20,7 @@ use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use quire_transactions::retryable_writes::{self, RetriedFindAndModify};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -8,7 +8,6 @@ mod tests;
 use super::aggregate::{prepare_source, prepare_source_on};
 use super::preparation::{PreparedQuery, prepare_resolved};
 use quire_bson::DocBuf;
-use quire_context::{Context, views};
 use quire_documents::{Catalog, Namespace, ReadView};
 use quire_errors::Result;
 use quire_execution::{
@@ -17,6 +16,7 @@ use quire_execution::{
 use quire_query::Constants;
 use quire_query::pipeline::{ForeignPlan, ForeignQuery, ForeignSource, Pipeline};
 use quire_request::namespaces::namespace;
+use quire_server_state::{Context, views};
 use std::sync::Arc;
 
 /// The number of documents that are copied from an array at a time.

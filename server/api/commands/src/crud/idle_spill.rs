@@ -8,13 +8,13 @@
 mod tests;
 
 use super::foreign::RequestForeignPlanner;
-use quire_context::Context;
 use quire_errors::Result;
 use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
 use quire_query::pipeline::{Flow, Stopped};
 use quire_query::spill::DocumentSpill;
 use quire_query::{DiskUse, PipelineRow};
+use quire_server_state::Context;
 
 /// An idle query that holds at most this many bytes of memory is not spilled to disk.
 const HELD_BYTES_MAX: usize = 4 << 10;

@@ -6,8 +6,6 @@ use super::{statements, write_reply};
 use quire_bson::RawDoc;
 use quire_compat::emulated_version::dollar_names;
 use quire_compat::stable_api::{Api, check_written};
-use quire_context::virtual_collections::buckets;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions, InsertOutcome, WriteContext};
@@ -16,6 +14,8 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::virtual_collections::buckets;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(

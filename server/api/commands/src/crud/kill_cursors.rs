@@ -3,7 +3,6 @@
 use quire_bson::fields::is_absent;
 use quire_bson::{ArrayBuilder, RawDoc, RawValue, fields};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::RequestKind;
 use quire_request::command::{
@@ -11,6 +10,7 @@ use quire_request::command::{
 };
 use quire_request::reply::Reply;
 use quire_security::access::{is_allowed, is_owner};
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "killCursors",

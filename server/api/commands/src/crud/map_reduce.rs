@@ -12,7 +12,6 @@ use super::aggregate::{self, AggregateRequest, PlannedAggregate};
 use super::batch::each;
 use super::write_privileges::BYPASS;
 use quire_bson::{DocBuf, RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{
@@ -20,6 +19,7 @@ use quire_request::command::{
     RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use request::{MapReduceRequest, MapReduceTarget};
 
 pub const COMMAND: Command = Command::new(

@@ -3,7 +3,6 @@
 
 use super::collation;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::reject_view;
@@ -13,6 +12,7 @@ use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const CLEAR: Command = Command::new(

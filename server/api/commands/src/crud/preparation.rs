@@ -3,9 +3,6 @@
 
 use super::aggregate::prepare_source;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, RawValue};
-use quire_context::Context;
-use quire_context::views::ResolvedNamespace;
-use quire_context::virtual_collections::{VirtualCollection, VirtualScan};
 use quire_documents::{Collection, FieldOrder, IndexKind};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
@@ -21,6 +18,9 @@ use quire_query::pipeline::{Pipeline, PushedDown, StageSpec};
 use quire_query::plan::DistinctScanRequest;
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, MetadataKind, NeededFields};
+use quire_server_state::Context;
+use quire_server_state::views::ResolvedNamespace;
+use quire_server_state::virtual_collections::{VirtualCollection, VirtualScan};
 use std::sync::Arc;
 
 pub struct PreparedQuery {

@@ -7,12 +7,12 @@ use super::distinct::DistinctRequest;
 use super::find::FindRequest;
 use crate::crud::query_settings::store::StoredQuerySettings;
 use quire_bson::{DocBuf, RawDoc, RawValue, fields, shell_text};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::QueryShape;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::query_settings::QuerySettings;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const REMOVE: Command = Command::new(
     "removeQuerySettings",

@@ -14,12 +14,12 @@ use super::write_batch::StatementBatch;
 use super::write_reply;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64, difference};
 use quire_compat::buckets::unpack_bucket;
-use quire_context::Context;
 use quire_documents::{Collection, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::{self, DeleteStatement, InsertOptions, Selection, WriteContext};
 use quire_query::interruption::checkpoint;
 use quire_request::reply::Reply;
+use quire_server_state::Context;
 use records::{BucketRecord, BucketRecords};
 use std::collections::HashMap;
 

@@ -3,8 +3,8 @@
 
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, fields};
 use quire_compat::server_info::WRITE_BATCH_MAX;
-use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
+use quire_server_state::Context;
 
 pub fn read<'a>(
     context: &Context<'a>,

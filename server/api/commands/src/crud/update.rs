@@ -6,8 +6,6 @@ use super::{collation, statements, write_reply};
 use quire_bson::{Bson, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_compat::emulated_version::dollar_names;
 use quire_compat::stable_api::{Api, check_written};
-use quire_context::profiler::StatementTimer;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, Selection, UpdateStatement, Updated, WriteContext};
@@ -19,6 +17,8 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::profiler::StatementTimer;
+use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::operation_report::FinishedStatement;
 use quire_transactions::retryable_writes;
 use std::sync::Arc;

@@ -5,10 +5,10 @@
 
 use super::write_reply::append_write_errors;
 use quire_bson::DocBuilder;
-use quire_context::Context;
 use quire_documents::StatementResult;
 use quire_errors::{CommandError, ErrorDetailBudget, Result};
 use quire_execution::writes::{CommitBacklog, RecordResult, WriteContext, ends_command};
+use quire_server_state::Context;
 use quire_transactions::error_labels::ends_transaction;
 use quire_transactions::retryable_writes::{self, FinishedRetryableWrite, RetryableWrite};
 

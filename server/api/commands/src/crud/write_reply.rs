@@ -1,10 +1,10 @@
 //! Replies of write commands: unacknowledged writes and `writeErrors`.
 
 use quire_bson::{DocBuilder, RawValue};
-use quire_context::Context;
 use quire_errors::CommandError;
 use quire_request::arguments::number;
 use quire_request::reply::{Reply, append_write_error};
+use quire_server_state::Context;
 
 /// The maximum total size of the write errors that a reply reports in full. Errors beyond it carry
 /// only their code, so that the reply stays within the BSON size limit.

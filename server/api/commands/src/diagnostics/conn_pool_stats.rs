@@ -4,10 +4,10 @@
 //! to any other server.
 
 use quire_bson::{Bson, DocBuilder, Document};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "connPoolStats",

@@ -2,7 +2,6 @@
 
 use crate::current_op::{self, CurrentOpFilter};
 use quire_bson::{DocBuf, DocBuilder};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::arguments::is_true;
@@ -12,6 +11,7 @@ use quire_request::command::{
 };
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "currentOp",

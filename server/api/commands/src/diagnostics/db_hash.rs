@@ -6,12 +6,12 @@
 use crate::dedicated_thread::run_on_thread;
 use md5::{Digest, Md5};
 use quire_bson::{FieldReader, RawValue, hex_text};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::command::{AccessTarget, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -6,10 +6,10 @@
 use super::server_status;
 use crate::catalog::append_oplog_stats;
 use quire_bson::{DocBuilder, Document, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "getDiagnosticData",

@@ -3,12 +3,12 @@
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_compat::parameters::ParameterReport;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::is_true;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "getParameter",

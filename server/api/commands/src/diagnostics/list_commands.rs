@@ -2,10 +2,10 @@
 
 use quire_bson::{DocBuilder, RawValue};
 use quire_compat::stable_api::ApiVersion;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, CommandProperties, DataUse, DatabaseScope};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "listCommands",

@@ -3,10 +3,10 @@
 //! The list of locks is always empty: readers use snapshots and writes are serialised by optimistic
 //! concurrency control, so there are no database or collection locks.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "lockInfo",

@@ -1,10 +1,10 @@
 //! The `quireMetricsHistory` command.
 
 use quire_bson::{DocBuilder, RawValue};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::history::ServerSample;
 
 pub const COMMAND: Command = Command::new(

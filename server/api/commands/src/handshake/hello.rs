@@ -4,14 +4,13 @@
 //! replies as soon as the topology changes.
 
 use crate::access_control::speculate;
-use quire_access::UserName;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::server_info::{DOCUMENT_BYTES_MAX, MESSAGE_BYTES_MAX, WRITE_BATCH_MAX};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, race};
+use quire_privileges::UserName;
 use quire_protocol::RequestKind;
 use quire_replset::ReplicaSet;
 use quire_replset::hello::{Hello as Shown, HelloMember, HelloVariant};
@@ -21,6 +20,7 @@ use quire_request::client::Client;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_security::access;
+use quire_server_state::{Command, Context, Handler, Server};
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(

@@ -1,10 +1,10 @@
 //! The `ping` command.
 
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "ping",

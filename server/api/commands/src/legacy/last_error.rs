@@ -3,13 +3,13 @@
 
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::emulated_version::Behaviour;
-use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
 use quire_request::client::Client;
 use quire_request::command::{Authorization, CommandProperties, DataUse};
 use quire_request::last_outcome::LastOutcome;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, Server};
 
 pub const GET: Command = Command::new(
     "getLastError",

@@ -1,9 +1,9 @@
 //! The legacy `getnonce` command, the first step of the obsolete MONGODB-CR authentication.
 
 use quire_compat::emulated_version::Behaviour;
-use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Handler};
 
 pub const COMMAND: Command = Command::new(
     "getnonce",

@@ -3,12 +3,12 @@
 
 use quire_bson::{DateTime, Document, RawDoc, doc};
 use quire_compat::emulated_version::Behaviour;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, status};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadConcernLevel, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use quire_transactions::concerns::{self, Defaults, Provenance, ReadConcern};
 use std::sync::Arc;
 

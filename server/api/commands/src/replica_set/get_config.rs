@@ -1,11 +1,11 @@
 //! The `replSetGetConfig` command.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::config::NewlyAdded;
 use quire_replset::status;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "replSetGetConfig",

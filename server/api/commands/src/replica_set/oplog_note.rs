@@ -3,10 +3,10 @@
 //! Tools use it to mark points in the history, and test suites to advance the cluster time.
 
 use quire_bson::{RawValue, Timestamp};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "appendOplogNote",

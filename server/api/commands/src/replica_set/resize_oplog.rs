@@ -3,10 +3,10 @@
 use parking_lot::Mutex;
 use quire_bson::{FieldReader, RawValue};
 use quire_consensus::Retention;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(

@@ -1,12 +1,12 @@
 //! The `replSetStepDown` command.
 
 use quire_compat::emulated_version::Behaviour;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_replset::set::StepDownOptions;
 use quire_request::arguments::integer;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "replSetStepDown",

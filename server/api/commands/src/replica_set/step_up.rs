@@ -1,9 +1,9 @@
 //! The `replSetStepUp` command.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "replSetStepUp",

@@ -3,12 +3,12 @@
 //! The Raft leader replicates to all members directly, so there is no sync source to choose. The
 //! request is validated as in MongoDB and otherwise has no effect.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::set::LocalStatus;
 use quire_replset::{HostPort, MemberState, status};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "replSetSyncFrom",

@@ -1,11 +1,11 @@
 //! The `replSetTest` command, with which test suites wait for a member state.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_replset::MemberState;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(

@@ -3,10 +3,10 @@
 use super::kill::close_cursors_and_transactions;
 use super::patterns::sessions;
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(

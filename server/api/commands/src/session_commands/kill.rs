@@ -6,7 +6,6 @@
 
 use super::patterns::{SessionPattern, patterns, sessions, users};
 use quire_bson::{DocBuf, RawDoc};
-use quire_context::{Command, Context, Handler};
 use quire_documents::SessionKey;
 use quire_errors::Result;
 use quire_request::command::{
@@ -17,6 +16,7 @@ use quire_request::lsid::session_key;
 use quire_request::operations::Stop;
 use quire_request::reply::Reply;
 use quire_security::access::owner;
+use quire_server_state::{Command, Context, Handler};
 use std::collections::HashSet;
 
 pub const KILL_SESSIONS: Command = Command::new(

@@ -1,12 +1,12 @@
 //! Parses the arrays of session ids, users and patterns that the session commands accept.
 
-use quire_access::digest_of;
 use quire_bson::{RawDoc, RawValue, fields};
-use quire_context::Context;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::digest_of;
 use quire_request::lsid::session_key;
 use quire_security::access::session_of;
+use quire_server_state::Context;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SessionPattern {

@@ -2,13 +2,13 @@
 
 use super::patterns::sessions;
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler};
 use quire_documents::SessionKey;
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::lsid::lsid_of;
 use quire_request::reply::Reply;
 use quire_security::access::own_digest;
+use quire_server_state::{Command, Context, Handler};
 
 pub const START: Command = Command::new(
     "startSession",

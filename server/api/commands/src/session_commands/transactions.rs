@@ -1,10 +1,10 @@
 //! The `commitTransaction` and `abortTransaction` commands.
 
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, write_block};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, own_resources};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler, write_block};
 use quire_transactions::transactions;
 
 pub const COMMIT: Command = Command::new(

@@ -2,9 +2,9 @@
 
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::{Api, ApiVersion};
-use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Handler};
 
 const NO_OP: Handler = Handler::Sync(|context| {
     context.arguments()?.finish()?;

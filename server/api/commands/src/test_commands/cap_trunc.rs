@@ -1,13 +1,13 @@
 //! The `captrunc` test command.
 
 use quire_bson::{DocBuf, doc};
-use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Direction, Range};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{self, DeleteStatement, Selection};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::ops::ControlFlow;
 
 pub const COMMAND: Command = Command::new(

@@ -3,11 +3,11 @@
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::emulated_version::fail_point_data;
 use quire_compat::json;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_failpoints::FailPointMode;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 /// As in MongoDB, `configureFailPoint` requires no authentication: it exists only on servers
 /// started for tests, and drivers' test suites send it on unauthenticated connections.

@@ -2,12 +2,12 @@
 //!
 //! MongoDB's version also bypasses the oplog; in Quire every write goes through the log.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "godinsert",

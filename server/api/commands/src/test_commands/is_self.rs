@@ -1,10 +1,10 @@
 //! The `_isSelf` command, with which a process detects that an address is its own.
 
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "_isSelf",

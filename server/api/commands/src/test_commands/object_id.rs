@@ -1,10 +1,10 @@
 //! The `driverOIDTest` test command.
 
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "driverOIDTest",

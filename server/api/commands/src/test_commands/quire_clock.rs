@@ -5,11 +5,11 @@
 //! replicated log follow the clock but never go backwards.
 
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::adjustable_clock::ClockSetting;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

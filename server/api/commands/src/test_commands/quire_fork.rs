@@ -2,12 +2,12 @@
 //! state or a named snapshot.
 
 use super::quire_snapshot::OVER_ALL_DATABASES;
-use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
 use quire_errors::{CommandError, Result};
 use quire_execution::{DatabaseFork, fork_database};
 use quire_request::command::DataUse;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "quireFork",
@@ -33,7 +33,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         let message = format!("Cannot fork into '{to}': the database is not replicated");
         return Err(CommandError::illegal_operation(message));
     }
-    quire_context::write_block::admit_user_write(context)?;
+    quire_server_state::write_block::admit_user_write(context)?;
     if drop_target {
         server.transactions().end_transactions(|_, transaction| transaction.open.writes_in(to));
     }

@@ -2,11 +2,11 @@
 //! snapshot.
 
 use super::quire_snapshot::{OVER_ALL_DATABASES, name, size_reply};
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::restore_snapshot;
 use quire_request::command::DataUse;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "quireRestore",
@@ -35,7 +35,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     args.finish()?;
     let server = context.server;
-    quire_context::write_block::admit_user_write(context)?;
+    quire_server_state::write_block::admit_user_write(context)?;
     // Abort transactions that a test left open, which would otherwise block the restore until they
     // time out.
     server.transactions().end_transactions(|_, transaction| match &databases {

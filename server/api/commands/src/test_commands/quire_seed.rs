@@ -1,11 +1,11 @@
 //! The `quireSeed` test command: makes the server's randomness reproducible.
 
 use quire_bson::RawValue;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::arguments::integer;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "quireSeed",

@@ -1,7 +1,6 @@
 //! The `quireSnapshot` and `quireDropSnapshot` test commands: copy-on-write named snapshots of all
 //! databases.
 
-use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
 use quire_errors::{CommandError, Result};
 use quire_execution::{NamedSnapshotSize, drop_snapshot, save_snapshot};
@@ -10,6 +9,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const SAVE: Command = Command::new(
     "quireSnapshot",

@@ -4,11 +4,11 @@ use super::quire_snapshot::OVER_ALL_DATABASES;
 use crate::dedicated_thread::run_on_thread;
 use quire_backup::BackupError;
 use quire_bson::{RawValue, hex_text};
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::command::DataUse;
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "quireStateHash",

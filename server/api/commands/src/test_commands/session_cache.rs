@@ -1,10 +1,10 @@
 //! The `refreshLogicalSessionCacheNow` and `reapLogicalSessionCacheNow` test commands, which run
 //! the periodic session jobs immediately.
 
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const REFRESH: Command = Command::new(
     "refreshLogicalSessionCacheNow",

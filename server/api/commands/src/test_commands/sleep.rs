@@ -4,10 +4,10 @@
 //! neither blocks reads.
 
 use crate::administration::FsyncLockGuard;
-use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 use std::time::Duration;
 
 pub const COMMAND: Command = Command::new(

@@ -2,10 +2,10 @@
 
 use super::configure_fail_point::name;
 use quire_compat::emulated_version::Behaviour;
-use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
     "waitForFailPoint",

@@ -5,8 +5,8 @@
 //! `db`; extra privileges for special options are tested with the command.
 
 use crate::FAMILIES;
-use quire_access::{AccessRights, RequiredPrivileges, RoleName, resolve};
 use quire_bson::{Document, doc};
+use quire_privileges::{AccessRights, RequiredPrivileges, RoleName, resolve};
 use quire_request::command::{AccessRequest, Audience, Authorization, CommandProperties};
 use quire_rig::request;
 

@@ -3,10 +3,10 @@
 
 use super::Parameters;
 use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Settable};
-use quire_access::IdentityProviders;
-use quire_auth::{OIDC, ScramMechanism, X509};
 use quire_bson::{Bson, DocBuf, RawValue, doc};
 use quire_errors::{CommandError, Result};
+use quire_privileges::IdentityProviders;
+use quire_sasl::{OIDC, ScramMechanism, X509};
 use std::time::Duration;
 
 /// Bounds on the SCRAM iteration count. The minimum is MongoDB's; higher counts would make logins

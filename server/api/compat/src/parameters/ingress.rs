@@ -3,8 +3,8 @@
 use super::Parameters;
 use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Settable};
 use crate::emulated_version::Behaviour;
-use quire_access::CidrRanges;
 use quire_bson::{Bson, Document};
+use quire_privileges::CidrRanges;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -3,10 +3,10 @@
 //! A rejection here neither starts nor aborts a transaction.
 
 use quire_bson::RawDoc;
-use quire_context::Server;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{CommandProperties, DataUse, DatabaseScope};
 use quire_request::generic_arguments::GenericArguments;
+use quire_server_state::Server;
 use quire_transactions::error_labels::TransactionRole;
 use quire_transactions::transactions;
 

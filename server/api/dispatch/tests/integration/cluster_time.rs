@@ -1,8 +1,8 @@
 //! Tests of which clients may advance the cluster time.
 
-use quire_auth::ScramMechanism;
 use quire_bson::{Document, Timestamp, doc};
 use quire_rig::Rig;
+use quire_sasl::ScramMechanism;
 
 const KEY: &str = "c2VjcmV0";
 

@@ -3,12 +3,12 @@
 //! Every command must declare them. `quire-security` checks them before the command runs, and the
 //! namespaces that the command then opens are checked again.
 
-use quire_access::{AccessRights, ActionSet, UserName};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
+use quire_privileges::{AccessRights, ActionSet, UserName};
 use quire_protocol::Request;
 
-pub use quire_access::{AccessTarget, PrivilegeAction, RequiredPrivileges};
+pub use quire_privileges::{AccessTarget, PrivilegeAction, RequiredPrivileges};
 
 #[derive(Clone, Copy)]
 pub enum Authorization {

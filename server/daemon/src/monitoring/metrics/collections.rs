@@ -1,7 +1,7 @@
 //! The sizes and usage of the largest collections.
 
 use super::text::MetricsPage;
-use quire_context::Server;
+use quire_server_state::Server;
 use std::cmp::Reverse;
 
 /// Limits the number of time series.

@@ -3,7 +3,7 @@
 
 use super::text::MetricsPage;
 use crate::process::machine;
-use quire_context::Server;
+use quire_server_state::Server;
 use std::time::UNIX_EPOCH;
 
 pub(super) fn write_metrics(page: &mut MetricsPage<'_>, server: &Server) {

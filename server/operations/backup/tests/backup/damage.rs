@@ -3,7 +3,7 @@
 use crate::fixture::{MemoryDestination, TestMember, key};
 use quire_backup::RestoreTarget::Latest;
 use quire_backup::{BackupError, BackupKey, BackupState};
-use quire_bucket::Bucket;
+use quire_object_store::Bucket;
 use std::slice::from_ref;
 
 /// Returns a backup that has every kind of object.

@@ -2,7 +2,6 @@
 
 use quire_backup::*;
 use quire_bson::{DocBuf, doc};
-use quire_bucket::MemoryBucket;
 use quire_documents::{
     CollectionId, Documents, Effect, Effects, IndexId, Layout, Namespace, StateHash,
 };
@@ -10,6 +9,7 @@ use quire_engine::MemoryEngine;
 use quire_log::{
     Entry, EntryKind, LogStore, MemorySegments, SegmentLog, StateMachine, Term, Timestamp,
 };
+use quire_object_store::MemoryBucket;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 

@@ -1,7 +1,7 @@
 //! Tests of the cache's files, without RocksDB.
 
 use super::*;
-use quire_bucket::{Bucket, MemoryBucket};
+use quire_object_store::{Bucket, MemoryBucket};
 use std::os::unix::fs::{FileExt, MetadataExt};
 
 const BYTES: usize = 200 * CHUNK_BYTES + 123;

@@ -1,11 +1,11 @@
 //! Options and output of `$listLocalSessions` and `$listSessions`.
 
-use quire_access::digest_of;
 use quire_bson::{
     Binary, BinarySubtype, Bson, DateTime, DocBuf, Document, RawDoc, RawValue, doc, fields,
 };
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::digest_of;
 use quire_request::lsid::full_lsid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use super::storage_error;
 use quire_bson::ObjectId;
 use quire_errors::{Code, Result};
-use quire_segments::IndexSegment;
+use quire_inverted_index::IndexSegment;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;

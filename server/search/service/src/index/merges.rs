@@ -6,7 +6,7 @@ use super::files::{self, SMALL_BYTES};
 use super::writer::Writer;
 use super::{LocalIndex, without_panic};
 use quire_errors::Result;
-use quire_segments::{IndexSegment, LiveSegment, merge};
+use quire_inverted_index::{IndexSegment, LiveSegment, merge};
 use std::sync::Arc;
 
 const SMALL_SEGMENTS_MAX: usize = 12;

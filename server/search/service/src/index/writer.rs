@@ -9,7 +9,7 @@ use crate::extraction::extract;
 use quire_bson::RawDoc;
 use quire_documents::{Direction, Range, ReadView};
 use quire_errors::Result;
-use quire_segments::{LiveSegment, SegmentBuilder};
+use quire_inverted_index::{LiveSegment, SegmentBuilder};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

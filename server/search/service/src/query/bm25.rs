@@ -4,7 +4,7 @@ use super::columns;
 use crate::definition::TextField;
 use crate::terms::length_of_norm;
 use quire_errors::Result;
-use quire_segments::{IndexSegment, LiveSegment};
+use quire_inverted_index::{IndexSegment, LiveSegment};
 use std::rc::Rc;
 
 const K1: f32 = 1.2;

@@ -2,8 +2,8 @@
 
 use crate::terms::{self, TermKind};
 use quire_errors::Result;
+use quire_inverted_index::{IndexSegment, IndexTerm};
 use quire_query::interruption::checkpoint;
-use quire_segments::{IndexSegment, IndexTerm};
 use std::ops::{Bound::Unbounded, ControlFlow};
 use std::sync::Arc;
 

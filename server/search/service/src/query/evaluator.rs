@@ -9,8 +9,8 @@ use crate::extraction::{is_geometry, visit_values};
 use crate::terms::TermKind;
 use quire_bson::{DocBuilder, ScratchBuffer};
 use quire_errors::Result;
+use quire_inverted_index::{IndexSegment, LiveSegment, TermPattern};
 use quire_query::interruption::checkpoint;
-use quire_segments::{IndexSegment, LiveSegment, TermPattern};
 use std::ops::{Bound, ControlFlow};
 
 /// The peak of one Boolean node: two lists of hits and an accumulator.

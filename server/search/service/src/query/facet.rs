@@ -6,8 +6,8 @@ use crate::options::{OptionValue, Options, as_number};
 use crate::terms::TermKind;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::Result;
+use quire_inverted_index::IndexSegment;
 use quire_query::interruption::checkpoint;
-use quire_segments::IndexSegment;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 

@@ -6,8 +6,8 @@ use super::plan::Aggregate;
 use crate::options::{OptionValue, Options};
 use crate::terms::TermKind;
 use quire_errors::Result;
+use quire_inverted_index::IndexSegment;
 use quire_query::interruption::checkpoint;
-use quire_segments::IndexSegment;
 
 const OPTION_BYTES_MAX: usize = 32 * 1024;
 

@@ -2,8 +2,8 @@
 
 use crate::options::invalid;
 use quire_errors::{CommandError, Result};
+use quire_inverted_index::TermPattern;
 use quire_query::interruption::checkpoint;
-use quire_segments::TermPattern;
 use std::str::Chars;
 
 const ANY: &str = "(?s:.)";

@@ -2,8 +2,8 @@
 
 use super::hits::{Hits, Reservation};
 use quire_errors::Result;
+use quire_inverted_index::{IndexSegment, Positions};
 use quire_query::interruption::checkpoint;
-use quire_segments::{IndexSegment, Positions};
 
 /// The alternative terms at one position of a query.
 #[derive(Clone)]

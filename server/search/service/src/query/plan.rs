@@ -5,7 +5,7 @@ use super::function::ScoreFunction;
 use super::geo::GeoQuery;
 use super::hits::SearchHit;
 use super::phrase::Phrase;
-use quire_segments::TermPattern;
+use quire_inverted_index::TermPattern;
 use std::ops::Bound;
 use std::sync::Arc;
 

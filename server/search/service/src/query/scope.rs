@@ -9,7 +9,7 @@ use crate::extraction::visit_values;
 use crate::terms::TermKind;
 use quire_bson::{DocBuf, RawValue};
 use quire_errors::Result;
-use quire_segments::IndexSegment;
+use quire_inverted_index::IndexSegment;
 use std::sync::Arc;
 
 pub(super) fn members(segment: &IndexSegment, scope: &str) -> Result<Arc<Vec<u32>>> {

@@ -6,7 +6,7 @@
 //! flooding the log. It does not stop an attacker who disconnects instead of waiting.
 
 use parking_lot::Mutex;
-use quire_access::{UserName, digest_of};
+use quire_privileges::{UserName, digest_of};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
@@ -107,7 +107,7 @@ fn evict(sources: &mut HashMap<Source, Failures>, now: Instant) {
 #[cfg(test)]
 mod tests {
     use super::{DELAY_MAX, DELAY_STEP, FAILURE_TTL, Failures, LoginAttempts, SOURCES_MAX, Source};
-    use quire_access::UserName;
+    use quire_privileges::UserName;
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
     use std::time::{Duration, Instant};
 

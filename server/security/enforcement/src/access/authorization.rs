@@ -3,13 +3,13 @@
 use super::first_user::{current_rights, needs_first_user};
 use super::sasl::peer_addresses;
 use crate::SecurityState;
-use quire_access::{
-    AccessRights, AccessTarget, ActionSet, EXTERNAL, PrivilegeAction, Privileges,
-    RequiredPrivileges, ResourcePattern,
-};
 use quire_bson::{DocBuf, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::{Completeness, StateMachine};
+use quire_privileges::{
+    AccessRights, AccessTarget, ActionSet, EXTERNAL, PrivilegeAction, Privileges,
+    RequiredPrivileges, ResourcePattern,
+};
 use quire_protocol::Request;
 use quire_replset::MemberState;
 use quire_request::client::Client;

@@ -5,10 +5,10 @@
 
 use super::sasl::{log_in, reject_login, resolve_rights};
 use crate::SecurityState;
-use quire_access::{EXTERNAL, LoggedIn, MemberKeys, UserName};
-use quire_auth::X509;
 use quire_errors::Result;
+use quire_privileges::{EXTERNAL, LoggedIn, MemberKeys, UserName};
 use quire_request::client::Client;
+use quire_sasl::X509;
 use std::sync::Arc;
 
 /// Logs in the subject of the connection's certificate. If the client names a user in `claimed`, it

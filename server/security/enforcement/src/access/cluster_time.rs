@@ -10,9 +10,9 @@
 
 use super::authorization::rights_of;
 use crate::SecurityState;
-use quire_access::{AccessTarget, ActionSet, PrivilegeAction};
 use quire_bson::Timestamp;
 use quire_errors::Result;
+use quire_privileges::{AccessTarget, ActionSet, PrivilegeAction};
 use quire_replset::ReplicaSet;
 use quire_request::client::Client;
 

@@ -4,10 +4,10 @@ use super::attempts::LoginAttempts;
 use super::provider_keys::ProviderKeys;
 use super::rights::{RightsCache, any_exist};
 use parking_lot::Mutex;
-use quire_access::{MemberKeys, UserName, UserRecord};
 use quire_compat::parameters::Parameters;
 use quire_documents::Documents;
 use quire_errors::Result;
+use quire_privileges::{MemberKeys, UserName, UserRecord};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -6,10 +6,10 @@
 use super::rights::{read_user, rights};
 use super::sasl::salt;
 use crate::SecurityState;
-use quire_access::{AccessRights, Restrictions, RoleName, UserName, UserRecord};
-use quire_auth::{ScramCredentials, ScramMechanism};
 use quire_errors::{CommandError, Result};
 use quire_log::{Completeness, StateMachine};
+use quire_privileges::{AccessRights, Restrictions, RoleName, UserName, UserRecord};
+use quire_sasl::{ScramCredentials, ScramMechanism};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

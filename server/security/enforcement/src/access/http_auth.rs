@@ -7,10 +7,10 @@ use super::sasl::{credentials, mechanisms_of, reject_login, resolve_rights};
 use crate::SecurityState;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_access::{AccessTarget, ActionSet, PrivilegeAction, UserName};
-use quire_auth::{ScramMechanism, Zeroizing};
 use quire_errors::Result;
+use quire_privileges::{AccessTarget, ActionSet, PrivilegeAction, UserName};
 use quire_request::client::Client;
+use quire_sasl::{ScramMechanism, Zeroizing};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 

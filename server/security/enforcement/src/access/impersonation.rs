@@ -5,9 +5,9 @@
 //! the member. The argument is ignored unless the connection is authenticated as a member.
 
 use crate::SecurityState;
-use quire_access::{LoggedIn, MemberKeys, UserName, append_role_names, role_names};
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{LoggedIn, MemberKeys, UserName, append_role_names, role_names};
 use quire_request::client::Client;
 use std::sync::Arc;
 

@@ -7,13 +7,15 @@ use super::sasl::{
     CONVERSATION_ID, SaslMessage, SaslReply, log_in_with_info, reject_login, resolve_rights,
 };
 use crate::SecurityState;
-use quire_access::{EXTERNAL, IdentityProvider, LoggedIn, SaslConversation, SaslStep, UserName};
-use quire_auth::{OIDC, TokenClaims, TokenOrigin};
 use quire_bson::{DocBuilder, Document, DocumentLimits, RawDoc, RawValue, doc, validate};
 use quire_compat::json;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
+use quire_privileges::{
+    EXTERNAL, IdentityProvider, LoggedIn, SaslConversation, SaslStep, UserName,
+};
 use quire_request::client::Client;
+use quire_sasl::{OIDC, TokenClaims, TokenOrigin};
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]

@@ -5,10 +5,10 @@
 
 use super::authorization::is_allowed;
 use crate::SecurityState;
-use quire_access::{AccessTarget, MemberKeys, PrivilegeAction};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{AccessTarget, MemberKeys, PrivilegeAction};
 use quire_request::client::Client;
 use quire_request::generic_arguments::GenericArguments;
 use quire_request::lsid::{ANONYMOUS_UID, session_key};

@@ -5,10 +5,10 @@
 //! client that disconnects cancels nothing.
 
 use parking_lot::Mutex;
-use quire_access::{IdentityProvider, IdentityProviders};
-use quire_auth::{TokenKeys, TokenOrigin};
 use quire_execution::wait::{Either, Signal, race};
+use quire_privileges::{IdentityProvider, IdentityProviders};
 use quire_request::host::Host;
+use quire_sasl::{TokenKeys, TokenOrigin};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

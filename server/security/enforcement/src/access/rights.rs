@@ -4,13 +4,13 @@
 //! copy of the documents.
 
 use parking_lot::Mutex;
-use quire_access::{
-    AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
-};
 use quire_bson::{Bson, RawValue, bson};
 use quire_documents::Documents;
 use quire_errors::Result;
 use quire_execution::local_failure;
+use quire_privileges::{
+    AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
+};
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -11,15 +11,15 @@ use crate::SecurityState;
 use crate::audit::AuditEvent;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_access::{
-    AccessRights, EXTERNAL, LoggedIn, MemberKeys, PeerAddresses, RoleName, SaslConversation,
-    SaslStep, UserName,
-};
-use quire_auth::{OIDC, ScramCredentials, ScramMechanism, ScramServerStart};
 use quire_bson::{Document, doc};
 use quire_compat::json;
 use quire_errors::{Code, CommandError, Result};
+use quire_privileges::{
+    AccessRights, EXTERNAL, LoggedIn, MemberKeys, PeerAddresses, RoleName, SaslConversation,
+    SaslStep, UserName,
+};
 use quire_request::client::Client;
+use quire_sasl::{OIDC, ScramCredentials, ScramMechanism, ScramServerStart};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use std::time::Instant;

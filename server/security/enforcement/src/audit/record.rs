@@ -2,8 +2,8 @@
 
 use super::AuditEvent;
 use crate::SecurityState;
-use quire_access::UserName;
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
+use quire_privileges::UserName;
 use quire_request::client::Client;
 use std::net::SocketAddr;
 

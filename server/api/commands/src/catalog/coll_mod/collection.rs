@@ -8,10 +8,10 @@ use super::super::time_series;
 use super::super::view_definition::{self, ViewDefinition};
 use super::invalid;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
-use quire_context::Server;
 use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_query::Constants;
+use quire_server_state::Server;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]

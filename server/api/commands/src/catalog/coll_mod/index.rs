@@ -4,11 +4,11 @@ use super::super::index_spec::{expire_after, same_pattern};
 use super::invalid;
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue, shell_text};
-use quire_context::Context;
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{Duplicate, find_duplicates};
 use quire_execution::local_failure;
+use quire_server_state::Context;
 use std::sync::Arc;
 
 /// Maximum number of duplicate keys reported when a conversion to a unique index fails.

@@ -6,11 +6,11 @@
 use super::{built, count_with, missing_indexes, nothing_to_do};
 use crate::catalog::{listing, target};
 use quire_bson::DocBuf;
-use quire_context::Context;
 use quire_documents::{Collection, IndexSpec, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Creation, NewCollection, OpenTransaction, local_failure};
 use quire_request::reply::Reply;
+use quire_server_state::Context;
 
 pub(super) async fn create(
     context: &Context<'_>,

@@ -4,9 +4,9 @@
 //! Conflicting combinations are still rejected, as in MongoDB.
 
 use quire_bson::{FieldReader, RawValue};
-use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::is_true;
+use quire_server_state::Context;
 
 /// The server's replica set membership, which determines the allowed options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,8 +8,6 @@ use super::{AggregateRequest, DATABASE_TARGET, PlannedAggregate, check_database_
 use crate::administration::image_lifetime;
 use crate::crud::preparation::PreparedQuery;
 use quire_bson::RawValue;
-use quire_context::Context;
-use quire_context::namespaces::target_of;
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::change_streams::{
@@ -18,6 +16,8 @@ use quire_oplog::change_streams::{
 use quire_query::pipeline::Pipeline;
 use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_request::namespaces::namespace;
+use quire_server_state::Context;
+use quire_server_state::namespaces::target_of;
 
 /// Opens a change stream on the namespace that `target` names.
 pub fn prepare(

@@ -5,13 +5,13 @@
 //! because every member reads only committed data.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
-use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_replset::ReplicaSet;
 use quire_request::arguments::integer;
 use quire_request::reply::Reply;
 use quire_security::access::{IMPERSONATION_ARGUMENT, append_impersonation};
+use quire_server_state::Context;
 use std::time::Duration;
 
 /// How long to wait for this member to apply the primary's writes before replying.

@@ -2,11 +2,11 @@
 //! sessions of all members.
 
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
-use quire_context::Context;
-use quire_context::views::{self, ResolvedNamespace};
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 use quire_security::access::own_digest;
+use quire_server_state::Context;
+use quire_server_state::views::{self, ResolvedNamespace};
 use quire_transactions::sessions::{SessionListing, collection_namespace};
 
 const STAGE: &str = "$listSessions";

@@ -1,9 +1,9 @@
 //! The `$queryStats` stage: this member's query statistics by query shape.
 
 use quire_bson::{DocBuf, FieldReader, RawValue};
-use quire_context::Context;
 use quire_errors::{CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
+use quire_server_state::Context;
 use quire_telemetry::query_stats::IdentifierHasher;
 
 pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>> {

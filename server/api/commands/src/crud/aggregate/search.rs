@@ -3,14 +3,14 @@
 use crate::crud::preparation::PreparedQuery;
 use crate::search_indexes::check_enabled;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
-use quire_context::Context;
-use quire_context::views::ResolvedNamespace;
 use quire_documents::{Collection, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{DocumentGenerator, find_again};
 use quire_query::Constants;
 use quire_query::pipeline::{Endpoint, Pipeline, SEARCH_STAGES};
 use quire_search::{Demand, SearchQuery, SearchResults, SearchService};
+use quire_server_state::Context;
+use quire_server_state::views::ResolvedNamespace;
 use std::sync::Arc;
 
 pub fn prepare(

@@ -14,14 +14,14 @@ use crate::crud::foreign::RequestForeignPlanner;
 use crate::crud::preparation::{PreparedQuery, prepare_pipeline};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_compat::emulated_version::Behaviour;
-use quire_context::Context;
-use quire_context::views::ResolvedNamespace;
 use quire_documents::{Namespace, NamespaceError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, yield_now};
 use quire_execution::{Hint, Query, QueryStep, TimeSlice, Watch};
 use quire_query::pipeline::{Endpoint, Flow, Stopped};
 use quire_query::{Constants, PipelineRow};
+use quire_server_state::Context;
+use quire_server_state::views::ResolvedNamespace;
 use std::sync::Arc;
 
 /// Limits on the size of one write batch.

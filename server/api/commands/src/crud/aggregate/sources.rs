@@ -8,8 +8,6 @@ use crate::crud::preparation::PreparedQuery;
 use crate::crud::query_settings::store;
 use crate::current_op;
 use quire_bson::{DateTime, DocBuf, DocBuilder, FieldReader, RawDoc, RawElement, RawValue, doc};
-use quire_context::views::{self, DescribedNamespace};
-use quire_context::{Context, Server};
 use quire_documents::{Catalog, Collection, IndexUses, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{PlanCacheEntry, plans_of};
@@ -18,6 +16,8 @@ use quire_query::Constants;
 use quire_query::pipeline::{self, Endpoint, Pipeline, ends_in_sink};
 use quire_request::command::{AccessTarget, PrivilegeAction, ReadConcernLevel};
 use quire_security::access::own_digest;
+use quire_server_state::views::{self, DescribedNamespace};
+use quire_server_state::{Context, Server};
 use quire_transactions::sessions::{SessionEntry, SessionListing};
 use std::sync::Arc;
 

@@ -7,9 +7,9 @@ use crate::crud::write_reply::is_unacknowledged;
 use crate::crud::{collation, delete, statements, update};
 use crate::first_batch;
 use quire_bson::{FieldReader, RawDoc, fields, shell_text};
-use quire_context::Context;
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
+use quire_server_state::Context;
 use quire_transactions::transactions;
 
 pub struct BulkWriteRequest<'a> {

@@ -4,9 +4,9 @@ use super::pushdown::MEMORY_LIMIT;
 use super::trials::TriedPlan;
 use super::{ClientResult, ExplainedQuery};
 use quire_bson::{DocBuf, DocBuilder};
-use quire_context::Context;
 use quire_execution::{BY_ID, PlanNode, StageRole};
 use quire_query::QueryShape;
+use quire_server_state::Context;
 use std::time::Duration;
 
 /// MongoDB's parameter names for memory limits that Quire also enforces.

@@ -2,7 +2,6 @@
 
 use super::reply::ExplainRunStats;
 use super::{ExplainedQuery, target};
-use quire_context::Context;
 use quire_documents::Collection;
 use quire_errors::Result;
 use quire_execution::wait::yield_now;
@@ -11,6 +10,7 @@ use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
 use quire_request::command::PrivilegeAction;
 use quire_request::operations::Operation;
+use quire_server_state::Context;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;

@@ -6,7 +6,6 @@ use super::{ClientResult, ExplainedQuery, target};
 use crate::crud::find::{self, FindRequest};
 use crate::crud::update::UpdateArguments;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::PlanNode;
 use quire_execution::writes::UpdateStatement;
@@ -15,6 +14,7 @@ use quire_query::filter::Filter;
 use quire_query::update::{Update, UpdateOptions, UpdateOutcome};
 use quire_request::arguments::integer;
 use quire_request::command::PrivilegeAction;
+use quire_server_state::Context;
 use std::sync::Arc;
 
 /// An update that is evaluated on each matching document but not written.

@@ -4,13 +4,13 @@
 //! `_id` and copies the document into the reply.
 
 use quire_bson::{RawDoc, RawValue};
-use quire_context::Context;
 use quire_errors::Result;
 use quire_execution::{EXPRESS, Watch, local_failure};
 use quire_query::filter::is_operator_document;
 use quire_request::command::PrivilegeAction;
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
+use quire_server_state::Context;
 use std::sync::atomic::Ordering;
 
 /// Estimated size of the reply fields after the document.

@@ -4,13 +4,13 @@
 use super::super::preparation::{PreparedQuery, hint};
 use super::{FindRequest, append_skip_and_limit, check_natural, projection};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
-use quire_context::virtual_collections::{VirtualCollection, VirtualScan};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{FindOutput, Hint};
 use quire_query::Constants;
 use quire_query::filter::Filter;
 use quire_query::pipeline::Pipeline;
 use quire_query::sort::SortPattern;
+use quire_server_state::virtual_collections::{VirtualCollection, VirtualScan};
 use std::sync::Arc;
 
 const ORDERED_BY: &str = "ts";

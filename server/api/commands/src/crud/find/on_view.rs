@@ -3,10 +3,10 @@
 use super::super::preparation::{PreparedQuery, hint, prepare_pipeline};
 use super::{FindRequest, append_skip_and_limit};
 use quire_bson::ArrayBuilder;
-use quire_context::Context;
-use quire_context::views::ResolvedNamespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Constants;
+use quire_server_state::Context;
+use quire_server_state::views::ResolvedNamespace;
 use std::sync::Arc;
 
 pub fn prepare(

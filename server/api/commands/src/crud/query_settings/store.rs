@@ -1,11 +1,11 @@
 //! Replicated storage for query settings: one document per query shape hash.
 
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, validate};
-use quire_context::{Context, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_groups::shared_settings::{SharedSetting, for_each_setting, is_any_set};
 use quire_query::QueryShape;
 use quire_request::query_settings::QuerySettings;
+use quire_server_state::{Context, Server};
 use std::sync::Arc;
 
 const COLLECTION: &str = "querySettings";

@@ -6,7 +6,6 @@
 use super::VERBATIM;
 use quire_bson::validate::{DEPTH_MAX, USER_BYTES_MAX, validate};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, compare, doc};
-use quire_context::Context;
 use quire_documents::{Collection, Effect, Namespace, Range};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
@@ -15,6 +14,7 @@ use quire_execution::writes::{
 };
 use quire_query::update::Update;
 use quire_request::namespaces::namespace;
+use quire_server_state::Context;
 use std::ops::{Bound, ControlFlow};
 
 /// How long a bucket record is retained after its last write. The oplog must be replayed within

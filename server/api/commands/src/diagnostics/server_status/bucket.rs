@@ -1,8 +1,8 @@
 //! The `bucket` section: table files in object storage.
 
 use quire_bson::DocBuilder;
-use quire_context::Context;
 use quire_documents::BucketStats;
+use quire_server_state::Context;
 
 pub(super) const NAME: &str = "bucket";
 

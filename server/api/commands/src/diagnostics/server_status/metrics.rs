@@ -2,9 +2,9 @@
 
 use super::saturating_i64;
 use quire_bson::DocBuilder;
-use quire_context::Context;
 use quire_memory::{SpillCounts, SpillingStage};
 use quire_request::command::CommandProperties;
+use quire_server_state::Context;
 use quire_telemetry::counters::Latency;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -3,9 +3,9 @@
 
 use super::saturating_i64;
 use quire_bson::{DocBuilder, RawValue};
-use quire_context::Context;
 use quire_documents::{Collection, Layout};
 use quire_request::command::LatencyClass;
+use quire_server_state::Context;
 use quire_transactions::sessions::SessionJobStats;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -4,8 +4,8 @@ use crate::handshake;
 use crate::replica_set::ROLLBACK_ID;
 use quire_bson::{DocBuilder, RawValue};
 use quire_consensus::Retention;
-use quire_context::Context;
 use quire_replset::hello::HelloVariant;
+use quire_server_state::Context;
 
 pub(super) const NAME: &str = "repl";
 pub(super) const OPLOG: &str = "oplogTruncation";

@@ -2,7 +2,7 @@
 
 use super::saturating_i64;
 use quire_bson::{DocBuilder, RawValue};
-use quire_context::Context;
+use quire_server_state::Context;
 
 pub(super) const SECURITY: &str = "security";
 pub(super) const VERSIONS: &str = "transportSecurity";

@@ -3,7 +3,7 @@
 use super::metrics::append_counter;
 use super::saturating_i64;
 use quire_bson::DocBuilder;
-use quire_context::Context;
+use quire_server_state::Context;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(super) const NAME: &str = "transactions";
