@@ -18,7 +18,8 @@ const SEED: u64 = 1;
 /// The minimum number of successful operations for a meaningful run on a busy machine.
 const OPERATIONS: u64 = 500;
 
-/// Serialises the tests: running two replica sets at once would only slow both down.
+/// Serialises the tests under `cargo test`, as `.config/nextest.toml` does for nextest. Running two
+/// replica sets at once would only slow both down.
 static SERIAL: Mutex<()> = Mutex::new(());
 
 fn run(time: Duration, truncates_log: bool, secured: bool) {
@@ -43,12 +44,17 @@ fn replica_set_stays_consistent_under_faults() {
     run(TIME, false, false);
 }
 
-#[test]
-fn secured_replica_set_stays_consistent_under_faults() {
-    run(TIME, false, true);
-}
+/// The second tier; see `.config/nextest.toml`.
+mod slow {
+    use super::*;
 
-#[test]
-fn change_streams_catch_up_after_log_truncation() {
-    run(TRUNCATING_TIME, true, false);
+    #[test]
+    fn secured_replica_set_stays_consistent_under_faults() {
+        run(TIME, false, true);
+    }
+
+    #[test]
+    fn change_streams_catch_up_after_log_truncation() {
+        run(TRUNCATING_TIME, true, false);
+    }
 }
