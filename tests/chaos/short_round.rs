@@ -1,7 +1,7 @@
 //! Short chaos rounds for `cargo test`: each kind of fault is injected once.
 
 use quire_chaos::{Chaos, block_on};
-use quire_tests::{binary, env_number};
+use quire_harness::{binary, env_number};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 

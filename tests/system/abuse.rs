@@ -6,8 +6,8 @@ mod messages;
 use crate::FreshServer;
 use messages::{AbuseOutcome, CASES};
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, Random, message};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, Random, message};
 
 /// Maximum growth in resident memory during a test.
 const GROWTH_MAX: u64 = 256 << 20;
@@ -161,8 +161,8 @@ fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
 
 #[test]
 fn mutated_messages_get_reply_or_close() {
-    let count = quire_tests::env_number("QUIRE_MUTATIONS", 1000);
-    let seed = quire_tests::env_number("QUIRE_SEED", 1);
+    let count = quire_harness::env_number("QUIRE_MUTATIONS", 1000);
+    let seed = quire_harness::env_number("QUIRE_SEED", 1);
     let mut fresh = FreshServer::with(&["--storageEngine", "ephemeralForTest"]);
     let mut random = Random::new(seed);
     let seeds = seeds();

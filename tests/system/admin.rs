@@ -2,7 +2,7 @@
 
 use crate::FreshServer;
 use quire_bson::doc;
-use quire_tests::{Daemon, DaemonLaunch, get};
+use quire_harness::{Daemon, DaemonLaunch, get};
 use std::net::SocketAddr;
 
 const SERVING_ADMIN: i64 = 7_100_041;
@@ -98,7 +98,8 @@ fn admin_port_in_use_fails_startup() {
     let first = FreshServer::with(&["--httpPort", "0"]);
     let port = address(&first).port().to_string();
     let data = crate::directory();
-    let finished = quire_tests::DaemonLaunch::on(data.path()).with(&["--httpPort", &port]).finish();
+    let finished =
+        quire_harness::DaemonLaunch::on(data.path()).with(&["--httpPort", &port]).finish();
     assert_eq!(finished.code, Some(48), "{finished:#?}");
     assert_eq!(crate::listing(data.path()), [""; 0]);
 }

@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::doc;
-use quire_tests::{Daemon, DaemonLaunch, HANG_TIMEOUT};
+use quire_harness::{Daemon, DaemonLaunch, HANG_TIMEOUT};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};

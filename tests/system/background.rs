@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::doc;
-use quire_tests::{Connection, DaemonLaunch, HANG_TIMEOUT};
+use quire_harness::{Connection, DaemonLaunch, HANG_TIMEOUT};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 use serde_json::Value;

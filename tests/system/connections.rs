@@ -2,8 +2,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Bson, Document, doc};
+use quire_harness::{Connection, Daemon, HANG_TIMEOUT, env_number};
 use quire_protocol::{Compressor, MessageFlags};
-use quire_tests::{Connection, Daemon, HANG_TIMEOUT, env_number};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::time::Instant;
 
@@ -201,7 +201,7 @@ fn max_time_ms_and_kill_op_interrupt_query() {
     });
     fresh.daemon.connect().ok("admin", doc! { "killOp": 1, "op": id });
     let reply = connection.receive().expect("an answer").body().to_document();
-    assert_eq!(quire_tests::failure(&reply).map(|(code, _)| code), Some(11601), "{reply}");
+    assert_eq!(quire_harness::failure(&reply).map(|(code, _)| code), Some(11601), "{reply}");
     connection.ok("admin", doc! { "ping": 1 });
 }
 
@@ -219,7 +219,7 @@ fn shutdown_interrupts_long_query() {
     let _ = fresh.daemon.connect().command("admin", stop);
     assert_eq!(fresh.daemon.finish().code, Some(0));
     if let Some(reply) = connection.receive() {
-        let code = quire_tests::failure(&reply.body().to_document()).map(|(code, _)| code);
+        let code = quire_harness::failure(&reply.body().to_document()).map(|(code, _)| code);
         assert!(matches!(code, Some(91 | 11600 | 11601)), "{code:?}");
     }
 }

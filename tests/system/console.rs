@@ -3,8 +3,8 @@
 use crate::FreshServer;
 use crate::admin::address;
 use quire_bson::{DateTime, DocBuf, Document, doc};
+use quire_harness::{HANG_TIMEOUT, TestCertificates, failure, get, message};
 use quire_protocol::MessageFlags;
-use quire_tests::{HANG_TIMEOUT, TestCertificates, failure, get, message};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};

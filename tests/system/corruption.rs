@@ -3,7 +3,7 @@
 
 use crate::directory;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::{DaemonLaunch, Random, failure};
+use quire_harness::{DaemonLaunch, Random, failure};
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -8,8 +8,8 @@ mod expensive_commands;
 use crate::FreshServer;
 use expensive_commands::{DATABASE, EXPENSIVE_COMMANDS, ExpensiveCommand, prepare};
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, HANG_TIMEOUT, TestReplicaSet};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet};
 use std::thread;
 use std::time::Instant;
 
@@ -74,7 +74,8 @@ fn cpu_bound_requests_yield_and_can_be_killed() {
             other.ok("admin", doc! { "killOp": 1, "op": operation });
         }
         let reply = busy[0].receive().unwrap_or_else(|| panic!("{name}: closed"));
-        let (code, message) = quire_tests::failure(&reply.body().to_document()).expect("a failure");
+        let (code, message) =
+            quire_harness::failure(&reply.body().to_document()).expect("a failure");
         assert_eq!(code, 11601, "{name}: {message}");
         eventually(&format!("{name}: all operations to end"), || running(&mut other).is_empty());
     }

@@ -9,7 +9,7 @@ mod writer;
 use crate::directory;
 use ledger::WriteLedger;
 use quire_bson::{Binary, BinarySubtype, DocBuf, Document, as_exact_i64, doc};
-use quire_tests::{Connection, Daemon, DaemonLaunch, Random, env_number};
+use quire_harness::{Connection, Daemon, DaemonLaunch, Random, env_number};
 use std::collections::BTreeSet;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -110,7 +110,7 @@ fn toggle_index_until_killed(mut connection: Connection, switched: &mut ToggledI
         };
         *switched = ToggledIndex::Either;
         let Ok(reply) = connection.command(DATABASE, command) else { return };
-        assert_eq!(quire_tests::failure(&reply), None, "{reply}");
+        assert_eq!(quire_harness::failure(&reply), None, "{reply}");
         *switched = then;
     }
 }

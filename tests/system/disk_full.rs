@@ -5,7 +5,7 @@
 
 use crate::admin::address_of;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::{
+use quire_harness::{
     Connection, Daemon, DaemonLaunch, Random, SmallDisk, failure, get, not_tested_without,
 };
 use std::path::PathBuf;
@@ -51,7 +51,7 @@ fn wait_until_preallocated(disk: &SmallDisk) {
         if whole.count() == 1 {
             return;
         }
-        assert!(since.elapsed() < quire_tests::HANG_TIMEOUT, "no log segment was preallocated");
+        assert!(since.elapsed() < quire_harness::HANG_TIMEOUT, "no log segment was preallocated");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -170,7 +170,7 @@ fn drop_on_full_disk_frees_space() {
     let since = Instant::now();
     while let Err((code, message)) = insert(&mut connection, bulky(0, &mut random)) {
         assert_eq!(code, OUT_OF_DISK_SPACE, "{message}");
-        assert!(since.elapsed() < quire_tests::HANG_TIMEOUT, "the drop freed no space");
+        assert!(since.elapsed() < quire_harness::HANG_TIMEOUT, "the drop freed no space");
         std::thread::sleep(Duration::from_millis(10));
     }
     assert_eq!(daemon.stop(), Some(0));

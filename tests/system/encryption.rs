@@ -2,7 +2,7 @@
 
 use crate::{FreshServer, directory};
 use quire_bson::doc;
-use quire_tests::{Connection, DaemonLaunch, TestCertificates, TestLogin, TestReplicaSet};
+use quire_harness::{Connection, DaemonLaunch, TestCertificates, TestLogin, TestReplicaSet};
 use quire_x509::authority::TestSubject;
 use rustls::ClientConfig;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
+use quire_harness::failure;
 use quire_protocol::MessageFlags;
-use quire_tests::failure;
 use std::time::{Duration, Instant};
 
 const TEST_COMMANDS: &[&str] = &["--setParameter", "enableTestCommands=1"];

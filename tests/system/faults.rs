@@ -2,8 +2,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Bson, Document, doc};
+use quire_harness::{Connection, DaemonLaunch, TestReplicaSet, failure};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, DaemonLaunch, TestReplicaSet, failure};
 use std::time::{Duration, Instant};
 
 const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
@@ -309,7 +309,7 @@ fn disk_fail_point_delays_and_fills_log() {
     assert_eq!(failure(&answer).map(|(code, _)| code), Some(14031), "{answer}");
     let since = Instant::now();
     while let Some((code, message)) = failure(&connection.reply("test", insert(3))) {
-        assert!(code == 14031 && since.elapsed() < quire_tests::HANG_TIMEOUT, "{code} {message}");
+        assert!(code == 14031 && since.elapsed() < quire_harness::HANG_TIMEOUT, "{code} {message}");
         std::thread::sleep(Duration::from_millis(20));
     }
     assert_eq!(connection.documents("test", doc! { "find": "kept" }).len(), 3);
@@ -373,7 +373,7 @@ fn apply_resumes_after_data_disk_recovers() {
         wanted.extend([first, second].map(|id| i32::try_from(id).expect("a few")));
         let since = Instant::now();
         while stored_ids(&mut connection) != wanted {
-            assert!(since.elapsed() < quire_tests::HANG_TIMEOUT);
+            assert!(since.elapsed() < quire_harness::HANG_TIMEOUT);
             std::thread::sleep(Duration::from_millis(20));
         }
     }

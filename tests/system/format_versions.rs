@@ -1,7 +1,7 @@
 //! Data in an unsupported format fails startup with exit code 62 and is left unchanged.
 
 use crate::FreshServer;
-use quire_tests::{DaemonLaunch, FinishedProcess};
+use quire_harness::{DaemonLaunch, FinishedProcess};
 use std::fs;
 use std::path::Path;
 

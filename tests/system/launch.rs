@@ -1,7 +1,7 @@
 //! Startup tests: command-line handling, exit codes and one-line error messages.
 
 use crate::{FreshServer, directory, listing};
-use quire_tests::{DaemonLaunch, FinishedProcess, SmallDisk, not_tested_without};
+use quire_harness::{DaemonLaunch, FinishedProcess, SmallDisk, not_tested_without};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -193,7 +193,7 @@ fn pid_file_is_written_and_world_readable() {
     let pid_file = data.path().join("pid");
     let daemon = DaemonLaunch::on(data.path()).with(&["--pidfilepath"]).with(&[&pid_file]).start();
     // The pid file is written after the server starts accepting connections.
-    let deadline = Instant::now() + quire_tests::HANG_TIMEOUT;
+    let deadline = Instant::now() + quire_harness::HANG_TIMEOUT;
     let expected = format!("{}\n", daemon.process_id());
     while std::fs::read_to_string(&pid_file).ok().as_ref() != Some(&expected) {
         assert!(Instant::now() < deadline, "no file with {expected}");

@@ -2,7 +2,7 @@
 
 use crate::FreshServer;
 use quire_bson::{Bson, doc};
-use quire_tests::Daemon;
+use quire_harness::Daemon;
 use serde_json::Value;
 
 fn every_line(daemon: Daemon) -> Vec<Value> {

@@ -47,7 +47,7 @@ mod unappliable;
 mod versions;
 mod wire_protocol;
 
-use quire_tests::{Daemon, DaemonLaunch};
+use quire_harness::{Daemon, DaemonLaunch};
 use std::path::Path;
 use tempfile::TempDir;
 

@@ -1,7 +1,7 @@
 //! Maintenance mode: opening a replica set member's data without `--replSet`.
 
 use quire_bson::{Bson, doc};
-use quire_tests::{Connection, DaemonLaunch, TestReplicaSet};
+use quire_harness::{Connection, DaemonLaunch, TestReplicaSet};
 
 const DATABASE: &str = "test";
 const COLLECTION: &str = "kept";

@@ -2,8 +2,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, doc};
+use quire_harness::{Connection, failure};
 use quire_protocol::{MessageFlags, MsgRequest};
-use quire_tests::{Connection, failure};
 
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 

@@ -3,8 +3,8 @@
 
 use crate::directory;
 use quire_bson::{Binary, BinarySubtype, DocBuf, Document, doc};
+use quire_harness::{DaemonLaunch, TestLogin};
 use quire_sasl::provider::TestProvider;
-use quire_tests::{DaemonLaunch, TestLogin};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -3,10 +3,10 @@
 use crate::FreshServer;
 use crate::encryption::tls_server;
 use quire_bson::{Document, RawDoc, doc};
-use quire_protocol::{ClientReply, DecodeLimits, MessageFlags};
-use quire_tests::{
+use quire_harness::{
     Connection, DaemonLaunch, HANG_TIMEOUT, TestCertificates, TestReplicaSet, get, message,
 };
+use quire_protocol::{ClientReply, DecodeLimits, MessageFlags};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::net::UnixStream;

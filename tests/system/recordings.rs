@@ -2,8 +2,8 @@
 
 use crate::{FreshServer, directory};
 use quire_bson::{Document, ObjectId, doc};
+use quire_harness::{Connection, DaemonLaunch, FinishedProcess, TestLogin};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, DaemonLaunch, FinishedProcess, TestLogin};
 use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -159,7 +159,7 @@ fn matrix_runs_suite_against_each_version() {
     let kept = directory.path().join("kept");
     // `quired matrix` needs a test suite to run, so give it a script that replays a recording.
     let recorded = record(&[newer()]);
-    let program = quire_tests::binary();
+    let program = quire_harness::binary();
     let script = r#"address=${MONGODB_URI#mongodb://}; "$0" replay --against "${address%/}" "$1""#;
     for at_once in [false, true] {
         let kept = kept.join(at_once.to_string());

@@ -3,7 +3,7 @@
 
 use crate::directory;
 use quire_bson::doc;
-use quire_tests::DaemonLaunch;
+use quire_harness::DaemonLaunch;
 use std::fs;
 use std::path::Path;
 

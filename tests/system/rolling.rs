@@ -5,7 +5,9 @@ use crate::directory;
 use crate::operators::key_file_auth::key_file;
 use crate::operators::write_load::StopWriterGuard;
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_tests::{Connection, HANG_TIMEOUT, TestCertificates, TestLogin, TestReplicaSet, failure};
+use quire_harness::{
+    Connection, HANG_TIMEOUT, TestCertificates, TestLogin, TestReplicaSet, failure,
+};
 use rustls::ClientConfig;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

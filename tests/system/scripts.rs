@@ -3,8 +3,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, Daemon, HANG_TIMEOUT};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, Daemon, HANG_TIMEOUT};
 use std::fs;
 use std::time::Instant;
 

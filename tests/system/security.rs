@@ -5,7 +5,7 @@ use crate::connections::eventually;
 use crate::operators::key_file_auth::key_file;
 use crate::{FreshServer, directory, listing};
 use quire_bson::doc;
-use quire_tests::{Daemon, DaemonLaunch, TestLogin};
+use quire_harness::{Daemon, DaemonLaunch, TestLogin};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

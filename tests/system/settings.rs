@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::{Document, doc};
-use quire_tests::{Daemon, DaemonLaunch};
+use quire_harness::{Daemon, DaemonLaunch};
 
 fn options(daemon: &Daemon) -> Document {
     daemon.connect().ok("admin", doc! { "getCmdLineOpts": 1 })

@@ -2,8 +2,8 @@
 
 use crate::{FreshServer, directory, listing};
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, Daemon, DaemonLaunch, TestReplicaSet, failure, members_of};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, Daemon, DaemonLaunch, TestReplicaSet, failure, members_of};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 

@@ -2,7 +2,7 @@
 
 use crate::{FreshServer, directory};
 use quire_bson::{Document, doc};
-use quire_tests::{Connection, DaemonLaunch, SET_NAME, TestReplicaSet};
+use quire_harness::{Connection, DaemonLaunch, SET_NAME, TestReplicaSet};
 
 fn hello(connection: &mut Connection) -> Document {
     connection.ok("admin", doc! { "hello": 1 })

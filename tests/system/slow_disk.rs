@@ -5,8 +5,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, DaemonLaunch, TestReplicaSet, failure};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, DaemonLaunch, TestReplicaSet, failure};
 
 const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 const POINT: &str = "quireDisk";

@@ -2,7 +2,7 @@
 
 use crate::{FreshServer, directory, listing};
 use quire_bson::{Bson, Document, doc};
-use quire_tests::{Connection, DaemonLaunch};
+use quire_harness::{Connection, DaemonLaunch};
 
 /// Arguments that set both the storage cache and the request memory to their minimum.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];

@@ -1,8 +1,8 @@
 //! A stalled primary steps down and recovers by itself, and an overloaded one stays primary.
 
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, DaemonLaunch, TestReplicaSet, get};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, DaemonLaunch, TestReplicaSet, get};
 use std::time::{Duration, Instant};
 
 const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];

@@ -2,7 +2,7 @@
 
 use crate::FreshServer;
 use quire_bson::{Bson, Document, doc};
-use quire_tests::{Connection, TestReplicaSet};
+use quire_harness::{Connection, TestReplicaSet};
 use std::time::Duration;
 
 /// Idle period longer than the 10-second interval of periodic no-op writes.

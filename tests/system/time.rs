@@ -3,7 +3,7 @@
 
 use crate::FreshServer;
 use quire_bson::{Bson, DateTime, Document, doc};
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 
 const DAY: i64 = 86_400_000;
 

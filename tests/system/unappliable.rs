@@ -6,11 +6,11 @@ use crate::FreshServer;
 use crate::operators::key_file_auth::key_file;
 use quire_bson::{Document, doc};
 use quire_documents::{CollectionId, Effect, Effects};
+use quire_harness::{DaemonLaunch, TestLogin, TestReplicaSet, members_of};
 use quire_log::{
     DiskFiles, Entry, EntryKind, HardState, LogIndex, LogStore, SEGMENT_BYTES, SegmentLog,
     Timestamp,
 };
-use quire_tests::{DaemonLaunch, TestLogin, TestReplicaSet, members_of};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ fn insert_large() -> Document {
     doc! { "insert": "kept", "documents": [{ "_id": 0, "n": 0, "text": "x".repeat(10_000) }] }
 }
 
-fn discard(data: &Path, first: LogIndex) -> quire_tests::FinishedProcess {
+fn discard(data: &Path, first: LogIndex) -> quire_harness::FinishedProcess {
     DaemonLaunch::on(data).with(&["--repair", "--discardLogFrom", &first.to_string()]).finish()
 }
 

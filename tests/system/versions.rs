@@ -2,8 +2,8 @@
 
 use crate::FreshServer;
 use quire_bson::{DocBuf, Document, doc};
+use quire_harness::{Connection, TestReplicaSet, failure};
 use quire_protocol::{HEADER_BYTES, Header, MessageFlags, MsgRequest, OpCode};
-use quire_tests::{Connection, TestReplicaSet, failure};
 use std::time::Duration;
 
 fn emulating(version: &str) -> FreshServer {

@@ -3,8 +3,8 @@
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
+use quire_harness::{Connection, failure};
 use quire_protocol::{Compressor, MessageFlags};
-use quire_tests::{Connection, failure};
 
 const AWAIT_CAPABLE: u32 = 1 << 3;
 

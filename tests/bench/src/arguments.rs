@@ -3,7 +3,7 @@
 use crate::measures;
 use crate::options::BenchOptions;
 use crate::{scenarios, workloads};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 //! same documents.
 
 use quire_bson::{DocBuf, DocBuilder};
-use quire_tests::Random;
+use quire_harness::Random;
 
 pub(crate) const DOCUMENT_BYTES: usize = 108;
 

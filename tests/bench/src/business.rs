@@ -3,7 +3,7 @@
 //! Unlike the YCSB-style documents, these compress well, as business data does.
 
 use quire_bson::{DocBuf, DocBuilder};
-use quire_tests::Random;
+use quire_harness::Random;
 
 pub(crate) const DOCUMENT_BYTES: usize = 254;
 

@@ -5,10 +5,10 @@
 use crate::dataset::Dataset;
 use crate::op_msg::DATABASE;
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, as_exact_i64, doc};
+use quire_harness::{TestFailure, TestResult};
 use quire_protocol::{
     ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags, MsgRequest,
 };
-use quire_tests::{TestFailure, TestResult};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;

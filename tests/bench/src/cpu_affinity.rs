@@ -4,7 +4,7 @@
 //! more than a local one, which is half of the latency. So single-connection runs pin both sides to
 //! the same CPU. Other runs are not pinned.
 
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::fs;

@@ -4,7 +4,7 @@ use crate::action::GROUP_DOCUMENTS;
 use crate::documents::{BenchDocuments, DOCUMENT_BYTES};
 use crate::{articles, business, geo_points};
 use quire_bson::{Document, RawDoc, doc};
-use quire_tests::{Random, TestResult};
+use quire_harness::{Random, TestResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dataset {

@@ -4,7 +4,7 @@
 //! cheap. The text is almost incompressible, so no store benefits from compression.
 
 use quire_bson::{DocBuilder, ObjectId, RawDoc, RawValue};
-use quire_tests::Random;
+use quire_harness::Random;
 
 pub(crate) const DOCUMENT_BYTES: usize = 1024;
 

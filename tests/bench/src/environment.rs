@@ -14,7 +14,7 @@ use crate::target::{BenchTarget, TargetProtocol};
 use crate::workloads::BenchWorkload;
 use crate::zipf::Zipf;
 use quire_bson::doc;
-use quire_tests::{TestCertificates, TestResult};
+use quire_harness::{TestCertificates, TestResult};
 use std::sync::Arc;
 
 pub(crate) struct BenchEnvironment<'a> {

@@ -5,7 +5,7 @@
 //! circles contain almost the same ones.
 
 use quire_bson::{DocBuf, DocBuilder, RawValue};
-use quire_tests::Random;
+use quire_harness::Random;
 
 pub(crate) const DOCUMENT_BYTES: usize = 76;
 

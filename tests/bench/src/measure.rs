@@ -1,7 +1,7 @@
 //! The definition of measurements other than load tests, such as memory use or startup time.
 
 use crate::options::BenchOptions;
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 
 pub(crate) struct Measure {
     pub(crate) name: &'static str,

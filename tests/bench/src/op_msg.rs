@@ -11,8 +11,8 @@ use crate::geo_points::QueryCircle;
 use crate::stream::Stream;
 use crate::{articles, business};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_harness::Random;
 use quire_protocol::{MessageFlags, MsgRequest};
-use quire_tests::Random;
 
 pub(crate) const DATABASE: &str = "bench";
 

@@ -2,7 +2,7 @@
 //!
 //! A value that cannot be read is an error, never zero.
 
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::fs;
 use std::time::Duration;
 

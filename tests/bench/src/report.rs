@@ -6,7 +6,7 @@ use crate::measures::{Measure, MeasuredValue};
 use crate::options::BenchOptions;
 use crate::stats::{BaselineStats, Window, WorkloadStats};
 use crate::workloads::BenchWorkload;
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 use serde_json::json;
 use std::io::{StdoutLock, Write};
 

@@ -12,7 +12,7 @@ use crate::servers::settle;
 use crate::stats::{MeasuredRound, ProcessStats, Window, WorkloadStats};
 use crate::target::BenchTarget;
 use crate::workloads::{BenchWorkload, CountingUnit};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::Duration;
 
 /// The warm-up time before each measurement.

@@ -1,6 +1,6 @@
 //! Temporary directories for the benchmark, including cleanup after a killed run.
 
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -4,7 +4,7 @@
 //! `_id`s are allocated so that no two connections insert the same one.
 
 use crate::zipf::Zipf;
-use quire_tests::Random;
+use quire_harness::Random;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -2,7 +2,7 @@
 //!
 //! Uses the method of Gray et al., "Quickly generating billion-record synthetic databases" (1994).
 
-use quire_tests::Random;
+use quire_harness::Random;
 
 const EXPONENT: f64 = 0.99;
 

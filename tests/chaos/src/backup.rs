@@ -2,7 +2,7 @@
 
 use crate::member::ClusterMember;
 use mongodb::bson::{Timestamp, doc};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

@@ -9,7 +9,7 @@ use crate::node::{ChaosNode, NodeLaunch};
 use crate::proxy::{self, NodeProcesses, ProxyLinks};
 use crate::security::ClusterSecurity;
 use mongodb::bson::doc;
-use quire_tests::{TestFailure, TestResult, free_port};
+use quire_harness::{TestFailure, TestResult, free_port};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 

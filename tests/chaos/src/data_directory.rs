@@ -1,6 +1,6 @@
 //! File operations on the data directory of a stopped or paused node: copies and log damage.
 
-use quire_tests::{Random, TestFailure, TestResult};
+use quire_harness::{Random, TestFailure, TestResult};
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -25,7 +25,7 @@ mod workload;
 
 pub use chaos::{Chaos, ChaosReport};
 pub use failover::{Failover, FailoverStats};
-pub use quire_tests::{TestFailure, TestResult};
+pub use quire_harness::{TestFailure, TestResult};
 
 pub fn block_on<T>(test: impl Future<Output = TestResult<T>>) -> TestResult<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

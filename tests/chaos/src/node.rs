@@ -3,7 +3,7 @@
 //! The process is killed when its [`ChaosNode`] is dropped. All its runs append to one log file.
 
 use crate::data_directory;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};

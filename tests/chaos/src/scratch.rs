@@ -1,6 +1,6 @@
 //! The directory for a run's data and logs. It is removed if the run passes and kept otherwise.
 
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::fs;
 use std::path::{Path, PathBuf};
 

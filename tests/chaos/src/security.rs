@@ -2,7 +2,7 @@
 
 use mongodb::bson::{Document, doc};
 use mongodb::options::{AuthMechanism, ClientOptions, Credential, Tls, TlsOptions};
-use quire_tests::{TestCertificates, TestResult};
+use quire_harness::{TestCertificates, TestResult};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;

@@ -5,7 +5,7 @@
 
 use crate::requests::texts;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 const DOCUMENTS: i64 = 100;
 

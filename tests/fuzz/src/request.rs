@@ -6,9 +6,9 @@
 
 use crate::inputs::{Choices, document};
 use quire_bson::{Binary, DocBuf, Document, doc};
+use quire_in_process::login::binary;
+use quire_in_process::{Rig, block_on};
 use quire_protocol::{DecodeLimits, decode};
-use quire_rig::login::binary;
-use quire_rig::{Rig, block_on};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -2,8 +2,8 @@
 
 use AbuseOutcome::{Closed, Code};
 use quire_bson::{DocBuf, Document, doc};
+use quire_harness::message;
 use quire_protocol::{Compressor, MessageFlags, compress};
-use quire_tests::message;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum AbuseOutcome {

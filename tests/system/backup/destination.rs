@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::{Document, Timestamp, doc};
-use quire_tests::{
+use quire_harness::{
     Connection, DaemonLaunch, FinishedProcess, HANG_TIMEOUT, S3Server, TestReplicaSet,
 };
 use std::path::{Path, PathBuf};

@@ -6,7 +6,9 @@ use super::destination::{
 use super::history::copy_directory;
 use crate::listing;
 use quire_bson::{Binary, BinarySubtype, doc};
-use quire_tests::{Connection, DaemonLaunch, Random, S3Server, SmallDisk, get, not_tested_without};
+use quire_harness::{
+    Connection, DaemonLaunch, Random, S3Server, SmallDisk, get, not_tested_without,
+};
 
 fn insert_megabytes(client: &mut Connection, count: u64) {
     for seed in 0..count {

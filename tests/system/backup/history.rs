@@ -3,7 +3,7 @@
 use super::destination::{State, TestDestination, succeeded, wait_for_state};
 use super::workload::{KINDS, write, write_every_kind};
 use quire_bson::{Timestamp, doc};
-use quire_tests::{Connection, DaemonLaunch, Random, TestLogin, env_number, test_file};
+use quire_harness::{Connection, DaemonLaunch, Random, TestLogin, env_number, test_file};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

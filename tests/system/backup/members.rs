@@ -3,7 +3,7 @@
 use super::destination::{State, TestDestination, succeeded};
 use crate::operators::key_file_auth::key_file;
 use quire_bson::doc;
-use quire_tests::{TestLogin, TestReplicaSet, failure, members_of};
+use quire_harness::{TestLogin, TestReplicaSet, failure, members_of};
 
 const SEEDED: i64 = 7_300_011;
 const SEEDING_FAILED: i64 = 7_300_012;

@@ -3,7 +3,7 @@
 use super::destination::{State, TestDestination, wait_for_state};
 use super::workload::write_every_kind;
 use quire_bson::{DateTime, Document, doc};
-use quire_tests::{Connection, Random, TestLogin};
+use quire_harness::{Connection, Random, TestLogin};
 use std::time::Duration;
 
 /// Returns the options, indexes and documents of every collection and view.

@@ -1,7 +1,7 @@
 //! Writes of every kind, which may fail while faults are injected.
 
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
-use quire_tests::{Connection, Random, failure};
+use quire_harness::{Connection, Random, failure};
 
 pub(super) const KINDS: usize = 10;
 

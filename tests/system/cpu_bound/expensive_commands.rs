@@ -1,7 +1,7 @@
 //! Commands that would take hours on a single document.
 
 use quire_bson::{Bson, Document, bson, doc};
-use quire_tests::Connection;
+use quire_harness::Connection;
 
 pub(super) const DATABASE: &str = "expensive";
 

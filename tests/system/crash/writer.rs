@@ -3,7 +3,7 @@
 use super::ledger::{InFlightWrite, LedgerRow, WriteLedger};
 use super::{COLLECTION, DATABASE};
 use quire_bson::{Document, doc};
-use quire_tests::{Connection, failure};
+use quire_harness::{Connection, failure};
 use std::sync::mpsc::Sender;
 
 const DUPLICATE_KEY: i32 = 11000;

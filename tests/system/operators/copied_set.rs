@@ -8,7 +8,7 @@ use super::restored_member::{
 use crate::corruption::copy;
 use crate::directory;
 use quire_bson::{Document, doc};
-use quire_tests::{TestLogin, TestReplicaSet, failure, members_of};
+use quire_harness::{TestLogin, TestReplicaSet, failure, members_of};
 use std::fs;
 use tempfile::TempDir;
 

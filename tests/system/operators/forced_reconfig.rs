@@ -1,8 +1,8 @@
 //! Forced reconfiguration after the loss of a majority.
 
 use quire_bson::{Document, doc};
+use quire_harness::{TestReplicaSet, failure, members_of};
 use quire_protocol::MessageFlags;
-use quire_tests::{TestReplicaSet, failure, members_of};
 
 fn discarded_entries(set: &TestReplicaSet, slot: usize) -> Vec<Vec<i64>> {
     let Ok(files) = std::fs::read_dir(set.data(slot).join("discarded")) else { return Vec::new() };

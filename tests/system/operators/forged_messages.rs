@@ -2,13 +2,13 @@
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_consensus::{Consensus, ConsensusKind, Message};
+use quire_harness::{Connection, TestReplicaSet, failure};
 use quire_log::{LogIndex, Term};
-use quire_tests::{Connection, TestReplicaSet, failure};
 use std::time::Duration;
 
 fn peer_handshake(node: i64, host: &str, purpose: &str) -> Document {
     let nonce = Binary { subtype: BinarySubtype::Generic, bytes: vec![3; 32] };
-    let set = quire_tests::SET_NAME;
+    let set = quire_harness::SET_NAME;
     doc! { "quirePeer": 1_i64, "setName": set, "node": node, "host": host, "nonce": nonce,
     "purpose": purpose }
 }

@@ -5,7 +5,7 @@
 
 use super::write_load::while_writing;
 use quire_bson::{Document, doc};
-use quire_tests::{TestReplicaSet, members_of};
+use quire_harness::{TestReplicaSet, members_of};
 use std::time::Duration;
 
 const DOCUMENTS: i32 = 400;

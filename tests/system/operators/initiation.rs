@@ -1,7 +1,7 @@
 //! Replica set initiation, including the setup and failover example from PyMongo's guide.
 
 use quire_bson::{Document, doc};
-use quire_tests::{TestReplicaSet, free_port};
+use quire_harness::{TestReplicaSet, free_port};
 
 /// Starts three processes with seed lists in `--replSet`, as in PyMongo's guide.
 fn start_with_seed_lists() -> TestReplicaSet {
@@ -29,7 +29,7 @@ fn initiate_without_config_uses_seed_list() {
     assert_eq!(reply.get_str("me").ok(), Some(set.host(0).as_str()));
     assert!(reply.get_str("info").is_ok_and(|info| info.starts_with("Config now saved locally")));
     let config = set.config(0);
-    let hosts: Vec<_> = quire_tests::members_of(&config)
+    let hosts: Vec<_> = quire_harness::members_of(&config)
         .iter()
         .map(|member| member.get_str("host").unwrap_or_default().to_owned())
         .collect();
@@ -82,15 +82,15 @@ fn only_initiating_node_may_have_data() {
         assert_eq!(set.stop(slot).code, Some(0));
     }
     let daemons: Vec<_> = (0..2)
-        .map(|slot| set.launch(slot).with(&["--replSet", quire_tests::SET_NAME]).start())
+        .map(|slot| set.launch(slot).with(&["--replSet", quire_harness::SET_NAME]).start())
         .collect();
     let member = |id: i32, slot: usize| doc! { "_id": id, "host": set.host(slot) };
-    let config = doc! { "_id": quire_tests::SET_NAME, "members": [member(0, 0), member(1, 1)] };
+    let config = doc! { "_id": quire_harness::SET_NAME, "members": [member(0, 0), member(1, 1)] };
     let mut first = daemons[0].connect();
     let (code, message) = first.fails("admin", doc! { "replSetInitiate": config });
     assert_eq!(code, 110, "{message}");
 
-    let alone = doc! { "_id": quire_tests::SET_NAME, "members": [member(0, 0)] };
+    let alone = doc! { "_id": quire_harness::SET_NAME, "members": [member(0, 0)] };
     first.ok("admin", doc! { "replSetInitiate": alone.clone() });
     assert_eq!(set.count_on(0), 7, "the initiating node keeps its data");
     let (code, _) = first.fails("admin", doc! { "replSetInitiate": alone });

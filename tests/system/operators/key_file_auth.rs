@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::{Binary, BinarySubtype, Bson, doc};
-use quire_tests::{SET_NAME, TestLogin, TestReplicaSet, failure, members_of};
+use quire_harness::{SET_NAME, TestLogin, TestReplicaSet, failure, members_of};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 
 use crate::corruption::copy;
 use quire_bson::{Bson, Document, doc};
-use quire_tests::{TestReplicaSet, not_tested_without};
+use quire_harness::{TestReplicaSet, not_tested_without};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

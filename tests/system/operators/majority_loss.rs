@@ -2,8 +2,8 @@
 //! set.
 
 use quire_bson::doc;
+use quire_harness::{Connection, TestReplicaSet, failure, free_port};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, TestReplicaSet, failure, free_port};
 use std::time::{Duration, Instant};
 
 /// Election timeout, long relative to the delays of a loaded machine.
@@ -121,8 +121,8 @@ fn standalone_converts_to_replica_set() {
     assert_eq!(set.stop(0).code, Some(0));
     let data = set.data(0).to_owned();
     let port = free_port();
-    let daemon = quire_tests::DaemonLaunch::bare(&["--nounixsocket", "--bind_ip", "127.0.0.1"])
-        .with(&["--replSet", quire_tests::SET_NAME, "--port", &port.to_string(), "--dbpath"])
+    let daemon = quire_harness::DaemonLaunch::bare(&["--nounixsocket", "--bind_ip", "127.0.0.1"])
+        .with(&["--replSet", quire_harness::SET_NAME, "--port", &port.to_string(), "--dbpath"])
         .with(&[&data])
         .start();
     let new = set.add_started(&[]);
@@ -130,9 +130,9 @@ fn standalone_converts_to_replica_set() {
         doc! { "_id": 0, "host": format!("127.0.0.1:{port}") },
         doc! { "_id": 1, "host": set.host(new) },
     ];
-    let config = doc! { "_id": quire_tests::SET_NAME, "members": members.to_vec() };
+    let config = doc! { "_id": quire_harness::SET_NAME, "members": members.to_vec() };
     daemon.connect().ok("admin", doc! { "replSetInitiate": config });
-    let deadline = Instant::now() + quire_tests::HANG_TIMEOUT;
+    let deadline = Instant::now() + quire_harness::HANG_TIMEOUT;
     while set.count_on(new) != 100 {
         assert!(Instant::now() < deadline, "the data was not replicated: {}", set.state(new));
         std::thread::sleep(Duration::from_millis(50));

@@ -1,7 +1,7 @@
 //! Special member types: priority, hidden, arbiter, delayed and non-voting.
 
 use quire_bson::{Document, doc};
-use quire_tests::{TestReplicaSet, members_of};
+use quire_harness::{TestReplicaSet, members_of};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -408,7 +408,7 @@ fn delayed_member_with_an_unapplied_membership_change_can_be_forced() {
     let reply = set.reconfigure(primary, |config| {
         with_member(config, 1 - primary as i32, doc! { "votes": 0, "priority": 0 });
     });
-    assert_eq!(quire_tests::failure(&reply), None);
+    assert_eq!(quire_harness::failure(&reply), None);
     set.insert(primary, 1..2, 1);
     set.kill(primary);
 

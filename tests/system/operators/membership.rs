@@ -2,7 +2,7 @@
 
 use super::write_load::while_writing;
 use quire_bson::doc;
-use quire_tests::{TestReplicaSet, members_of};
+use quire_harness::{TestReplicaSet, members_of};
 
 /// The id of the server log message for the start of a snapshot transfer.
 const SNAPSHOT_STARTED: i64 = 7_200_010;

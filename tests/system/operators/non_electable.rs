@@ -1,7 +1,7 @@
 //! Failover when only a non-electable voter has the latest acknowledged entries.
 
 use quire_bson::doc;
-use quire_tests::{TestReplicaSet, members_of};
+use quire_harness::{TestReplicaSet, members_of};
 
 const NON_ELECTABLE: usize = 2;
 

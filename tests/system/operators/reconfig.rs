@@ -1,7 +1,7 @@
 //! Validation and propagation of `replSetReconfig`.
 
 use quire_bson::{Document, doc};
-use quire_tests::{TestReplicaSet, failure, free_port, members_of};
+use quire_harness::{TestReplicaSet, failure, free_port, members_of};
 
 #[test]
 fn invalid_reconfig_is_rejected() {

@@ -1,7 +1,7 @@
 //! Tests of `replSetStepDown`, `replSetStepUp`, `replSetFreeze` and `replSetMaintenance`.
 
 use quire_bson::doc;
-use quire_tests::{TestReplicaSet, failure, members_of};
+use quire_harness::{TestReplicaSet, failure, members_of};
 
 #[test]
 fn step_down_keeps_connections_and_cursors() {

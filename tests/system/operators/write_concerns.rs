@@ -1,7 +1,7 @@
 //! Write concerns based on member tags.
 
 use quire_bson::{Bson, Document, doc};
-use quire_tests::{Connection, TestReplicaSet, failure, members_of};
+use quire_harness::{Connection, TestReplicaSet, failure, members_of};
 
 const WEST: usize = 2;
 

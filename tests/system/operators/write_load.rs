@@ -1,7 +1,7 @@
 //! Background write load for replica set tests.
 
 use quire_bson::{Document, doc};
-use quire_tests::{Connection, TestReplicaSet};
+use quire_harness::{Connection, TestReplicaSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) fn while_writing(

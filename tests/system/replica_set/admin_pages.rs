@@ -1,7 +1,7 @@
 //! Health, readiness, console and metrics of replica set members on the admin port.
 
 use quire_bson::doc;
-use quire_tests::{TestReplicaSet, get};
+use quire_harness::{TestReplicaSet, get};
 
 #[test]
 fn admin_pages_reflect_member_state() {

@@ -2,7 +2,7 @@
 //! `server/replication/consensus/tests/traces` runs the same scenario on the Raft core.
 
 use quire_bson::{Document, doc};
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 use std::time::{Duration, Instant};
 
 const STATE_CHANGED: i32 = 11602;

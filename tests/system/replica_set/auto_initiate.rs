@@ -1,7 +1,7 @@
 //! Automatic replica set initiation with `--replSetInitiate`.
 
 use quire_bson::Document;
-use quire_tests::{DaemonLaunch, SET_NAME, TestReplicaSet, free_port, members_of};
+use quire_harness::{DaemonLaunch, SET_NAME, TestReplicaSet, free_port, members_of};
 
 /// Ids of the log messages for a successful and a postponed initiation.
 const INITIATED: i64 = 7_200_050;

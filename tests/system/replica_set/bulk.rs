@@ -1,7 +1,7 @@
 //! Replica set stability under slow disks, slow members and bulk writes.
 
 use quire_bson::{Document, doc};
-use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet, failure};
+use quire_harness::{Connection, HANG_TIMEOUT, TestReplicaSet, failure};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! Change streams resume on any member after a failover and report each change exactly once.
 
 use quire_bson::{Document, doc};
-use quire_tests::{Connection, TestReplicaSet};
+use quire_harness::{Connection, TestReplicaSet};
 
 fn watch(connection: &mut Connection, resume_token: &mut Option<Document>) -> Vec<i32> {
     let options = resume_token.as_ref().map_or(doc! {}, |token| doc! { "resumeAfter": token });

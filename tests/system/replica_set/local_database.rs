@@ -1,7 +1,7 @@
 //! The `local` database is not replicated.
 
 use quire_bson::doc;
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 
 #[test]
 fn local_database_is_per_member() {

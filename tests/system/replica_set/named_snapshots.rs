@@ -2,7 +2,7 @@
 //! sync.
 
 use quire_bson::{Document, doc};
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 
 /// Retains few log entries, so that a wiped member needs an initial sync.
 const ARGS: [&str; 4] =

@@ -1,7 +1,7 @@
 //! Oplog tests: reading, resizing and size-based truncation.
 
 use quire_bson::{Document, Timestamp, doc};
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 
 fn operations(set: &TestReplicaSet, slot: usize, command: Document) -> Vec<Document> {
     let mut find = doc! { "find": "oplog.rs" };

@@ -1,7 +1,7 @@
 //! `$out` and `$merge` in a replica set: forwarding from a secondary, and failover during `$out`.
 
 use quire_bson::{Document, doc};
-use quire_tests::{HANG_TIMEOUT, TestReplicaSet, failure};
+use quire_harness::{HANG_TIMEOUT, TestReplicaSet, failure};
 use std::thread::JoinHandle;
 use std::time::Instant;
 

@@ -1,7 +1,7 @@
 //! Query settings in a replica set.
 
 use quire_bson::doc;
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 
 #[test]
 fn query_settings_replicate_and_survive_crash() {

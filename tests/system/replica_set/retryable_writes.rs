@@ -1,7 +1,7 @@
 //! Retryable writes: no statement executes twice, across failovers, restarts and initial sync.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet, failure, members_of};
+use quire_harness::{Connection, HANG_TIMEOUT, TestReplicaSet, failure, members_of};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 

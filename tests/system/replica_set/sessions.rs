@@ -1,7 +1,7 @@
 //! Logical sessions of all members are stored in `config.system.sessions`.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::TestReplicaSet;
+use quire_harness::TestReplicaSet;
 
 fn lsid(n: u8) -> Document {
     doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }

@@ -1,7 +1,7 @@
 //! Snapshot read concern: every member can serve a read at a timestamp that any member chose.
 
 use quire_bson::{Bson, Document, Timestamp, doc};
-use quire_tests::{Connection, TestReplicaSet};
+use quire_harness::{Connection, TestReplicaSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 fn find(concern: Document) -> Document {

@@ -1,7 +1,7 @@
 //! Transactions across failovers and on a stale primary.
 
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::{Connection, TestReplicaSet, failure};
+use quire_harness::{Connection, TestReplicaSet, failure};
 
 fn within(mut command: Document, session: u8, starts: bool) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![session; 16] };

@@ -39,7 +39,7 @@ pub fn check(
 #[cfg(test)]
 mod tests {
     use quire_bson::{Bson, doc};
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn collection_uuid_mismatch_is_rejected() {

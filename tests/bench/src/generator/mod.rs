@@ -15,7 +15,7 @@ use crate::op_msg::Concern;
 use crate::stream::Stream;
 use crate::target::{BenchTarget, TargetProtocol};
 use crate::workloads::BenchWorkload;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use rustix::thread::CpuSet;
 use std::cell::RefCell;
 use std::rc::Rc;

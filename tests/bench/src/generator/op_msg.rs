@@ -5,8 +5,8 @@
 use crate::action::BenchAction;
 use crate::op_msg::{self, Concern, RequestWriter};
 use crate::stream::Stream;
+use quire_harness::{TestFailure, TestResult};
 use quire_protocol::{ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX};
-use quire_tests::{TestFailure, TestResult};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::io;

@@ -12,10 +12,10 @@ use crate::histogram::Histogram;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, as_exact_i64, doc};
+use quire_harness::{TestFailure, TestResult};
 use quire_protocol::{
     ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags, MsgRequest,
 };
-use quire_tests::{TestFailure, TestResult};
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;

@@ -9,7 +9,7 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
-use quire_tests::{Connection, TestCertificates, TestResult};
+use quire_harness::{Connection, TestCertificates, TestResult};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -15,7 +15,7 @@ use crate::servers::settle;
 use crate::stats::median;
 use crate::workloads;
 use quire_bson::doc;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};

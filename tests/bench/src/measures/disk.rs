@@ -7,7 +7,7 @@ use crate::options::BenchOptions;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_bson::doc;
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 use std::fs;
 use std::path::Path;
 

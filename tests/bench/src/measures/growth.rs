@@ -9,7 +9,7 @@ use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use crate::target::BenchTarget;
 use crate::workloads;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::Duration;
 
 const SIZE_RATIO: u64 = 10;

@@ -11,7 +11,7 @@ use crate::servers::settle;
 use crate::target::BenchTarget;
 use crate::workloads;
 use quire_bson::doc;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::time::Duration;
 

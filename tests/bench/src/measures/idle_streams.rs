@@ -10,7 +10,7 @@ use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::target::BenchTarget;
 use quire_bson::doc;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::net::SocketAddr;
 use std::time::Duration;
 

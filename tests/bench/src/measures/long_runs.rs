@@ -9,7 +9,7 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::doc;
-use quire_tests::{Random, TestFailure, TestResult};
+use quire_harness::{Random, TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 const CLIENTS: u64 = 8;

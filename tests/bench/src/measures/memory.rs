@@ -8,7 +8,7 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::workloads;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::Duration;
 
 const MIB: f64 = (1 << 20) as f64;

@@ -8,7 +8,7 @@ use crate::options::BenchOptions;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_bson::{DocBuf, Document, as_exact_i64, doc};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 pub(super) const FOR_TESTS: [&str; 4] =

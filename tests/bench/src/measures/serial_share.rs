@@ -9,7 +9,7 @@ use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::workloads;
 use quire_bson::doc;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::Duration;
 
 pub(super) static SERIAL_SHARE: Measure = Measure {

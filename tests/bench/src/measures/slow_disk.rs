@@ -6,7 +6,7 @@ use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Document, doc};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 

@@ -6,7 +6,7 @@ use crate::dataset::Dataset;
 use crate::options::BenchOptions;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 use std::time::{Duration, Instant};
 
 const STARTS: usize = 5;

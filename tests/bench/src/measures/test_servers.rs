@@ -9,7 +9,7 @@ use crate::options::BenchOptions;
 use crate::process;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Document, doc};
-use quire_tests::{SET_NAME, TestFailure, TestResult};
+use quire_harness::{SET_NAME, TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 const STARTS: usize = 11;

@@ -9,7 +9,7 @@ use crate::options::BenchOptions;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use crate::servers::settle;
 use quire_bson::{DateTime, Document, ObjectId, doc};
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 
 const MEASUREMENTS: u32 = 24 * 60 * 60;
 const BATCH: usize = 1000;

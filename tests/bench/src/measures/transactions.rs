@@ -8,7 +8,7 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::instance::{ServerInstance, ServerLaunch};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 
 /// The number of transactions to keep open, slightly below the server's limit.
 const OPEN: u32 = 9_900;

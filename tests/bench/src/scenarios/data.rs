@@ -3,7 +3,7 @@
 use crate::client::{BenchClient, LOAD_BATCH_DOCUMENTS};
 use crate::op_msg::DATABASE;
 use quire_bson::{Bson, DateTime, DocBuf, Document, RawValue, doc};
-use quire_tests::{Random, TestResult};
+use quire_harness::{Random, TestResult};
 
 const STATUSES: [&str; 4] = ["open", "paid", "shipped", "returned"];
 pub(super) const HOSTS: u64 = 100;

@@ -18,7 +18,7 @@ use crate::servers::settle;
 use crate::stats::median;
 use data::{Draw, ScenarioData};
 use quire_bson::{Document, doc};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -6,7 +6,7 @@ use super::{Scenario, ScenarioServer};
 use crate::client::{BenchClient, LOAD_BATCH_DOCUMENTS};
 use crate::op_msg::DATABASE;
 use quire_bson::{DocBuf, Document, doc};
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 use std::sync::OnceLock;
 
 const SCRATCH: &str = "scratch";

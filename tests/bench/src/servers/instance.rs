@@ -10,7 +10,7 @@ use crate::stream::Store;
 use crate::target::{BenchTarget, TargetProtocol};
 use crate::zipf::Zipf;
 use quire_bson::doc;
-use quire_tests::{TestCertificates, TestFailure, TestResult, free_port};
+use quire_harness::{TestCertificates, TestFailure, TestResult, free_port};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::net::SocketAddr;

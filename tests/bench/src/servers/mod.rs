@@ -4,7 +4,7 @@ pub(crate) mod instance;
 pub(crate) mod replica_set;
 
 use crate::process::total_usage;
-use quire_tests::TestResult;
+use quire_harness::TestResult;
 use std::process::Child;
 use std::time::{Duration, Instant};
 

@@ -3,7 +3,7 @@
 use super::instance::{ServerInstance, ServerLaunch};
 use crate::client::BenchClient;
 use quire_bson::{Document, doc};
-use quire_tests::{SET_NAME, TestFailure, TestResult};
+use quire_harness::{SET_NAME, TestFailure, TestResult};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};

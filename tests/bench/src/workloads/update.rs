@@ -6,7 +6,7 @@ use crate::action::{BenchAction, TransactionStep};
 use crate::dataset::Dataset;
 use crate::documents::DOCUMENT_BYTES;
 use crate::stream::Stream;
-use quire_tests::Random;
+use quire_harness::Random;
 
 /// Documents are partitioned among this many connections, so that the transaction workload has no
 /// write conflicts.

@@ -7,7 +7,7 @@ use crate::action::{Actions, BenchAction, Ids};
 use crate::dataset::Dataset;
 use crate::documents::DOCUMENT_BYTES;
 use crate::stream::Stream;
-use quire_tests::Random;
+use quire_harness::Random;
 
 const CONNECTIONS: &[u16] = &[8, 64];
 const RANGE_MAX: u64 = 100;

@@ -17,8 +17,8 @@ use crate::workload::{
     Clients, DATABASE, RunningWorkload, SharedRunState, TRUNCATING_WORKLOADS, WORKLOADS,
     WorkloadResult, WorkloadSpec, replica_set_client,
 };
-use quire_tests::Random;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::Random;
+use quire_harness::{TestFailure, TestResult};
 use rounds::FaultRounds;
 use std::io::Write;
 use std::path::PathBuf;

@@ -4,7 +4,7 @@ use super::{ChaosReport, log_progress};
 use crate::cluster::Cluster;
 use crate::nemesis::{self, ChaosFault, DATA_LOSS_KINDS, FaultKind, FaultSchedule, KINDS};
 use crate::workload::SharedRunState;
-use quire_tests::{Random, TestResult};
+use quire_harness::{Random, TestResult};
 use std::time::{Duration, Instant};
 
 /// Maximum time for writes to resume after all faults are healed.

@@ -9,7 +9,7 @@ use crate::member::ClusterMember;
 use crate::workload::{DATABASE, FinalCollection, FinalState, WorkloadResult};
 use mongodb::bson::{Document, doc};
 use mongodb::options::{ReadPreference, SelectionCriteria};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 /// Maximum number of findings to report per check.

@@ -7,7 +7,7 @@
 use super::{Cluster, HEALTH_TIMEOUT};
 use crate::data_directory::{self, LogDamage};
 use mongodb::bson::doc;
-use quire_tests::{Random, TestFailure, TestResult};
+use quire_harness::{Random, TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 /// Time for the leader to leave a joint configuration, which `replSetGetStatus` does not report.

@@ -6,7 +6,7 @@
 use super::{Cluster, HEALTH_TIMEOUT};
 use crate::member::MemberCommandResult;
 use mongodb::bson::{Document, doc};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

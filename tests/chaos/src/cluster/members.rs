@@ -4,7 +4,7 @@
 use super::{Cluster, HEALTH_TIMEOUT, SET};
 use crate::member::MemberCommandResult;
 use mongodb::bson::{Document, doc};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 const PREFERRED_PRIORITY: i32 = 3;

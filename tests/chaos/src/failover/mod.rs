@@ -11,7 +11,7 @@ pub use stats::FailoverStats;
 use crate::cluster::{Cluster, Network};
 use crate::scratch::Scratch;
 use mongodb::bson::doc;
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use stats::OutageSamples;
 use std::io::Write;
 use std::path::PathBuf;

@@ -4,8 +4,8 @@ use super::{ChaosFault, FaultTarget};
 use crate::cluster::Cluster;
 use crate::proxy::{Party, ProxyLink, ProxyLinks};
 use mongodb::bson::doc;
-use quire_tests::Random;
-use quire_tests::TestResult;
+use quire_harness::Random;
+use quire_harness::TestResult;
 use std::time::Duration;
 
 pub(crate) async fn inject(

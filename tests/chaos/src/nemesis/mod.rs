@@ -8,7 +8,7 @@ pub(crate) use inject::inject;
 
 use crate::cluster::{DataLoss, NodeDiskFault};
 use crate::data_directory::LogDamage;
-use quire_tests::Random;
+use quire_harness::Random;
 use std::collections::BTreeMap;
 
 /// The kinds of fault. A run must inject each at least once.

@@ -10,7 +10,7 @@ mod pump;
 pub(crate) use links::{Party, ProxyLink, ProxyLinks};
 pub(crate) use origin::NodeProcesses;
 
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -81,13 +81,13 @@ mod tests {
             }
         });
         let links = ProxyLinks::healthy(3);
-        let port = quire_tests::free_port();
+        let port = quire_harness::free_port();
         serve(1, node_port, port, links.clone(), NodeProcesses::default()).await.unwrap();
         (links, TcpStream::connect(("127.0.0.1", port)).await.unwrap())
     }
 
     async fn read_byte(stream: &mut TcpStream) -> Option<u8> {
-        tokio::time::timeout(quire_tests::HANG_TIMEOUT, stream.read_u8()).await.ok()?.ok()
+        tokio::time::timeout(quire_harness::HANG_TIMEOUT, stream.read_u8()).await.ok()?.ok()
     }
 
     async fn receives_nothing(stream: &mut TcpStream) -> bool {
@@ -131,10 +131,10 @@ mod tests {
     #[tokio::test]
     async fn connection_failure_is_reported_unless_cut() {
         let links = ProxyLinks::healthy(3);
-        let ports = [quire_tests::free_port(), quire_tests::free_port()];
+        let ports = [quire_harness::free_port(), quire_harness::free_port()];
         serve(1, ports[0], ports[1], links.clone(), NodeProcesses::default()).await.unwrap();
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();
-        let end = tokio::time::timeout(quire_tests::HANG_TIMEOUT, stream.read_u8()).await;
+        let end = tokio::time::timeout(quire_harness::HANG_TIMEOUT, stream.read_u8()).await;
         assert!(end.expect("the connection ends in time").is_err());
         links.set(Party::Clients, Party::Node(1), ProxyLink::CUT);
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();

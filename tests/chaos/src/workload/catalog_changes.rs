@@ -7,7 +7,7 @@
 use super::register::history_excerpt;
 use super::{DATABASE, FinalState, Worker, Workload, WorkloadOutcome, rejected_with};
 use mongodb::bson::{Document, doc};
-use quire_check::{Model, ObservedOperation, SearchLimits, SearchVerdict, by_key, check};
+use quire_checkers::{Model, ObservedOperation, SearchLimits, SearchVerdict, by_key, check};
 use std::collections::BTreeMap;
 
 pub(crate) struct Names;

@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, SET};
 use crate::member;
 use mongodb::Client;
 use mongodb::options::{Acknowledgment, ClientOptions, WriteConcern};
-use quire_tests::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

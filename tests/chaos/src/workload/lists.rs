@@ -13,7 +13,7 @@ use mongodb::ClientSession;
 use mongodb::bson::{Bson, Document};
 use mongodb::change_stream::event::ChangeStreamEvent;
 use plan::{ListAttempt, ListPlan};
-use quire_check::{CommitOutcome, ObservedStream, ObservedTransaction, Recency, anomalies};
+use quire_checkers::{CommitOutcome, ObservedStream, ObservedTransaction, Recency, anomalies};
 use std::collections::BTreeMap;
 use std::time::Instant;
 use tokio::task::JoinSet;
@@ -172,7 +172,7 @@ impl ListClient {
 mod tests {
     use super::*;
     use mongodb::bson::doc;
-    use quire_check::ListAction;
+    use quire_checkers::ListAction;
 
     fn findings(present: &[i64], reported: &[i64]) -> Vec<String> {
         let appended = |value: i64| {

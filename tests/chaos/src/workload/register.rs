@@ -10,7 +10,7 @@ use mongodb::bson::doc;
 use mongodb::options::IndexOptions;
 use mongodb::{Database, IndexModel};
 use operations::{RegisterLocation, RegisterRequest};
-use quire_check::{
+use quire_checkers::{
     ObservedOperation, Register, RegisterAction, SearchLimits, SearchVerdict, by_key, check,
 };
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 use super::clients::{ClientRouting, Clients};
 use super::{FinalState, OutcomeCounts, SharedRunState, Worker};
 use mongodb::Database;
-use quire_tests::{Random, TestFailure, TestResult};
+use quire_harness::{Random, TestFailure, TestResult};
 use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};

@@ -5,7 +5,7 @@ use super::{OutcomeCounts, WorkloadOutcome};
 use mongodb::bson::Document;
 use mongodb::error::ErrorKind;
 use mongodb::{Client, Collection, Database};
-use quire_tests::Random;
+use quire_harness::Random;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};

@@ -4,7 +4,7 @@
 //! histories of real processes. Writes lost through a forced reconfiguration are exempt.
 
 use super::RuleVerdict;
-use quire_check::{CommitOutcome, ListAction, ObservedTransaction, Recency, anomalies};
+use quire_checkers::{CommitOutcome, ListAction, ObservedTransaction, Recency, anomalies};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A session number and a sequence number within that session.

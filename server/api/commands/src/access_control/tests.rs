@@ -6,9 +6,9 @@ mod oidc;
 mod user_roles_variable;
 
 use quire_bson::{Bson, Document, doc};
+use quire_in_process::login::binary;
+use quire_in_process::{Rig, first_batch};
 use quire_privileges::{PresentedCertificate, RoleName};
-use quire_rig::login::binary;
-use quire_rig::{Rig, first_batch};
 use quire_sasl::{ScramClientFirst, ScramMechanism};
 use std::net::SocketAddr;
 

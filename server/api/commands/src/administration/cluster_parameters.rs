@@ -189,7 +189,7 @@ fn read_max_time(value: RawDoc<'_>) -> Result<Document> {
 #[cfg(test)]
 mod tests {
     use quire_bson::{Bson, Document, doc};
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     fn current(rig: &Rig, requested: impl Into<Bson>) -> Vec<Document> {
         let reply = rig.ok("admin", doc! {"getClusterParameter": requested.into()});

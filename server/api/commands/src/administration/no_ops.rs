@@ -82,7 +82,7 @@ fn arguments_error(name: &str, value: RawValue<'_>) -> CommandError {
 #[cfg(test)]
 mod tests {
     use quire_bson::doc;
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn no_op_commands_validate_arguments() {

@@ -52,8 +52,8 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
 mod tests {
     use parking_lot::Mutex;
     use quire_bson::doc;
+    use quire_in_process::Rig;
     use quire_request::tls::{TlsHost, TlsStatus};
-    use quire_rig::Rig;
 
     struct RotateOnce(Mutex<Vec<String>>);
 

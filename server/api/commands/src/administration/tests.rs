@@ -1,6 +1,6 @@
 use quire_bson::{Bson, Document, doc};
 use quire_execution::wait::{Either, race};
-use quire_rig::{Rig, answer, block_on, request};
+use quire_in_process::{Rig, answer, block_on, request};
 use std::time::Duration;
 
 #[test]

@@ -30,7 +30,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 #[cfg(test)]
 mod tests {
     use quire_bson::{Binary, BinarySubtype, Document, doc};
-    use quire_rig::{Rig, block_on};
+    use quire_in_process::{Rig, block_on};
     use std::time::Duration;
 
     #[test]

@@ -1,7 +1,7 @@
 //! Tests for query shapes, index advice and the index report.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn populated() -> Rig {
     Rig::new().with_documents((0..300_i32).map(|n| {

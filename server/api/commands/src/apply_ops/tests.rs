@@ -1,5 +1,5 @@
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn uuid(byte: u8) -> Bson {
     Bson::Binary(Binary { subtype: BinarySubtype::Uuid, bytes: vec![byte; 16] })

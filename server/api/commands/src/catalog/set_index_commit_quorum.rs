@@ -45,7 +45,7 @@ fn set(context: &Context<'_>) -> Result<Reply> {
 #[cfg(test)]
 mod tests {
     use quire_bson::{Bson, doc};
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn commit_quorum_is_validated_on_single_member() {

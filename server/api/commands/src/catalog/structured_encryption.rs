@@ -45,7 +45,7 @@ fn reject_unencrypted(context: &Context<'_>, tokens: &str) -> Result<Reply> {
 #[cfg(test)]
 mod tests {
     use quire_bson::{Document, doc};
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn encryption_maintenance_commands_always_fail() {

@@ -97,7 +97,7 @@ fn check(collection: &Collection) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use quire_bson::doc;
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn reports_metadata_outside_stable_api() {

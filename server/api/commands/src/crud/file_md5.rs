@@ -71,7 +71,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 #[cfg(test)]
 mod tests {
     use quire_bson::{Binary, BinarySubtype, Document, doc};
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     fn chunk(file: i32, n: i32, bytes: &[u8]) -> Document {
         let data = Binary { subtype: BinarySubtype::Generic, bytes: bytes.to_vec() };

@@ -179,7 +179,7 @@ fn clear_filters(context: &Context<'_>) -> Result<Reply> {
 mod tests {
     use crate::crud::tests::indexed;
     use quire_bson::{Bson, Document, doc};
-    use quire_rig::{Rig, first_batch};
+    use quire_in_process::{Rig, first_batch};
 
     #[test]
     fn clearing_missing_collection_succeeds() {

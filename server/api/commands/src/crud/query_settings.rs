@@ -178,7 +178,7 @@ fn shape_of(query: RawDoc<'_>) -> Result<QueryShape> {
 mod tests {
     use crate::crud::tests::indexed;
     use quire_bson::{Document, doc};
-    use quire_rig::{Rig, first_batch};
+    use quire_in_process::{Rig, first_batch};
 
     fn find(a: i32) -> Document {
         doc! {"find": "c", "filter": {"a": a, "b": a}}

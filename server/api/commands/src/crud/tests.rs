@@ -9,8 +9,8 @@ mod plans;
 mod text;
 
 use quire_bson::{Bson, Document, doc};
+use quire_in_process::{Rig, first_batch};
 use quire_request::operations::Stop;
-use quire_rig::{Rig, first_batch};
 use std::sync::atomic::Ordering;
 
 fn run_concurrently<T: Send>(

@@ -64,7 +64,7 @@ fn links(context: &Context<'_>) -> Vec<Link> {
 #[cfg(test)]
 mod tests {
     use quire_bson::doc;
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn single_server_has_no_connections() {

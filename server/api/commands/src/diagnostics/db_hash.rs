@@ -139,7 +139,7 @@ fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[Stri
 #[cfg(test)]
 mod tests {
     use quire_bson::{Bson, Document, doc};
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     /// The expected `dbHash` digests, computed independently over the documents' bytes in `_id`
     /// order (insertion order for a capped collection).

@@ -33,7 +33,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 #[cfg(test)]
 mod tests {
     use quire_bson::doc;
-    use quire_rig::Rig;
+    use quire_in_process::Rig;
 
     #[test]
     fn lock_list_is_empty() {

@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 #[test]
 fn build_info_reports_emulated_version() {

@@ -2,8 +2,8 @@
 
 use quire_bson::{Bson, doc};
 use quire_execution::wait::{Either, race};
+use quire_in_process::{Rig, answer, block_on, flagged_request};
 use quire_protocol::MessageFlags;
-use quire_rig::{Rig, answer, block_on, flagged_request};
 use std::pin::pin;
 
 #[test]

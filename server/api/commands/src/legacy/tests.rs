@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn last(rig: &Rig) -> Document {
     let mut reply = rig.ok("db", doc! {"getlasterror": 1});

@@ -1,7 +1,7 @@
 mod single_node;
 
 use quire_bson::{DateTime, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn admin(rig: &Rig, command: Document) -> Document {
     rig.ok("admin", command)

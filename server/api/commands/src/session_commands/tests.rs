@@ -1,5 +1,5 @@
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::{Rig, lsid};
+use quire_in_process::{Rig, lsid};
 
 fn digest(bytes: usize) -> Binary {
     Binary { subtype: BinarySubtype::Generic, bytes: vec![9; bytes] }

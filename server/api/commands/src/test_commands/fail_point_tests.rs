@@ -2,8 +2,8 @@
 
 use quire_bson::{Document, bson, doc};
 use quire_execution::wait::{Either, race};
+use quire_in_process::{Rig, answer, block_on, flagged_request, request, with_txn_number};
 use quire_protocol::MessageFlags;
-use quire_rig::{Rig, answer, block_on, flagged_request, request, with_txn_number};
 use std::time::{Duration, Instant};
 
 fn rig() -> Rig {

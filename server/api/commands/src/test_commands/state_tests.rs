@@ -1,7 +1,7 @@
 //! Tests of named snapshots, restores and database forks.
 
 use quire_bson::{DateTime, Document, doc};
-use quire_rig::{Rig, first_batch, lsid};
+use quire_in_process::{Rig, first_batch, lsid};
 
 fn filled(rig: Rig) -> Rig {
     let documents: Vec<Document> = (0..50).map(|n| doc! { "_id": n, "a": 100 - n }).collect();

@@ -1,6 +1,6 @@
 use quire_bson::{ObjectId, doc};
+use quire_in_process::Rig;
 use quire_request::command::Audience;
-use quire_rig::Rig;
 use std::time::{Duration, Instant};
 
 #[test]

@@ -2,7 +2,7 @@
 
 use quire_bson::{DateTime, Document, doc};
 use quire_consensus::Observer;
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 const HOUR: i64 = 3_600_000;
 

@@ -8,10 +8,10 @@ use crate::{
     replica_set, session_commands, test_commands,
 };
 use quire_bson::{Document, doc};
+use quire_in_process::Rig;
 use quire_keys::IndexKind;
 use quire_query::{expression, filter, pipeline, update};
 use quire_request::command::{Audience, CommandProperties};
-use quire_rig::Rig;
 use quire_server_state::Command;
 use std::collections::BTreeSet;
 use std::fs;

@@ -6,9 +6,9 @@
 
 use crate::FAMILIES;
 use quire_bson::{Document, doc};
+use quire_in_process::request;
 use quire_privileges::{AccessRights, RequiredPrivileges, RoleName, resolve};
 use quire_request::command::{AccessRequest, Audience, Authorization, CommandProperties};
-use quire_rig::request;
 
 const TABLE: &str = include_str!("roles.txt");
 

@@ -1,7 +1,7 @@
 //! Tests of the audit log.
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn audited(rig: &Rig) -> Vec<(String, Document, i32)> {
     let records = std::mem::take(&mut *rig.host.audited.lock());

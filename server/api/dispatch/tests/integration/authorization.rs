@@ -1,8 +1,8 @@
 //! Privilege checks before a command runs.
 
 use quire_bson::doc;
+use quire_in_process::Rig;
 use quire_log::StateMachine;
-use quire_rig::Rig;
 
 #[test]
 fn localhost_exception_is_off_during_initial_sync() {

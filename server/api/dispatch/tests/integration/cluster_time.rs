@@ -1,7 +1,7 @@
 //! Tests of which clients may advance the cluster time.
 
 use quire_bson::{Document, Timestamp, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 use quire_sasl::ScramMechanism;
 
 const KEY: &str = "c2VjcmV0";

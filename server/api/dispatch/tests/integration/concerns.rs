@@ -4,7 +4,7 @@ mod bulk_writes;
 mod timeouts;
 
 use quire_bson::{Document, Timestamp, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn insert(concern: Document) -> Document {
     doc! {"insert": "c", "documents": [{}], "writeConcern": concern}

@@ -1,7 +1,7 @@
 //! The virtual collection `config.transactions`.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, first_batch, lsid};
+use quire_in_process::{Rig, first_batch, lsid};
 
 fn write(rig: &Rig, session: u8, number: i64) {
     let document = doc! {"_id": i64::from(session) << 32 | number};

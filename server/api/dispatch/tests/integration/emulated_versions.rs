@@ -4,7 +4,7 @@ mod arguments;
 mod older;
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, lsid};
+use quire_in_process::{Rig, lsid};
 
 fn before_and_since(versions: [&str; 2], ask: impl Fn(&Rig) -> Document) -> [Document; 2] {
     versions.map(|version| ask(&Rig::primary_as(version)))
@@ -23,7 +23,7 @@ fn commands_report_emulated_version() {
     let status = rig.ok("admin", doc! {"serverStatus": 1});
     assert_eq!(status.get_str("version").unwrap(), "4.2.24");
     let data = rig.ok("admin", doc! {"find": "system.version"});
-    assert_eq!(quire_rig::first_batch(&data)[0].get_str("version").unwrap(), "4.2");
+    assert_eq!(quire_in_process::first_batch(&data)[0].get_str("version").unwrap(), "4.2");
     let hello = rig.ok("admin", doc! {"isMaster": 1});
     assert_eq!(hello.get_i32("maxWireVersion").unwrap(), 8);
     assert_eq!(hello.get_i32("minWireVersion").unwrap(), 0);
@@ -138,7 +138,7 @@ fn default_write_concern_is_majority_since_5_0() {
 fn indexes_include_namespace_before_4_4() {
     let indexes = |rig: &Rig| {
         rig.ok("test", doc! {"create": "c"});
-        quire_rig::first_batch(&rig.ok("test", doc! {"listIndexes": "c"})).remove(0)
+        quire_in_process::first_batch(&rig.ok("test", doc! {"listIndexes": "c"})).remove(0)
     };
     let [before, since] = before_and_since(["4.2", "4.4"], indexes);
     assert_eq!(before.get_str("ns").unwrap(), "test.c");

@@ -1,7 +1,7 @@
 //! Rate limits on requests.
 
 use quire_bson::{Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const REMOTE_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));

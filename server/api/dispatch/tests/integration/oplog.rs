@@ -3,7 +3,7 @@
 mod replay;
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, Timestamp, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 use std::time::{Duration, Instant};
 
 fn find(rig: &Rig, command: Document) -> Vec<Document> {

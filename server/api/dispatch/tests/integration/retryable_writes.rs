@@ -2,7 +2,7 @@
 
 use quire_bson::{Bson, Document, doc};
 use quire_execution::wait::{Either, race};
-use quire_rig::{Rig, block_on, first_batch, lsid, request};
+use quire_in_process::{Rig, block_on, first_batch, lsid, request};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 

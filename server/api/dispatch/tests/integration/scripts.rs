@@ -2,7 +2,7 @@
 //! and interruption.
 
 use quire_bson::{Bson, Document, bson, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 use std::time::{Duration, Instant};
 
 /// Upper bound on the time to interrupt a script.
@@ -299,7 +299,7 @@ fn detects_requests_that_may_run_scripts() {
     ] {
         let sequences: Vec<(&str, &[Document])> =
             sequence.iter().map(|list| ("updates", list.as_slice())).collect();
-        let request = quire_rig::request("db", command.clone(), &sequences);
+        let request = quire_in_process::request("db", command.clone(), &sequences);
         assert_eq!(rig.may_run_scripts(&request), expected, "{command}");
         assert!(!Rig::new().may_run_scripts(&request), "{command}");
     }

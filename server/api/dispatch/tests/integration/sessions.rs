@@ -2,9 +2,9 @@
 
 use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, doc};
 use quire_documents::SessionKey;
+use quire_in_process::{Rig, block_on, first_batch};
 use quire_replset::set::{PeerNotice, SessionUse, SessionUses};
 use quire_request::lsid::ANONYMOUS_UID;
-use quire_rig::{Rig, block_on, first_batch};
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -1,7 +1,7 @@
 //! The slow query log and the profiler.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn rig() -> Rig {
     let rig = Rig::new();

@@ -1,7 +1,7 @@
 //! Read concern `snapshot`.
 
 use quire_bson::{Bson, Document, Timestamp, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 use std::time::Duration;
 
 fn snapshot() -> Document {

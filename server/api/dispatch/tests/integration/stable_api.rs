@@ -1,7 +1,7 @@
 //! The Stable API.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn rig(settings: &[(&str, &str)]) -> Rig {
     let all = [("enableTestCommands", "1")].into_iter().chain(settings.iter().copied());

@@ -1,7 +1,7 @@
 //! The virtual collection `system.buckets.*`.
 
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
-use quire_rig::{Rig, first_batch, lsid};
+use quire_in_process::{Rig, first_batch, lsid};
 
 fn filled(rig: &Rig) {
     for name in ["s", "t"] {

@@ -1,7 +1,7 @@
 //! The virtual collection `local.system.replset`.
 
 use quire_bson::doc;
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 #[test]
 fn system_replset_is_readable() {

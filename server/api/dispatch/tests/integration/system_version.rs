@@ -1,7 +1,7 @@
 //! The virtual collection `admin.system.version`.
 
 use quire_bson::doc;
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 #[test]
 fn system_version_is_readable() {

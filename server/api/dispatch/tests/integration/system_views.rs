@@ -1,7 +1,7 @@
 //! The virtual collection `system.views`.
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn names(rig: &Rig) -> Vec<String> {
     let listed = first_batch(&rig.ok("db", doc! {"listCollections": 1, "nameOnly": true}));

@@ -2,7 +2,7 @@
 //! `errorLabels`.
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, lsid};
+use quire_in_process::{Rig, lsid};
 
 fn retryable_insert() -> Document {
     doc! {"insert": "c", "documents": [{}], "lsid": lsid(1), "txnNumber": 1_i64}

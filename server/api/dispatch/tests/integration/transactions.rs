@@ -3,9 +3,9 @@
 mod monitoring;
 
 use quire_bson::{Bson, Document, doc};
+use quire_in_process::{Rig, block_on, first_batch, lsid};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::Workspace;
-use quire_rig::{Rig, block_on, first_batch, lsid};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Resolving views.
 
 use quire_bson::doc;
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn rig() -> Rig {
     let rig = Rig::new().with_documents((0..4).map(|n| doc! {"_id": n, "a": n, "b": -n}));

@@ -3,11 +3,11 @@ use crate::network::traffic::Traffic;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::transport::socket::SharedSocket;
 use quire_bson::{DocBuf, Document, doc};
+use quire_in_process::Rig;
 use quire_protocol::{
     ClientReply, Compressor, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags,
     MsgRequest, Violation, compress,
 };
-use quire_rig::Rig;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;

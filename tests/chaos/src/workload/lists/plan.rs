@@ -9,7 +9,7 @@ use mongodb::bson::{Document, doc};
 use mongodb::error::Result;
 use mongodb::options::{ReadPreference, SelectionCriteria};
 use mongodb::{ClientSession, Collection};
-use quire_check::ListAction;
+use quire_checkers::ListAction;
 use std::time::Duration;
 
 const ACTIVE_LISTS: usize = 4;

@@ -5,7 +5,7 @@ use mongodb::Collection;
 use mongodb::bson::{Document, doc};
 use mongodb::error::Result;
 use mongodb::options::ReadConcern;
-use quire_check::RegisterAction;
+use quire_checkers::RegisterAction;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;

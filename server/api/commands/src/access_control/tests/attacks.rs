@@ -3,11 +3,11 @@
 use super::{SHA256, code, connect, secured};
 use crate::FAMILIES;
 use quire_bson::{DocBuf, DocBuilder, Document, RawValue, Timestamp, doc};
+use quire_in_process::login::binary;
+use quire_in_process::{Rig, first_batch};
 use quire_protocol::Request;
 use quire_request::command::Authorization;
 use quire_request::generic_arguments::GenericArguments;
-use quire_rig::login::binary;
-use quire_rig::{Rig, first_batch};
 use quire_sasl::ScramClientFirst;
 use quire_security::access::adopt_session;
 

@@ -4,7 +4,7 @@ use super::secured;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::doc;
-use quire_rig::Rig;
+use quire_in_process::Rig;
 use quire_security::access::authorize_http_request;
 
 #[test]

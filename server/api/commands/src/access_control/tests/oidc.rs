@@ -2,8 +2,8 @@
 
 use super::code;
 use quire_bson::{DocBuf, Document, RawDoc, doc};
-use quire_rig::login::{TestProvider, binary};
-use quire_rig::{Rig, block_on};
+use quire_in_process::login::{TestProvider, binary};
+use quire_in_process::{Rig, block_on};
 use quire_security::access::key_refresh_tasks;
 use std::time::Duration;
 

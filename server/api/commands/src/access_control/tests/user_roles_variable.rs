@@ -2,7 +2,7 @@
 
 use super::{connect, secured};
 use quire_bson::{Bson, Document, bson, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn user_roles(rig: &Rig) -> Bson {
     let pipeline = vec![doc! {"$documents": [{"roles": "$$USER_ROLES"}]}];

@@ -1,7 +1,7 @@
 //! Tests of `convertToCapped` and `cloneCollectionAsCapped`.
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn rig() -> Rig {
     let rig = Rig::new().with_documents((0..100).map(|n| doc! {"_id": n, "text": "x".repeat(100)}));

@@ -1,7 +1,7 @@
 //! Tests of creating, listing and dropping collections, views and databases.
 
 use quire_bson::{Bson, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 #[test]
 fn create_list_and_drop_collection() {

@@ -1,7 +1,7 @@
 //! Tests of `createIndexes`, `listIndexes` and `dropIndexes`.
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn names(rig: &Rig) -> Vec<String> {
     let reply = rig.ok("db", doc! {"listIndexes": "c"});

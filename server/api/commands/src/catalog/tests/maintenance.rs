@@ -2,7 +2,7 @@
 
 use quire_bson::{DateTime, Document, doc};
 use quire_documents::{Effect, IndexState};
-use quire_rig::{Rig, block_on};
+use quire_in_process::{Rig, block_on};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

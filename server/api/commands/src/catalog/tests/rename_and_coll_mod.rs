@@ -1,7 +1,7 @@
 //! Tests of `renameCollection` and `collMod`.
 
 use quire_bson::{Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn options(rig: &Rig, name: &str) -> Document {
     let reply = rig.ok("db", doc! {"listCollections": 1, "filter": {"name": name}});

@@ -1,8 +1,8 @@
 //! Tests of `collStats`, `dbStats`, `dataSize`, `$collStats` and `validate`.
 
 use quire_bson::{Bson, Document, doc};
+use quire_in_process::{Rig, first_batch};
 use quire_replset::set::AdvertisedAddress;
-use quire_rig::{Rig, first_batch};
 use std::net::SocketAddr;
 
 fn rig() -> Rig {

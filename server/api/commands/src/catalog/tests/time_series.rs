@@ -3,7 +3,7 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quire_bson::{Bson, DateTime, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn at(seconds: i64) -> DateTime {
     DateTime::from_millis(seconds * 1000)

@@ -2,7 +2,7 @@
 //! the measurements that they need.
 
 use quire_bson::{Bson, DateTime, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 const HOSTS: i32 = 4;
 const SECONDS: i32 = 1500;
@@ -176,7 +176,7 @@ fn expiry_deletes_old_measurements_of_every_series() {
     // The first threshold lies in the middle of the column blocks.
     for (seconds, left) in [(now / 1000 - 1000, 1990..2005), (60, 2..3), (30, 1..2)] {
         rig.ok("db", doc! {"collMod": "s", "expireAfterSeconds": seconds});
-        quire_rig::block_on(rig.server.delete_expired()).unwrap();
+        quire_in_process::block_on(rig.server.delete_expired()).unwrap();
         assert!(left.contains(&count()), "{} left after {seconds} s", count());
     }
     assert!(rig.ok("db", doc! {"validate": "s"}).get_bool("valid").unwrap());

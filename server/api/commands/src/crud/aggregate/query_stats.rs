@@ -36,7 +36,7 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
 #[cfg(test)]
 mod tests {
     use quire_bson::{Binary, BinarySubtype, Document, doc};
-    use quire_rig::{Rig, first_batch};
+    use quire_in_process::{Rig, first_batch};
 
     fn query_stats(rig: &Rig, options: Document) -> Vec<Document> {
         let stage = doc! {"$queryStats": options};

@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, answer, first_batch};
+use quire_in_process::{Rig, answer, first_batch};
 use std::future::Future;
 
 fn rig() -> Rig {
@@ -217,7 +217,7 @@ fn long_query_yields_without_losing_documents() {
     // A filter slow enough that the query must yield its thread on any machine.
     let slow = doc! {"$expr": {"$gte": [{"$sum": {"$range": ["$k", 200]}}, 0]}};
     let body = doc! {"count": "c", "query": slow};
-    let request = quire_rig::request("db", body, &[]);
+    let request = quire_in_process::request("db", body, &[]);
     let mut counting = std::pin::pin!(quire_dispatch::run(&rig.server, &rig.client, &request));
     let mut turns = 0;
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());

@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, first_batch, lsid, request};
+use quire_in_process::{Rig, first_batch, lsid, request};
 use std::sync::atomic::Ordering;
 
 fn bulk(operations: Vec<Document>) -> Document {

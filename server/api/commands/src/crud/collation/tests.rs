@@ -1,7 +1,7 @@
 //! End-to-end tests of collations.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn base() -> Document {
     doc! {"locale": "en", "strength": 2}

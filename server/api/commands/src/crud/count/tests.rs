@@ -1,5 +1,5 @@
 use quire_bson::doc;
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 #[test]
 fn count_applies_query_skip_and_limit() {

@@ -1,5 +1,5 @@
 use quire_bson::{Bson, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 #[test]
 fn values_are_deduplicated_and_sorted() {

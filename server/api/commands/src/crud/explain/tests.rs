@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn rig() -> Rig {
     Rig::new().with_documents((1..=6).map(|n| doc! {"_id": n, "k": n % 2}))
@@ -306,7 +306,8 @@ fn view_filter_is_pushed_down_to_index() {
         let planner = cursor.get_document("$cursor").unwrap().get_document("queryPlanner").unwrap();
         let plan = planner.get_document("winningPlan").unwrap();
         assert_eq!(stages(plan), expected, "{filter}");
-        let found = quire_rig::first_batch(&rig.ok("db", doc! {"find": "v", "filter": filter}));
+        let found =
+            quire_in_process::first_batch(&rig.ok("db", doc! {"find": "v", "filter": filter}));
         assert_eq!(found.len(), 3);
     }
 }
@@ -527,7 +528,7 @@ fn ambiguous_index_key_fetches_document() {
     let find = doc! {"find": "c", "projection": {"a": 1, "_id": 0}, "hint": "a"};
     let (keys, read, _) = examined_counts(&rig, &find);
     assert_eq!((keys, read), (7, 2));
-    let found = quire_rig::first_batch(&rig.ok("db", find));
+    let found = quire_in_process::first_batch(&rig.ok("db", find));
     let mut expected = vec![doc! {}, doc! {"a": null}, doc! {"a": -0.0}];
     expected.extend(values[..4].iter().map(|value| doc! {"a": value}));
     assert_eq!(found, expected);
@@ -537,7 +538,7 @@ fn ambiguous_index_key_fetches_document() {
     rig.ok("db", doc! {"update": "c", "updates": [change]});
     let found =
         rig.ok("db", doc! {"find": "c", "filter": {"a": 1}, "projection": {"a": 1, "_id": 0}});
-    assert_eq!(quire_rig::first_batch(&found), vec![doc! {"a": 1_i64}; 4]);
+    assert_eq!(quire_in_process::first_batch(&found), vec![doc! {"a": 1_i64}; 4]);
 }
 
 #[test]

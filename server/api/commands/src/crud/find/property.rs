@@ -2,10 +2,10 @@
 
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, DocBuilder, Document, RawValue, doc};
+use quire_in_process::Rig;
 use quire_query::Constants;
 use quire_query::filter::Filter;
 use quire_query::sort::SortPattern;
-use quire_rig::Rig;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 use quire_bson::{Document, doc};
+use quire_in_process::Rig;
 use quire_memory::MemoryBudget;
 use quire_query::{DiskUse, Workspace};
-use quire_rig::Rig;
 use std::sync::Arc;
 
 fn with(documents: Vec<Document>) -> Rig {

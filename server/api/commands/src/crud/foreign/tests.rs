@@ -1,5 +1,5 @@
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn rig() -> Rig {
     let rig = Rig::new();

@@ -1,6 +1,6 @@
 use quire_bson::{Bson, Document, Timestamp, doc};
+use quire_in_process::{Rig, flagged_request, lsid};
 use quire_protocol::MessageFlags;
-use quire_rig::{Rig, flagged_request, lsid};
 use std::time::{Duration, Instant};
 
 fn numbered(count: i32) -> Rig {

@@ -1,9 +1,9 @@
 use quire_bson::{Bson, Document, doc};
 use quire_errors::{CommandError, Result};
+use quire_in_process::{Rig, first_batch};
 use quire_memory::MemoryBudget;
 use quire_query::spill::{SpillFile, SpillStore};
 use quire_query::{DiskUse, Workspace};
-use quire_rig::{Rig, first_batch};
 use std::sync::Arc;
 
 #[derive(Debug)]

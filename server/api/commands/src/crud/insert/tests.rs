@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, ObjectId, RawValue, Timestamp, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn errors(reply: &Document) -> Vec<(i32, i32)> {
     let Ok(list) = reply.get_array("writeErrors") else { return Vec::new() };

@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 const MAP: &str = "function() { emit(this.category, this.value); }";
 const REDUCE: &str = "function(key, values) { return Array.sum(values); }";

@@ -1,7 +1,7 @@
 //! Tests of argument type checks and unacknowledged writes.
 
 use quire_bson::{Bson, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 #[test]
 fn wrong_argument_types_are_rejected() {

@@ -2,7 +2,7 @@
 //! that of a collection scan.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 use std::collections::BTreeSet;
 
 const DOCUMENTS: i32 = 2000;

@@ -1,7 +1,7 @@
 //! Tests of `$lookup` on `_id`.
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 #[test]
 fn lookup_by_ascending_id_respects_views() {

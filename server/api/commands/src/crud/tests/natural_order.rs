@@ -1,7 +1,7 @@
 //! Tests that natural order is insertion order, with client-supplied `_id`s.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 /// Deliberately unsorted `_id`s, in insertion order.
 const FRUIT: [&str; 5] = ["pear", "apple", "quince", "fig", "cherry"];

@@ -2,7 +2,7 @@
 //! examined.
 
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 
 fn rig() -> Rig {
     let rig = Rig::new();

@@ -3,9 +3,9 @@
 use super::{ids, sorted_ids};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, Document, doc};
+use quire_in_process::{Rig, first_batch};
 use quire_query::Constants;
 use quire_query::filter::Filter;
-use quire_rig::{Rig, first_batch};
 use std::sync::Arc;
 
 fn index(rig: &Rig, spec: Document) {

@@ -1,5 +1,5 @@
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn filled() -> Rig {
     Rig::new().with_documents((0..5).map(|n| doc! {"_id": n, "a": n % 2, "n": 10 * n}))

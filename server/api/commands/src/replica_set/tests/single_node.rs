@@ -1,9 +1,9 @@
 //! Tests of a server started without `--replSet`, which runs as a single-node replica set.
 
 use quire_bson::{Document, doc};
+use quire_in_process::{Rig, with_txn_number};
 use quire_replset::set::AdvertisedAddress;
 use quire_replset::write_concern::{W, WriteConcern};
-use quire_rig::{Rig, with_txn_number};
 use std::net::SocketAddr;
 
 fn address(text: &str) -> SocketAddr {

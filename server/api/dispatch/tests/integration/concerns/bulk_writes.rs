@@ -2,7 +2,7 @@
 
 use super::timeouts::{settle, stall};
 use quire_bson::{Bson, DateTime, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_in_process::{Rig, first_batch};
 use std::time::{Duration, Instant};
 
 /// Returns a server with a collection `db.t`. Commits are stalled through `db.c`.

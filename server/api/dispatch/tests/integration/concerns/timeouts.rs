@@ -2,7 +2,7 @@
 
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, doc};
 use quire_execution::{RowChange, Sequenced};
-use quire_rig::{Rig, block_on, first_batch};
+use quire_in_process::{Rig, block_on, first_batch};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::{before_and_since, code};
 use quire_bson::{Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn update(extra: Document) -> Document {
     let mut statement = doc! {"q": {}, "u": {"$set": {"a": 1}}};

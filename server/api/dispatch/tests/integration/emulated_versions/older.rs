@@ -2,7 +2,7 @@
 
 use super::{before_and_since, code};
 use quire_bson::{Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 #[test]
 fn command_availability_depends_on_version() {

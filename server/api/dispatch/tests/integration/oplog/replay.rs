@@ -6,7 +6,7 @@ use super::{find, time};
 use proptest::prelude::*;
 use proptest::{collection::vec, option, sample::select};
 use quire_bson::{Bson, DocBuf, Document, Timestamp, doc};
-use quire_rig::{Rig, lsid};
+use quire_in_process::{Rig, lsid};
 use std::collections::BTreeMap;
 
 /// An oplog consumer that stores documents by namespace and `_id`.

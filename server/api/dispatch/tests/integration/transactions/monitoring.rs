@@ -2,7 +2,7 @@
 
 use super::{Session, all, error_of, increment, lsid, rig};
 use quire_bson::{Bson, Document, doc};
-use quire_rig::{Rig, block_on, first_batch};
+use quire_in_process::{Rig, block_on, first_batch};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 

@@ -9,8 +9,8 @@ mod transactions;
 
 use quire_bson::{Bson, DateTime, Document, Timestamp, doc};
 use quire_execution::wait::{Signal, race};
+use quire_in_process::{Rig, block_on};
 use quire_replset::set::AdvertisedAddress;
-use quire_rig::{Rig, block_on};
 
 struct Watcher<'a> {
     rig: &'a Rig,

@@ -5,8 +5,8 @@ use quire_documents::{Collection, Namespace};
 use quire_errors::Result;
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, CommitDeadline, Replacement, Watch};
+use quire_in_process::{Rig, block_on, first_batch};
 use quire_query::Constants;
-use quire_rig::{Rig, block_on, first_batch};
 use std::sync::{Arc, LazyLock};
 
 fn aggregate(on: &str, stages: &[Document]) -> Document {

@@ -4,8 +4,8 @@ use super::{Watcher, delete, insert, name, update};
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
 use quire_documents::Namespace;
 use quire_execution::DocumentGenerator;
+use quire_in_process::Rig;
 use quire_oplog::change_streams::{ChangeStream, StreamOptions, StreamScope};
-use quire_rig::Rig;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::{Watcher, delete, insert, update};
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 use std::time::Duration;
 
 const IMAGES: &str = "changeStreamPreAndPostImages";

@@ -2,7 +2,7 @@
 
 use super::{Watcher, insert, name};
 use quire_bson::{Bson, Document, Timestamp, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 #[test]
 fn collection_drop_invalidates_stream() {

@@ -2,7 +2,7 @@
 
 use super::{Watcher, insert};
 use quire_bson::{Document, doc};
-use quire_rig::{Rig, lsid};
+use quire_in_process::{Rig, lsid};
 
 /// The number of 1 MiB documents in the test transaction, enough to exceed the size of one log
 /// entry.

@@ -2,7 +2,7 @@
 
 use super::{Watcher, insert, name};
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::Rig;
+use quire_in_process::Rig;
 
 fn commit(rig: &Rig, number: i64, statements: &[Document]) {
     let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![7; 16] };
