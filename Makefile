@@ -26,12 +26,12 @@ DATA ?= ./data
 HTTP_PORT ?= $(if $(filter --port --port=%,$(ARGS)),0,9216)
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
-# The suites of tests/drivers/run in the merge gate.
+# The suites of tests/run in the merge gate.
 SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
 	anywhere harnesses projects readme security recovery differential scaling
 # These mostly wait for timeouts and other servers, so they run beside the others.
 CONCURRENT_SUITES := bucket migration release search
-# An optional directory of recorded MongoDB replies; see tests/answers.
+# An optional directory of recorded MongoDB replies; see tests/compatibility/answers.
 ANSWERS ?= $(wildcard ../shared/conformance/answers)
 LONG_SECONDS ?= 600
 FUZZ_SECONDS ?= 60
@@ -110,18 +110,18 @@ test-drivers: prepare-test build
 	$(ALL_OF) $(SUITES:%=suite-%) test-secured-node test-answers; status=$$?; \
 	wait $$! || status=$$?; cat "$(QUIRE_CACHE)/concurrent-suites.log"; exit $$status
 
-suite-%: ## Run one suite of tests/drivers/run against the last release build, e.g. suite-python
-	tests/drivers/run $*
+suite-%: ## Run one suite of tests/run against the last release build, e.g. suite-python
+	tests/run $*
 
 next-format: rocksdb
 	cargo build --locked --workspace --test golden --example next_format
 
 test-secured-node:
-	QUIRE_SECURED=yes tests/drivers/run node
+	QUIRE_SECURED=yes tests/run node
 
 test-answers:
-	PYTHONDONTWRITEBYTECODE=1 python3 -m unittest discover tests/answers
-	$(if $(ANSWERS),tests/drivers/run answers "$(ANSWERS)",@echo "Skipping recorded replies: ANSWERS is not set")
+	PYTHONDONTWRITEBYTECODE=1 python3 -m unittest discover tests/compatibility/answers
+	$(if $(ANSWERS),tests/run answers "$(ANSWERS)",@echo "Skipping recorded replies: ANSWERS is not set")
 
 lint: prepare-lint rocksdb ## Check formatting, clippy, rustdoc and the dependency rules
 	cargo fmt --all --check
@@ -146,16 +146,16 @@ audit: prepare-lint ## Check the dependencies against the RustSec advisory datab
 	else tests/without advisories "the advisory database could not be fetched"; fi
 
 fresh-differential:
-	QUIRE_FUZZ_SECONDS=$(LONG_SECONDS) tests/drivers/run differential
+	QUIRE_FUZZ_SECONDS=$(LONG_SECONDS) tests/run differential
 
 fresh-security:
-	seed=$$RANDOM; echo "SECURITY_SEED=$$seed"; SECURITY_SEED=$$seed tests/drivers/run security
+	seed=$$RANDOM; echo "SECURITY_SEED=$$seed"; SECURITY_SEED=$$seed tests/run security
 
 long-%:
-	QUIRE_LONG=1 tests/drivers/run $*
+	QUIRE_LONG=1 tests/run $*
 
 evicted-suites:
-	tests/drivers/run bucket evicted_suites.py
+	tests/run bucket evicted_suites.py
 
 long-backup: build
 	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \
@@ -188,7 +188,7 @@ MONGOD ?= $(addsuffix /mongod,$(shell tests/mongodb 7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
 ifneq ($(filter migration search bucket,$(WORKLOAD)),)
-	tests/drivers/run $(WORKLOAD) benchmark.py -s
+	tests/run $(WORKLOAD) benchmark.py -s
 else
 	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \

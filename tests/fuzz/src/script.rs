@@ -2,7 +2,7 @@
 //! and no worker reply may panic the server.
 //!
 //! The engine runs unsandboxed here, so the scripts target value conversion, not the engine's
-//! memory safety. `tests/drivers/python/test_scripts.py` fuzzes the engine in real worker
+//! memory safety. `tests/compatibility/drivers/python/test_scripts.py` fuzzes the engine in real worker
 //! processes.
 
 use crate::inputs::{Choices, stored};

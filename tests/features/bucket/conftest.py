@@ -1,0 +1,20 @@
+"""Fixtures of the object storage suite."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+
+from s3 import S3Server  # noqa: E402
+
+
+@pytest.fixture(scope="session")
+def s3():
+    with S3Server() as server:
+        yield server.start()
+
+
+@pytest.fixture
+def url(s3: S3Server) -> str:
+    return s3.new_url()

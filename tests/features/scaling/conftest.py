@@ -1,0 +1,25 @@
+"""Fixtures of the scaling suite: a server with authentication and a small memory limit."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+
+from monitored_server import ObservedServer  # noqa: E402
+
+
+@pytest.fixture(scope="module")
+def shared_server() -> Iterator[ObservedServer]:
+    with ObservedServer() as server:
+        yield server
+
+
+@pytest.fixture
+def server(shared_server: ObservedServer) -> ObservedServer:
+    """The module's server, started again if an earlier test crashed it."""
+    shared_server.ensure_running()
+    return shared_server
