@@ -141,12 +141,9 @@ fn concurrency_control_is_deterministic() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
-/// `deploy/` must contain no Rust code, except the Cargo helper package, which is built outside the
-/// workspace.
 #[test]
 fn deploy_contains_no_rust() {
     for (path, _) in files("rs") {
-        let ours = path.starts_with("deploy/") && !path.starts_with("deploy/packages/cargo/");
-        assert!(!ours, "{path}");
+        assert!(!path.starts_with("deploy/"), "{path}");
     }
 }

@@ -107,15 +107,6 @@ def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def environment(tmp_path: Path) -> dict[str, str]:
+def environment() -> dict[str, str]:
     """An environment in which a helper can find only the server in its package."""
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("QUIRE")}
-    return {**inherited, "XDG_CACHE_HOME": str(tmp_path / "unpacked")}
-
-
-@pytest.fixture
-def tool_cache() -> Path:
-    """A persistent cache for the package managers' downloads and builds."""
-    cache = Path(os.environ.get("QUIRE_CACHE", "~/.cache/quire")).expanduser() / "drivers/packages"
-    cache.mkdir(parents=True, exist_ok=True)
-    return cache
+    return {name: value for name, value in os.environ.items() if not name.startswith("QUIRE")}

@@ -1,3 +1,0 @@
-module quire.example/quired
-
-go 1.21
