@@ -1,6 +1,5 @@
-"""Tests of how the runner classifies answers that differ from MongoDB's. Run with `python3 -m
-unittest discover tests/compatibility/answers`.
-"""
+"""Tests of how the runner classifies answers that differ from MongoDB's."""
+
 import importlib.machinery
 import importlib.util
 import json
@@ -17,12 +16,12 @@ OTHER = {"id": "stages/b.py::case", "why": "expected 1, got 2"}
 
 
 def found(entries, failed, shown=(8, 0)):
-    unknown, outdated = run.differences(run.decisions(json.dumps(entries), shown), failed)
+    unknown, outdated = run.differences(run.known_differences(json.dumps(entries), shown), failed)
     return len(unknown), len(outdated)
 
 
 class Differences(unittest.TestCase):
-    def test_undecided_difference_is_reported(self):
+    def test_unknown_difference_is_reported(self):
         self.assertEqual(found([], [STAGE, OTHER]), (2, 0))
         self.assertEqual(found([{"reason": "-", "says": ["stage $new"]}], [STAGE, OTHER]), (1, 0))
 
@@ -43,7 +42,7 @@ class Differences(unittest.TestCase):
         self.assertEqual(found([entry], [STAGE]), (0, 1))
         self.assertEqual(found([entry, {"reason": "-", "cases": ["stages/"]}], [STAGE, OTHER]), (0, 0))
 
-    def test_before_limits_decision_to_older_versions(self):
+    def test_before_limits_entry_to_older_versions(self):
         entry = {"reason": "-", "before": "8.2", "cases": [OTHER["id"]]}
         self.assertEqual(found([entry], [OTHER], (8, 0)), (0, 0))
         self.assertEqual(found([entry], [OTHER], (8, 2)), (1, 0))
@@ -54,10 +53,6 @@ class Differences(unittest.TestCase):
         self.assertEqual(found([entry], [OTHER]), (0, 0))
         self.assertEqual(found([entry], []), (0, 0))
 
-    def test_every_decision_has_reason_and_patterns(self):
-        for one in run.decisions(run.DECIDED.read_text(), (0, 0)):
+    def test_every_entry_has_reason_and_patterns(self):
+        for one in run.known_differences(run.KNOWN_DIFFERENCES.read_text(), (0, 0)):
             self.assertTrue(one.reason and one.patterns, one.reason)
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -91,6 +91,8 @@ class Comparison:
         self.both = (mongod, quire)
         self.names = (f"differential{number}" for number in itertools.count())
         self.database = next(self.names)
+        # The number of sequences that ended early, without a verdict.
+        self.inconclusive = 0
 
     def check(self, steps: Sequence[Step]) -> None:
         """Runs the steps in a new database. Raises `Difference`."""
@@ -103,7 +105,7 @@ class Comparison:
             events = [server.events(self.database, at) for server, at in zip(self.both, starts)]
             expect_equal("change events", *map(histories, events))
         except UndefinedState:
-            pass
+            self.inconclusive += 1
         finally:
             for server in self.both:
                 server.run(self.database, {"dropDatabase": 1})

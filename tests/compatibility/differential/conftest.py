@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
-
-
-from comparison import Comparison  # noqa: E402
-from deployments import MongodDeployment, QuireDeployment  # noqa: E402
+from comparison import Comparison
+from deployments import MongodDeployment, QuireDeployment
 
 
 @pytest.fixture(scope="session")

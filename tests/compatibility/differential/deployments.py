@@ -6,22 +6,19 @@ from contextlib import ExitStack
 from typing import Any
 
 from bson import CodecOptions, DatetimeConversion, Timestamp
-from mongod import Mongod
-from pymongo import MongoClient
 from pymongo.client_session import ClientSession
 from pymongo.errors import OperationFailure
-from replica_set import NAME, ReplicaSet
 from steps import Document
-from waiting import until
 
-TIMEOUT = 120.0
-TEST_COMMANDS = ("--setParameter", "enableTestCommands=1")
+from harness.programs import mongod
+from harness.replica_set import ReplicaSet
+from harness.server import TEST_COMMANDS, Client
+from harness.waiting import TIMEOUT, until
+
 # mongod can cut a character in half when it quotes a value in an error.
 CODEC = CodecOptions(
     datetime_conversion=DatetimeConversion.DATETIME_AUTO, unicode_decode_error_handler="replace"
 )
-
-Client = MongoClient[Document]
 
 
 class Deployment:
@@ -116,12 +113,11 @@ class MongodDeployment(Deployment):
 
     def __init__(self, cleanup: ExitStack) -> None:
         ttl = ("--setParameter", "ttlMonitorSleepSecs=1")
-        server = cleanup.enter_context(Mongod("--replSet", NAME, *TEST_COMMANDS, *ttl))
+        cluster = cleanup.enter_context(ReplicaSet(program=mongod()))
+        server = cluster.server(*TEST_COMMANDS, *ttl)
         with server.client(directConnection=True) as client:
             client.admin.command("configureFailPoint", self.HOLD_TTL, mode="alwaysOn")
-            members = [{"_id": 0, "host": server.address}]
-            client.admin.command("replSetInitiate", {"_id": NAME, "members": members})
-            until(lambda: is_primary(client), "mongod to become primary", timeout=TIMEOUT)
+        cluster.initiate([server])
         # A client that saw the server before it had a set would assume that it has no sessions.
         self.primary = self.secondary = cleanup.enter_context(server.client(directConnection=True))
 
@@ -145,7 +141,7 @@ class QuireDeployment(Deployment):
 
     def __init__(self, cleanup: ExitStack) -> None:
         ttl = ("--setParameter", "ttlMonitorEnabled=false")
-        self.set = cleanup.enter_context(ReplicaSet(*TEST_COMMANDS, *ttl))
+        self.set = cleanup.enter_context(ReplicaSet().start(3, *TEST_COMMANDS, *ttl))
         self.clients: list[Client] = []
         cleanup.callback(self.disconnect)
         self.connect()

@@ -24,11 +24,25 @@ SLACK = 150
 # A fetch or a seek costs at least as much as stepping over this many keys or documents.
 STEPS_PER_FETCH = 4
 
-# The generated queries, by number, on which Quire is known to work more than that.
-KNOWN_GAPS = {
-    274: "the cost of an index scan ignores that a sort on its keys avoids most fetches",
-    394: "a sort with a limit follows an index even if the filter matches almost nothing",
-}
+# The generated pipelines on which Quire is known to work more than that.
+KNOWN_GAPS = [
+    # The cost of an index scan ignores that a sort on its keys avoids most fetches.
+    [
+        {"$match": {"price": {"$gte": 185}, "owner": {"$ne": 34}}},
+        {"$sort": {"price": 1, "time": 1}},
+        {"$set": {"double": {"$multiply": ["$price", 2]}}},
+        {"$skip": 300},
+        {"$limit": 5},
+    ],
+    # A sort with a limit follows an index even if the filter matches almost nothing.
+    [
+        {"$match": {"time": 2893}},
+        {"$set": {"double": {"$multiply": ["$price", 2]}}},
+        {"$sort": {"_id": 1}},
+        {"$skip": 300},
+        {"$limit": 5},
+    ],
+]
 
 # The number of values of each numeric field. `_id` and `time` are unique.
 VALUES = {
@@ -205,11 +219,11 @@ def test_work_is_comparable_to_mongod(comparison: Comparison) -> None:
     assert quire.run(DATABASE, {"compact": "c", "force": True})["ok"]
     rng = random.Random(1)
     failures = []
-    for number in range(QUERIES):
+    for _ in range(QUERIES):
         command = rng.choice(GENERATORS)(rng)
         if result(quire, command) != result(mongod, command):
             failures.append(f"different results: {command}")
         (allowed, expected), (cost, actual) = work(mongod, command), work(quire, command)
-        if cost > FACTOR * allowed + SLACK and number not in KNOWN_GAPS:
+        if cost > FACTOR * allowed + SLACK and command.get("pipeline") not in KNOWN_GAPS:
             failures.append(f"{actual} against {expected}: {command}")
     assert not failures, "\n".join(failures)

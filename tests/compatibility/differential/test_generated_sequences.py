@@ -58,15 +58,25 @@ def check_seed(comparison: Comparison, seed: int) -> None:
 
 @pytest.mark.parametrize("seed", seeds(os.environ.get("QUIRE_SEEDS", FIXED_SEEDS)))
 def test_seed(comparison: Comparison, seed: int) -> None:
+    before = comparison.inconclusive
     check_seed(comparison, seed)
+    if comparison.inconclusive > before:
+        pytest.skip("the sequence was compared only up to a step whose result MongoDB does not define")
 
 
 if seconds := float(os.environ.get("QUIRE_FUZZ_SECONDS", 0)):
 
     def test_fresh_seeds(comparison: Comparison) -> None:
         deadline = time.monotonic() + seconds
+        before = comparison.inconclusive
+        sequences = 0
         while time.monotonic() < deadline:
             check_seed(comparison, random.SystemRandom().randrange(2**32))
+            sequences += 1
+
+        inconclusive = comparison.inconclusive - before
+        print(f"{inconclusive} of {sequences} sequences ended without a verdict")
+        assert inconclusive <= max(sequences / 2, 5), "the generator mostly produces undefined states"
 
 
 def test_fixed_seeds_cover_every_kind_of_step() -> None:

@@ -9,6 +9,8 @@ from bson import Binary, DBRef, Decimal128
 from comparison import Comparison
 from steps import Command, Document
 
+pytestmark = pytest.mark.tier1
+
 
 def insert(*documents: Document, into: str = "c") -> Command:
     numbered = [{"_id": number} | document for number, document in enumerate(documents)]

@@ -4,6 +4,12 @@
 const fs = require('node:fs');
 const { CLASS } = require('./requirements.js');
 
+/** Quotes a text as an XML attribute, which cannot contain control characters. */
+function attribute(text) {
+  const escaped = text.replace(/\p{Cc}/gu, ' ').replace(/[<&"]/g, character => `&#${character.charCodeAt(0)};`);
+  return `"${escaped}"`;
+}
+
 class Report {
   /** @param {import('./lists.js').CaseList} known cases that are known to fail */
   constructor(known) {
@@ -101,6 +107,22 @@ class Report {
       );
     }
     return lines;
+  }
+
+  /** Writes a JUnit report, in which only unexpected results are failures. */
+  writeJunit(file) {
+    const unexpected = new Set(this.unexpectedResults());
+    const outcome = result => {
+      if (unexpected.has(result)) return `<failure message=${attribute(result.known ?? result.reason)}/>`;
+      if (result.status === 'passed') return '';
+      return `<skipped message=${attribute(result.known ? `known failure: ${result.known}` : result.reason)}/>`;
+    };
+
+    const cases = this.results.map(result => {
+      const names = `classname=${attribute(result.file)} name=${attribute(result.description)}`;
+      return `<testcase ${names} time="${result.ms / 1000}">${outcome(result)}</testcase>`;
+    });
+    fs.writeFileSync(file, `<testsuite name="unified">\n${cases.join('\n')}\n</testsuite>\n`);
   }
 
   write(file) {

@@ -12,13 +12,15 @@ const { Report } = require('./report.js');
 const { Suite } = require('./suite.js');
 
 const USAGE = `usage: run.js [options]
-  --files DIRECTORY  PyMongo's test/ (default: QUIRE_UNIFIED_FILES)
+  --files DIRECTORY  PyMongo's test/
   --uri URI          servers to test (default: a new three-member replica set of QUIRE_BIN)
   --only AREAS       comma-separated areas to run, from
                      ${Object.keys(AREAS).join(' ')}
                      (default: all except csot)
+  --except AREAS     comma-separated areas to omit
   --match REGEXP     run only cases whose "file: description" matches
   --json FILE        write all results to FILE
+  --junit FILE       write a JUnit report to FILE
   --known FILE       list of known failures (default: known.json), or "none"
   --prune            remove passing cases from the list of known failures
   --verbose          print a line for every case
@@ -27,9 +29,11 @@ const USAGE = `usage: run.js [options]
 function settings() {
   const { values } = parseArgs({
     options: {
-      files: { type: 'string', default: process.env.QUIRE_UNIFIED_FILES },
+      files: { type: 'string' },
       uri: { type: 'string' },
       only: { type: 'string' },
+      except: { type: 'string' },
+      junit: { type: 'string' },
       match: { type: 'string' },
       json: { type: 'string' },
       known: { type: 'string', default: 'known.json' },
@@ -39,9 +43,10 @@ function settings() {
     },
   });
   const areas = values.only?.split(',') ?? DEFAULT;
-  const unknown = areas.filter(area => !(area in AREAS));
+  const omitted = values.except?.split(',') ?? [];
+  const unknown = [...areas, ...omitted].filter(area => !(area in AREAS));
   if (unknown.length > 0) throw new Error(`no such area: ${unknown.join(', ')}`);
-  return { ...values, areas };
+  return { ...values, areas: areas.filter(area => !omitted.includes(area)) };
 }
 
 async function test(options, uri) {
@@ -73,6 +78,7 @@ async function main() {
     const report = await test(options, options.uri ?? members.uri);
     console.log(report.lines().join('\n'));
     if (options.json) report.write(options.json);
+    if (options.junit) report.writeJunit(options.junit);
     if (options.prune) CaseList.prune(options.known, report.unexpectedPasses());
     return report.unexpectedResults().length === 0 && report.results.length > 0 ? 0 : 1;
   } finally {

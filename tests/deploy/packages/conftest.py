@@ -9,16 +9,17 @@ import os
 import re
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import quired
 
-TESTS = Path(__file__).parents[2]
-PACKAGES = TESTS.parent / "deploy" / "packages"
+from harness.programs import REPOSITORY
+
+PACKAGES = REPOSITORY / "deploy/packages"
 
 # The number of runs per timing. The median is reported.
 ROUNDS = 9
@@ -47,12 +48,6 @@ def quick_start(package: str, language: str) -> str:
     return found[1]
 
 
-def without(tool: str, why: str) -> None:
-    """Skips a test whose prerequisite is missing. In CI, fails instead."""
-    run(TESTS / "without", tool, why)
-    pytest.skip(why)
-
-
 def seconds(action: Callable[[], object]) -> float:
     durations = []
     for _ in range(ROUNDS):
@@ -65,9 +60,6 @@ def seconds(action: Callable[[], object]) -> float:
 @pytest.fixture(scope="session")
 def start_seconds() -> float:
     """The server's startup time, with the flags that the helpers use."""
-    sys.path.insert(0, str(PACKAGES / "python"))
-    import quired
-
     os.environ["QUIRED_BIN"] = os.environ["QUIRE_BIN"]
     with ExitStack() as servers:
         return seconds(lambda: servers.enter_context(quired.Quired()))

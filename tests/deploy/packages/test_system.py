@@ -15,7 +15,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import PACKAGES, run, without
+from conftest import PACKAGES, run
+
+from harness.programs import without
 
 CONFIGURATION = "etc/quire/mongod.conf"
 CONTENT = ["usr/bin/quired", "usr/lib/systemd/system/quired.service"]

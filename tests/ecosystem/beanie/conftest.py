@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-
-from quired import Quired  # noqa: E402
+from harness.server import Server
 
 
 @pytest.fixture(scope="session")
-def server() -> Iterator[Quired]:
-    with Quired() as server:
+def server() -> Iterator[Server]:
+    with Server() as server:
         yield server

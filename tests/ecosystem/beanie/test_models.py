@@ -11,7 +11,8 @@ from beanie import Document, Indexed, init_beanie
 from beanie.operators import Box, GeoIntersects, GeoWithin, Near, Text
 from pydantic import BaseModel
 from pymongo import AsyncMongoClient
-from quired import Quired
+
+from harness.server import Server
 
 
 class Note(Document):
@@ -55,7 +56,7 @@ class Place(Document):
         indexes = [[("at", pymongo.GEOSPHERE)]]
 
 
-def run(server: Quired, program: Callable[[], Awaitable[None]]) -> None:
+def run(server: Server, program: Callable[[], Awaitable[None]]) -> None:
     """Initialises Beanie twice, as after an application restart, then runs `program`."""
 
     async def whole() -> None:
@@ -67,7 +68,7 @@ def run(server: Quired, program: Callable[[], Awaitable[None]]) -> None:
     asyncio.run(whole())
 
 
-def test_text_search_stems_and_folds(server: Quired) -> None:
+def test_text_search_stems_and_folds(server: Server) -> None:
     async def program() -> None:
         for body in ["Coffee and cakes", "No cake today", "Tea", "Café au lait"]:
             await Note(body=body).insert()
@@ -83,7 +84,7 @@ def test_text_search_stems_and_folds(server: Quired) -> None:
     run(server, program)
 
 
-def test_text_score_ranks_by_weight(server: Quired) -> None:
+def test_text_score_ranks_by_weight(server: Server) -> None:
     async def program() -> None:
         await Article(title="Gardens", body="Roses, and a whale of stone", year=1999).insert()
         await Article(title="The whale", body="It lives in the sea", year=2001).insert()
@@ -100,7 +101,7 @@ def test_text_score_ranks_by_weight(server: Quired) -> None:
     run(server, program)
 
 
-def test_geospatial_operators(server: Quired) -> None:
+def test_geospatial_operators(server: Server) -> None:
     async def program() -> None:
         for name, at in {
             "Vienna": (16.37, 48.21),

@@ -14,9 +14,10 @@ from pathlib import Path
 
 import pytest
 
+from harness.server import Server
+
 HERE = Path(__file__).parent
 
-from quired import Quired  # noqa: E402
 
 IS_ATOMIC = "LIBRARY_ATOMIC" in os.environ
 collect_ignore = [] if IS_ATOMIC else ["test_atomic.py"]
@@ -30,11 +31,11 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     directory = tmp_path_factory.mktemp("django") / "site"
     shutil.copytree(HERE / "site", directory)
     (directory / "migrations_of").mkdir()
-    with Quired() as server:
+    with Server() as server, pytest.MonkeyPatch.context() as patch:
         os.environ["LIBRARY_SERVER"] = server.uri
         manage(directory, "makemigrations", *APPS)
         manage(directory, "migrate")
-        sys.path.insert(0, str(directory))
+        patch.syspath_prepend(directory)
         os.environ["DJANGO_SETTINGS_MODULE"] = "library.settings"
         import django
 

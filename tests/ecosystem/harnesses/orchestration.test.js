@@ -7,12 +7,12 @@ const assert = require('node:assert/strict');
 const { execFileSync, spawn } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
-const net = require('node:net');
 const os = require('node:os');
 const path = require('node:path');
 const { after, before, describe, test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { MongoClient } = require('mongodb');
+const { reservePort } = require('../../support/node/ports.js');
 
 const python = process.env.QUIRE_ORCHESTRATION;
 
@@ -30,7 +30,7 @@ describe('mongo-orchestration', () => {
     fs.symlinkSync(process.env.QUIRE_BIN, path.join(directory, 'mongod'));
     const config = path.join(directory, 'orchestration.config');
     fs.writeFileSync(config, JSON.stringify({ releases: { default: directory } }));
-    const port = await freePort();
+    const port = await reservePort();
     const words = ['-m', 'mongo_orchestration.server', 'start', '--no-fork', '-e', 'default', '-f', config];
     const env = { ...process.env, MONGO_ORCHESTRATION_TMP: directory };
     const options = { cwd: directory, env, stdio: 'ignore' };
@@ -90,12 +90,3 @@ describe('mongo-orchestration', () => {
     assert.equal(ended.status, 204);
   }
 });
-
-async function freePort() {
-  const server = net.createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address();
-  server.close();
-  await once(server, 'close');
-  return port;
-}

@@ -5,7 +5,7 @@
 const assert = require('node:assert/strict');
 const { after, before, describe, test } = require('node:test');
 const Parse = require('parse/node');
-const { Quired } = require('../../support/node/quired.js');
+const { Server } = require('../../support/node/server.js');
 const { Application } = require('./application.js');
 
 const point = (latitude, longitude) => new Parse.GeoPoint(latitude, longitude);
@@ -16,7 +16,7 @@ async function titlesOf(query) {
 }
 
 describe('Parse Server', () => {
-  const quired = new Quired();
+  const quired = new Server();
   let application;
 
   before(async () => {

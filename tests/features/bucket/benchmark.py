@@ -11,9 +11,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cluster import Cluster, eventually
 from pymongo import MongoClient
-from stores import disk_bytes, settle, status
+
+from harness.buckets import disk_bytes, settle, status
+from harness.replica_set import ReplicaSet
+from harness.waiting import eventually
 
 GB = float(os.environ.get("QUIRE_GB", 10))
 PAYLOAD, HOT, SECONDS = 4000, 2000, 5
@@ -52,7 +54,7 @@ def read_cold(address: str, login: dict) -> None:
     print(f"64 cold readers: {sum(reads) / SECONDS:.0f} reads/s", flush=True)
 
 
-def add_reader(cluster: Cluster, flags: list[str]) -> None:
+def add_reader(cluster: ReplicaSet, flags: list[str]) -> None:
     started, new = time.monotonic(), cluster.server(*flags)
     cluster.reconfigure(lambda old: [*old, {"_id": 1, "host": new.address, "votes": 0, "priority": 0}])
     eventually(lambda: cluster.direct(new).shop.items.find_one(1), "the new member")
@@ -62,9 +64,9 @@ def add_reader(cluster: Cluster, flags: list[str]) -> None:
     new.kill()
 
 
-def test_benchmark(url, tmp_path):
+def test_benchmark(url):
     flags = [*MEMORY, "--bucketUrl", url, "--bucketCacheGB", str(GB / 10)]
-    with Cluster(tmp_path).start(1, *flags) as tiered, Cluster(tmp_path).start(1, *MEMORY) as local:
+    with ReplicaSet(auth=True).start(1, *flags) as tiered, ReplicaSet(auth=True).start(1, *MEMORY) as local:
         server, client = tiered.primary(), tiered.client()
         items, baseline = client.shop.items, local.client().shop.items
         load(baseline, range(COUNT // 10))

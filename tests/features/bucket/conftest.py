@@ -1,12 +1,9 @@
 """Fixtures of the object storage suite."""
 
-import sys
-from pathlib import Path
 
 import pytest
 
-
-from s3 import S3Server  # noqa: E402
+from harness.s3 import S3Server
 
 
 @pytest.fixture(scope="session")

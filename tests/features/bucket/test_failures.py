@@ -9,10 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext, suppress
 
 import pytest
-from cluster import Cluster, eventually
 from pymongo.errors import OperationFailure, PyMongoError
-from quired import Quired
-from stores import (
+
+from harness.buckets import (
     COUNT,
     assert_equal_states,
     assert_filled,
@@ -24,6 +23,9 @@ from stores import (
     settle,
     status,
 )
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.waiting import eventually
 
 KILLS = 500 if os.environ.get("QUIRE_LONG") else 20
 HOST_UNREACHABLE, REUPLOADED, DAMAGED, NO_SOURCE = 6, 7600003, 7600004, 7600008
@@ -31,7 +33,7 @@ HOST_UNREACHABLE, REUPLOADED, DAMAGED, NO_SOURCE = 6, 7600003, 7600004, 7600008
 
 @pytest.mark.parametrize("hangs", [False, True])
 def test_outage_fails_only_cold_operations(s3, url, hangs):
-    with Quired(*flags(url, 4)) as server, server.client() as client:
+    with Server(*flags(url, 4)) as server, server.client() as client:
         items = client.shop.items
         fill(client)
         client.shop.command("compact", "items", force=True)
@@ -56,8 +58,8 @@ def test_outage_fails_only_cold_operations(s3, url, hangs):
 
 
 @pytest.mark.parametrize("role, damage", [("primary", "corrupt"), ("secondary", "missing")])
-def test_damage_is_repaired_from_another_member(s3, url, tmp_path, role, damage):
-    with Cluster(tmp_path).start(3, *flags(url)) as cluster:
+def test_damage_is_repaired_from_another_member(s3, url, role, damage):
+    with ReplicaSet(auth=True).start(3, *flags(url)) as cluster:
         fill(cluster.direct(cluster.primary()))
         assert_equal_states(cluster)
         victim = cluster.primary() if role == "primary" else cluster.secondaries()[0]
@@ -75,8 +77,8 @@ def test_damage_is_repaired_from_another_member(s3, url, tmp_path, role, damage)
         assert_nothing_missing_or_leaked(s3, url, cluster.members)
 
 
-def test_members_keep_their_data_if_all_are_damaged(s3, url, tmp_path):
-    with Cluster(tmp_path).start(2, *flags(url)) as cluster:
+def test_members_keep_their_data_if_all_are_damaged(s3, url):
+    with ReplicaSet(auth=True).start(2, *flags(url)) as cluster:
         fill(cluster.direct(cluster.primary()))
         assert_equal_states(cluster)
         for client in map(cluster.direct, cluster.members):
@@ -97,7 +99,7 @@ def test_members_keep_their_data_if_all_are_damaged(s3, url, tmp_path):
 
 
 def test_missing_object_is_restored_from_the_cache(s3, url):
-    with Quired(*flags(url, 100)[:-1]) as server, server.client() as client:
+    with Server(*flags(url, 100)[:-1]) as server, server.client() as client:
         fill(client)
         settle(client)
         s3.request("DELETE", f"{url}/tables/{needed_objects(server).pop()}")
@@ -111,14 +113,14 @@ def test_missing_object_is_restored_from_the_cache(s3, url):
         assert_filled(client)
 
 
-def test_wrong_bucket_or_credentials_stop_the_start(s3, url, tmp_path, monkeypatch):
+def test_wrong_bucket_or_credentials_stop_the_start(s3, url, monkeypatch):
     def assert_rejected(message, *options, directory=None):
-        server = Quired(*options, directory=directory)
+        server = Server(*options, directory=directory)
         with pytest.raises(AssertionError, match=f"(?s)exited.*{message}"):
             server.start()
         server.destroy()
 
-    with Cluster(tmp_path).start(1, *flags(url)) as cluster:
+    with ReplicaSet(auth=True).start(1, *flags(url)) as cluster:
         owner = cluster.primary()
         settle(cluster.direct(owner))
         owner.stop()
@@ -131,21 +133,21 @@ def test_wrong_bucket_or_credentials_stop_the_start(s3, url, tmp_path, monkeypat
 
 
 def test_copied_data_directory_does_not_harm_the_original(url, tmp_path):
-    with Quired(*flags(url, grace=20)) as server, server.client() as client:
+    with Server(*flags(url, grace=20)) as server, server.client() as client:
         fill(client)
         settle(client)
         server.stop()
         shutil.copytree(server.directory, tmp_path / "copy")
         server.start()
-        with Quired(*flags(url, grace=20), directory=str(tmp_path / "copy")) as copy, copy.client() as other:
+        with Server(*flags(url, grace=20), directory=str(tmp_path / "copy")) as copy, copy.client() as other:
             other.shop.items.delete_many({})
             other.shop.command("compact", "items", force=True)
             time.sleep(12)
         assert_filled(client)
 
 
-def test_kills_and_outages(s3, url, tmp_path):
-    with Cluster(tmp_path).start(3, *flags(url, 4)) as cluster, cluster.client() as client:
+def test_kills_and_outages(s3, url):
+    with ReplicaSet(auth=True).start(3, *flags(url, 4)) as cluster, cluster.client() as client:
         fill(client)
         rng, done, acknowledged = random.Random(1), threading.Event(), []
 

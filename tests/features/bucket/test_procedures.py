@@ -1,17 +1,16 @@
 """The procedures of the object storage guide, and other features on evicted data."""
 
-import os
+import random
 import re
 import subprocess
 from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from cluster import Cluster, eventually
-from quired import Quired
-from stores import (
+import pytest
+
+from harness.buckets import (
     COUNT,
-    TEST_COMMANDS,
     assert_equal_states,
     assert_filled,
     assert_nothing_missing_or_leaked,
@@ -22,6 +21,10 @@ from stores import (
     settle,
     status,
 )
+from harness.replica_set import ReplicaSet
+from harness.server import TEST_COMMANDS, Server
+from harness.shop import application
+from harness.waiting import eventually
 
 SEEDED, LEFT = 7600006, 7600002
 
@@ -32,9 +35,10 @@ def latest_report(s3, url) -> bytes:
     return b""
 
 
+@pytest.mark.tier1
 def test_features_on_evicted_data(s3, url):
-    with Quired(*flags(url, 1)) as server, server.client() as client:
-        shop, large = client.shop, {"_id": 1, "payload": os.urandom(9 << 20)}
+    with Server(*flags(url, 1)) as server, server.client() as client:
+        shop, large = client.shop, {"_id": 1, "payload": random.Random(1).randbytes(9 << 20)}
         fill(client)
         shop.large.insert_one(large)
         series = shop.create_collection("series", timeseries={"timeField": "t"})
@@ -61,10 +65,10 @@ def test_features_on_evicted_data(s3, url):
         assert_nothing_missing_or_leaked(s3, url, [server])
 
 
-def test_new_member_starts_without_a_copy(s3, url, tmp_path):
+def test_new_member_starts_without_a_copy(s3, url):
     # Without the stress test's flushes, no compaction downloads the tables.
     options = flags(url)[:-1]
-    with Cluster(tmp_path).start(1, *options) as cluster, cluster.client() as client:
+    with ReplicaSet(auth=True).start(1, *options) as cluster, cluster.client() as client:
         fill(client)
         settle(client)
         eventually(lambda: re.search(rb'"bytes":\d{8}', latest_report(s3, url)), "a checkpoint with the data")
@@ -88,10 +92,10 @@ def test_new_member_starts_without_a_copy(s3, url, tmp_path):
         assert_filled(client)
 
 
-def test_turn_on_and_off_member_by_member(s3, url, tmp_path):
-    with Cluster(tmp_path).start(3, *TEST_COMMANDS) as cluster:
+def test_turn_on_and_off_member_by_member(s3, url):
+    with ReplicaSet(auth=True).start(3, *TEST_COMMANDS) as cluster:
         fill(cluster.direct(cluster.primary()))
-        with cluster.application():
+        with application(cluster):
             for member in cluster.members:
                 assert member.stop() == 0
                 member.start(*flags(url)[2:])
@@ -112,13 +116,13 @@ def test_turn_on_and_off_member_by_member(s3, url, tmp_path):
 
 def test_backup_restores_into_a_new_bucket(s3, url, tmp_path: Path):
     backup, new_url, restored = s3.new_url(), tmp_path / "bucket", tmp_path / "restored"
-    with Quired(*flags(url), "--backupUrl", backup) as server, server.client() as client:
+    with Server(*flags(url), "--backupUrl", backup) as server, server.client() as client:
         fill(client)
         settle(client)
         client.admin.command("quireBackup")
     restore = [server.program, "restore", backup, "--dbpath", restored, "--bucketUrl"]
     assert "another replica set" in subprocess.run([*restore, url], capture_output=True, text=True).stderr
     subprocess.run([*restore, new_url], check=True)
-    with Quired(*flags(new_url), directory=str(restored)) as server, server.client() as client:
+    with Server(*flags(new_url), directory=str(restored)) as server, server.client() as client:
         settle(client)
         assert_filled(client)

@@ -4,7 +4,8 @@ import time
 from pathlib import Path
 
 from console import Console, address
-from quired import Quired
+
+from harness.server import Server
 
 SECONDS = 20
 
@@ -18,7 +19,7 @@ def cpu_percent(pid: int) -> float:
     return (nanos() - before) / SECONDS / 1e7
 
 
-def test_measure(console: Console, server: Quired) -> None:
+def test_measure(console: Console, server: Server) -> None:
     with server.client() as client:
         pid = client.admin.command("serverStatus")["pid"]
     print(f"closed: {cpu_percent(pid):.2f} % of a core")

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
+from console import HTTP, Console
 from playwright.sync_api import Browser, expect, sync_playwright
 
-
-from cluster import quire  # noqa: E402
-from console import HTTP, Console  # noqa: E402
-from quired import Quired  # noqa: E402
+from harness.server import Server
 
 TIMEOUT_MILLIS = int(os.environ.get("QUIRE_BROWSER_TIMEOUT_MILLIS", 120_000))
 expect.set_options(timeout=TIMEOUT_MILLIS)
@@ -41,6 +37,6 @@ def console(browser: Browser) -> Iterator[Console]:
 
 
 @pytest.fixture
-def server() -> Iterator[Quired]:
-    with quire(*HTTP) as started:
+def server() -> Iterator[Server]:
+    with Server(*HTTP, is_secured=False) as started:
         yield started

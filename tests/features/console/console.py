@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 
 from playwright.sync_api import Locator, Page, expect
-from quired import Quired
+
+from harness.server import Server
 
 SERVING_HTTP = 7100041
 HTTP = ("--httpPort", "0")
 
 
-def address(server: Quired) -> str:
+def address(server: Server) -> str:
     return server.wait_for_log(SERVING_HTTP)["attr"]["address"]
 
 
@@ -21,7 +22,7 @@ class Console:
         self.main = page.locator("main")
         self.dialog = page.get_by_role("dialog")
 
-    def open(self, server: Quired, path: str = "", login: dict[str, str] | None = None) -> None:
+    def open(self, server: Server, path: str = "", login: dict[str, str] | None = None) -> None:
         self.page.goto(f"http://{address(server)}/#/{path}")
         if login:
             self.log_in(**login)

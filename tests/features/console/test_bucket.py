@@ -3,19 +3,19 @@
 import re
 from pathlib import Path
 
-from cluster import quire
 from console import HTTP, Console, address
 from playwright.sync_api import expect
-from quired import Quired
+
+from harness.server import Server
 
 
-def bucket_metrics(console: Console, server: Quired) -> dict[str, int]:
+def bucket_metrics(console: Console, server: Server) -> dict[str, int]:
     text = console.page.request.get(f"http://{address(server)}/metrics").text()
     return {name: int(value) for name, value in re.findall(r"(?m)^quire_bucket_(\w+) (\d+)$", text)}
 
 
 def test_uploads_are_shown(console: Console, tmp_path: Path) -> None:
-    with quire(*HTTP, "--bucketUrl", str(tmp_path), "--bucketCacheGB", "1") as server, server.client() as client:
+    with Server(*HTTP, "--bucketUrl", str(tmp_path), "--bucketCacheGB", "1", is_secured=False) as server, server.client() as client:
         client.shop.orders.insert_one({})
         client.admin.command("fsync")
         console.open(server)
@@ -27,7 +27,7 @@ def test_uploads_are_shown(console: Console, tmp_path: Path) -> None:
         assert metrics["remote_bytes"] > 0 and metrics["requests_total"] > 0
 
 
-def test_nothing_is_shown_without_a_bucket(console: Console, server: Quired) -> None:
+def test_nothing_is_shown_without_a_bucket(console: Console, server: Server) -> None:
     console.open(server)
     expect(console.main).to_contain_text("Healthy")
     expect(console.card("Object storage")).to_have_count(0)

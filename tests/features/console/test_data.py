@@ -8,18 +8,18 @@ from datetime import datetime
 import bson
 import pytest
 from bson.raw_bson import DEFAULT_RAW_BSON_OPTIONS, RawBSONDocument
-from cluster import quire
 from console import HTTP, Console, address
 from playwright.sync_api import Browser, expect
-from quired import Quired
+
+from harness.server import Server
 
 
-def stored(server: Quired) -> bytes:
+def stored(server: Server) -> bytes:
     with server.client() as client:
         return client.db.get_collection("c", DEFAULT_RAW_BSON_OPTIONS).find_one().raw
 
 
-def open_editor(console: Console, server: Quired, document: object) -> None:
+def open_editor(console: Console, server: Server, document: object) -> None:
     with server.client() as client:
         client.db.c.insert_one(document)
     console.open(server, "data/db/c")
@@ -34,7 +34,7 @@ def append_field(console: Console) -> None:
     expect(console.dialog).to_have_count(0)
 
 
-def test_empty_server(console: Console, server: Quired) -> None:
+def test_empty_server(console: Console, server: Server) -> None:
     console.open(server)
     for page, text in [
         ("Overview", "Healthy"),
@@ -64,12 +64,12 @@ def test_empty_server(console: Console, server: Quired) -> None:
 
 
 def test_server_without_users_asks_for_one(console: Console) -> None:
-    with quire(*HTTP, "--auth") as server:
+    with Server(*HTTP, "--auth", is_secured=False) as server:
         console.page.goto(f"http://{address(server)}/")
         expect(console.page.locator("form")).to_contain_text("create the first user")
 
 
-def test_queries_show_results_and_errors(console: Console, server: Quired) -> None:
+def test_queries_show_results_and_errors(console: Console, server: Server) -> None:
     server.client().db.c.insert_many({"_id": n, "name": f"name {n}"} for n in range(50))
     console.open(server, "data/db/c")
     console.click("Next")
@@ -98,7 +98,7 @@ def test_queries_show_results_and_errors(console: Console, server: Quired) -> No
     expect(console.dialog).to_contain_text("IXSCAN")
 
 
-def test_edit_preserves_types_and_field_order(console: Console, server: Quired) -> None:
+def test_edit_preserves_types_and_field_order(console: Console, server: Server) -> None:
     document = {
         "_id": bson.ObjectId(),
         "10": [1, 1.0, -0.0, 1e21, 5e-324, math.inf, -math.inf, math.nan, -(2**31)],
@@ -114,7 +114,7 @@ def test_edit_preserves_types_and_field_order(console: Console, server: Quired) 
     assert stored(server) == bson.encode(document | {"added": 1})
 
 
-def test_type_change_needs_confirmation(console: Console, server: Quired) -> None:
+def test_type_change_needs_confirmation(console: Console, server: Server) -> None:
     open_editor(console, server, {"_id": 1, "a": [{"price": 5.0}]})
     console.fill("Document", "{_id: 1, a: [{price: 6}]}")
     for accept, price in [(False, 5.0), (True, 6)]:
@@ -126,7 +126,7 @@ def test_type_change_needs_confirmation(console: Console, server: Quired) -> Non
 
 
 @pytest.mark.parametrize("value", [2, 1.0])
-def test_concurrent_change_is_not_overwritten(console: Console, server: Quired, value: float) -> None:
+def test_concurrent_change_is_not_overwritten(console: Console, server: Server, value: float) -> None:
     open_editor(console, server, {"_id": 1, "a": 1})
     server.client().db.c.replace_one({}, {"a": value})
     console.fill("Document", "{_id: 1, a: 3}")
@@ -135,13 +135,13 @@ def test_concurrent_change_is_not_overwritten(console: Console, server: Quired, 
     assert stored(server) == bson.encode({"_id": 1, "a": value})
 
 
-def test_document_that_text_cannot_represent_is_read_only(console: Console, server: Quired) -> None:
+def test_document_that_text_cannot_represent_is_read_only(console: Console, server: Server) -> None:
     duplicate = bson.encode({"_id": 1, "a": 1, "b": 2}).replace(b"b\0", b"a\0")
     open_editor(console, server, RawBSONDocument(duplicate))
     expect(console.dialog.get_by_role("button", name="Save")).to_be_disabled()
 
 
-def test_16_mb_document(console: Console, server: Quired) -> None:
+def test_16_mb_document(console: Console, server: Server) -> None:
     document = {"_id": 1, "numbers": list(range(50_000)), "text": "word " * 3_200_000, "last": True}
     open_editor(console, server, document)
     assert len(console.card("Results").inner_text()) < 5000
@@ -149,7 +149,7 @@ def test_16_mb_document(console: Console, server: Quired) -> None:
     assert stored(server) == bson.encode(document | {"added": 1})
 
 
-def test_10_000_collections(console: Console, server: Quired) -> None:
+def test_10_000_collections(console: Console, server: Server) -> None:
     database = server.client().db
     for n in range(10_000):
         database.command("create", f"c{n}")
@@ -166,7 +166,7 @@ def test_10_000_collections(console: Console, server: Quired) -> None:
     expect(console.main).to_contain_text("unused_1")
 
 
-def test_stored_markup_stays_text(console: Console, server: Quired) -> None:
+def test_stored_markup_stays_text(console: Console, server: Server) -> None:
     markup = "</code><img src=x onerror=alert(1)>%"
     collection = server.client().db[markup]
     collection.insert_one({markup: markup})
@@ -188,7 +188,7 @@ def test_stored_markup_stays_text(console: Console, server: Quired) -> None:
     expect(console.card("Query shapes")).to_contain_text(markup)
 
 
-def test_other_sites_cannot_connect(browser: Browser, server: Quired) -> None:
+def test_other_sites_cannot_connect(browser: Browser, server: Server) -> None:
     own = address(server)
     rebound = own.replace("127.0.0.1", "attacker.example")
     connects = """host => new Promise(resolve => Object.assign(new WebSocket(`ws://${host}/wire`),

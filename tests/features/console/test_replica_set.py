@@ -9,16 +9,20 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 import pytest
-from cluster import ROOT, Cluster, eventually
 from console import HTTP, Console
 from playwright.sync_api import expect
 
+from harness.replica_set import ReplicaSet
+from harness.security import ROOT
+from harness.shop import application
+from harness.waiting import eventually
+
 
 @pytest.fixture(scope="module")
-def running_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def running_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ReplicaSet]:
     directory = tmp_path_factory.mktemp("set")
     flags = (f"--backupUrl={directory}/backup", "--setParameter=enableTestCommands=1", "--auditDestination=console")
-    with Cluster(directory) as cluster:
+    with ReplicaSet(auth=True) as cluster:
         cluster.start(3, *HTTP, *flags)
         with cluster.client() as client:
             client.shop.orders.insert_many(
@@ -31,12 +35,12 @@ def running_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluste
 
 
 @pytest.fixture
-def cluster(running_cluster: Cluster) -> Cluster:
+def cluster(running_cluster: ReplicaSet) -> ReplicaSet:
     running_cluster.wait_until_healthy()
     return running_cluster
 
 
-def test_advised_index_replaces_the_scan(console: Console, cluster: Cluster) -> None:
+def test_advised_index_replaces_the_scan(console: Console, cluster: ReplicaSet) -> None:
     for customer in range(10):
         list(cluster.direct(cluster.primary()).shop.orders.find({"customer": customer}).sort("placed", -1))
     console.open(cluster.primary(), "queries", ROOT)
@@ -57,7 +61,7 @@ def test_advised_index_replaces_the_scan(console: Console, cluster: Cluster) -> 
     expect(console.dialog.locator(".plan")).to_contain_text("customer_1_placed_-1")
 
 
-def test_operation_is_killed(console: Console, cluster: Cluster) -> None:
+def test_operation_is_killed(console: Console, cluster: ReplicaSet) -> None:
     console.open(cluster.primary(), "queries", ROOT)
     sleeping = ThreadPoolExecutor().submit(cluster.admin, "sleep", millis=300_000, lock="none")
     kill = console.card("Running operations").get_by_role("row").filter(has_text="sleep").get_by_role("button")
@@ -67,7 +71,7 @@ def test_operation_is_killed(console: Console, cluster: Cluster) -> None:
     assert sleeping.exception().code == 11601
 
 
-def test_collection_is_restored(console: Console, cluster: Cluster) -> None:
+def test_collection_is_restored(console: Console, cluster: ReplicaSet) -> None:
     cluster.admin("quireBackup")
     time.sleep(1)
     before = datetime.now(UTC)
@@ -87,7 +91,7 @@ def test_collection_is_restored(console: Console, cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-1"])
-def test_restricted_user_is_denied_and_audited(console: Console, cluster: Cluster, mechanism: str) -> None:
+def test_restricted_user_is_denied_and_audited(console: Console, cluster: ReplicaSet, mechanism: str) -> None:
     user, primary = f"reader,{mechanism}", cluster.primary()
     cluster.admin("createUser", user, pwd="pässword", roles=[{"role": "read", "db": "shop"}], mechanisms=[mechanism])
     console.open(primary, "data", ROOT)
@@ -112,7 +116,7 @@ def test_restricted_user_is_denied_and_audited(console: Console, cluster: Cluste
     expect(console.main.get_by_role("alert")).to_contain_text("not authorized on secret")
 
 
-def test_faults_are_injected(console: Console, cluster: Cluster) -> None:
+def test_faults_are_injected(console: Console, cluster: ReplicaSet) -> None:
     primary = cluster.primary()
     console.open(primary, "faults", ROOT)
     console.click("Set")
@@ -128,9 +132,9 @@ def test_faults_are_injected(console: Console, cluster: Cluster) -> None:
     expect(console.main.get_by_role("row").filter(has_text="this server")).to_contain_text("SECONDARY")
 
 
-def test_failover_is_shown(console: Console, cluster: Cluster) -> None:
+def test_failover_is_shown(console: Console, cluster: ReplicaSet) -> None:
     primary, observer = cluster.primary(), cluster.secondaries()[0]
-    with cluster.application():
+    with application(cluster):
         console.open(observer, "overview", ROOT)
         expect(console.main).to_contain_text("All 3 members are up")
         elections = console.main.locator(".stat").filter(has_text="Elections").locator("strong")

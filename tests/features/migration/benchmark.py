@@ -10,24 +10,28 @@ import time
 from pathlib import Path
 
 import pytest
-from deployments import TESTS, Deployment, eventually, mongodb, quired
+from deployments import Deployment
 from migration import Migration
 from pymongo import MongoClient
 from workloads import APP_ROLES, Application, running
 
+from harness.programs import mongod, quired, tool
+from harness.waiting import eventually
+
 RECORDS = int(os.environ.get("QUIRE_RECORDS", 500_000))
 
 
-def test_copy_and_lag(migration: Migration, tmp_path: Path) -> None:
-    mongod, rng = mongodb("7.0.34") / "mongod", random.Random(1)
-    source, target = migration.source.replica_set(mongod), migration.target.replica_set(quired(), 1, "--wiredTigerCacheSizeGB", "0.5")
+def test_copy_and_lag(migration: Migration) -> None:
+    program = mongod("7.0.34")
+    rng = random.Random(1)
+    source, target = migration.source.replica_set(program), migration.target.replica_set(quired(), 1, "--wiredTigerCacheSizeGB", "0.5")
     orders = source.client.shop.orders
     orders.insert_many({"customer": rng.randrange(10**5), "n": 0, "note": rng.randbytes(200).hex()} for _ in range(RECORDS))
     orders.create_index("customer")
-    tools = subprocess.check_output([TESTS / "conda", "mongo-tools", "mongo-tools"], text=True).strip()
-    other = Deployment(tmp_path, "root", "secret")
+    tools = tool("mongo-tools")
+    other = Deployment("root", "secret")
     try:
-        uri, options = other.replica_set(mongod).uri, "--quiet --archive --authenticationDatabase admin"
+        uri, options = other.replica_set(program).uri, "--quiet --archive --authenticationDatabase admin"
         started = time.monotonic()
         pipe = f"{tools}/mongodump '{source.uri}' -d shop {options} | {tools}/mongorestore '{uri}' {options}"
         subprocess.run(pipe, shell=True, check=True)
@@ -37,7 +41,7 @@ def test_copy_and_lag(migration: Migration, tmp_path: Path) -> None:
     started = time.monotonic()
     migration.start()
     seconds = time.monotonic() - started
-    peak = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{target.members[0].process.pid}/status").read_text())[1])
+    peak = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{target.members[0].pid}/status").read_text())[1])
     print(f"\ncopy: {seconds:.1f} s, {baseline / seconds:.2f} times as fast as a dump; peak memory {peak >> 10} MiB")
 
     def write(rng: random.Random) -> None:
@@ -56,7 +60,7 @@ def test_copy_and_lag(migration: Migration, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("topology", ["replica_set", "sharded"])
 def test_pause(migration: Migration, topology: str) -> None:
-    sides = getattr(migration.source, topology)(mongodb("7.0.34") / "mongod"), migration.target.replica_set(quired())
+    sides = getattr(migration.source, topology)(mongod("7.0.34")), migration.target.replica_set(quired())
     sides[0].client.admin.command("createUser", "app", pwd="app", roles=APP_ROLES)
     migration.start()
     application = Application(*(MongoClient(it.uri_of("app", "app"), minPoolSize=64) for it in sides))

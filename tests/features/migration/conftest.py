@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -15,10 +13,10 @@ from migration import Migration  # noqa: E402
 
 
 @pytest.fixture
-def migration(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Migration]:
+def migration() -> Iterator[Migration]:
     """Two deployments, which the test starts."""
-    source = Deployment(tmp_path_factory.mktemp("mongodb"), "root", MONGODB_PASSWORD)
-    target = Deployment(tmp_path_factory.mktemp("quire"), "admin", "secret")
+    source = Deployment("root", MONGODB_PASSWORD)
+    target = Deployment("admin", "secret")
     yield Migration(source, target)
     source.destroy()
     target.destroy()

@@ -10,8 +10,11 @@ from typing import Any
 
 import bson
 from bson.raw_bson import DEFAULT_RAW_BSON_OPTIONS
-from deployments import MONGODB_PASSWORD, Deployment, eventually, quired
+from deployments import MONGODB_PASSWORD, Deployment
 from pymongo import MongoClient
+
+from harness.programs import quired
+from harness.waiting import eventually
 
 IS_LONG = bool(os.environ.get("QUIRE_LONG"))
 INTERNAL = {"admin", "config", "local", "quire_migration"}

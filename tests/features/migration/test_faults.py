@@ -6,12 +6,15 @@ import random
 import time
 from contextlib import suppress
 
-from deployments import Deployment, eventually, mongodb, quired
+from deployments import Deployment
 from migration import IS_LONG, Migration
 from pymongo import MongoClient
 from pymongo.errors import PyMongoError
 from pymongo.read_concern import ReadConcern
 from workloads import ACCOUNTS, APP_ROLES, fill, populate, random_ddl, random_write, running
+
+from harness.programs import mongod, quired
+from harness.waiting import eventually
 
 FORWARD_FAULTS, REVERSE_FAULTS = (100, 20) if IS_LONG else (8, 4)
 ITEMS = 60_000
@@ -30,7 +33,7 @@ def disturb(side: Deployment, rng: random.Random) -> None:
 
 
 def test_faults_during_copy_writes_and_ddl(migration: Migration) -> None:
-    source = migration.source.replica_set(mongodb("7.0.34") / "mongod", 3)
+    source = migration.source.replica_set(mongod("7.0.34"), 3)
     target = migration.target.replica_set(quired(), 3)
     source.client.admin.command("createUser", "app", pwd="app", roles=APP_ROLES)
     populate(source.client.shop, (7, 0))

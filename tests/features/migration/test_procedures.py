@@ -9,35 +9,46 @@ import threading
 from pathlib import Path
 
 import pytest
-from certificates import Certificates
-from deployments import MONGODB_PASSWORD, TESTS, Deployment, eventually, mongodb, quired
+from deployments import MONGODB_PASSWORD, Deployment
 from migration import Migration
 from pymongo import MongoClient, WriteConcern
 from pymongo.errors import OperationFailure, PyMongoError
 from workloads import APP_ROLES, fill, populate, random_write, running
 
-GUIDE = TESTS.parent / "docs/src/operations/migrate.md"
+from harness.certificates import Certificates
+from harness.programs import REPOSITORY, mongod, quired
+from harness.server import Server
+from harness.waiting import TIMEOUT, eventually
+
+GUIDE = REPOSITORY / "docs/src/operations/migrate.md"
 
 
 @pytest.fixture
 def source(migration: Migration) -> Deployment:
     migration.target.replica_set(quired(), 1, "--slowms", "-1", "--setParameter", "ttlMonitorSleepSecs=1")
-    source = migration.source.replica_set(mongodb("7.0.34") / "mongod", 1, "--setParameter", "enableTestCommands=1")
+    source = migration.source.replica_set(mongod("7.0.34"), 1, "--setParameter", "enableTestCommands=1")
     source.client.admin.command("createUser", "app", pwd="app", roles=APP_ROLES)
     source.client.shop.orders.insert_one({"_id": 1})
     return source
 
 
-def test_guide(migration: Migration, source: Deployment) -> None:
+def restart(server: Server, flags: list[str]) -> None:
+    server.stop(TIMEOUT)
+    server.flags = flags
+    server.start()
+
+
+def test_guide(migration: Migration, source: Deployment, tmp_path: Path) -> None:
     text = GUIDE.read_text()
     roles = re.findall(r'"(\w+)"', re.search(r"roles: \[(.*?)\]", text, re.DOTALL)[1])
     source.client.admin.command("createUser", "migrate", pwd=MONGODB_PASSWORD, roles=roles)
     populate(source.client.shop, (7, 0))
     source.client.close()
+    (tmp_path / "quired").symlink_to(quired())
     environment = os.environ | {
         "MONGODB": source.uri_of("migrate", MONGODB_PASSWORD),
         "QUIRE": migration.target.uri,
-        "PATH": f"{quired().parent}:{os.environ['PATH']}",
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
     }
     commands = re.findall(r"^quired migrate .*", text, re.MULTILINE)
     assert len(commands) >= 7
@@ -89,8 +100,9 @@ def test_planted_differences_are_found_under_load(migration: Migration, source: 
     migration.start()
 
     # A standalone writes no oplog.
-    replicated, at = member.command, member.command.index("--replSet")
-    member.restart(replicated[:at] + replicated[at + 2 :])
+    replicated = member.flags
+    at = replicated.index("--replSet")
+    restart(member, replicated[:at] + replicated[at + 2 :])
     db = MongoClient(member.address, username="root", password=MONGODB_PASSWORD).shop
     # The ranges end at 39998 and 79996.
     changed = {0: {"a": 1.0, "b": 0.0}, 2: {"b": 0.0, "a": 1}, 39_998: {"a": 1, "b": -0.0}, 40_000: {"a": 2}, 79_996: {}}
@@ -104,7 +116,7 @@ def test_planted_differences_are_found_under_load(migration: Migration, source: 
     db.orders.drop_index("a_1")
     db.orders.create_index("b")
     db.command("collMod", "orders", validator={"a": 1})
-    member.restart(replicated)
+    restart(member, replicated)
     old = source.client = MongoClient(source.uri)
 
     old.shop.command("profile", 2)
@@ -174,8 +186,9 @@ def test_lock_stops_users_who_bypass_the_write_block(migration: Migration, sourc
 
 def test_without_authentication(migration: Migration) -> None:
     source, target = migration.source, migration.target
-    old = source.spawn(mongodb("7.0.34") / "mongod", "--replSet", "rs0")
-    eventually(lambda: old.admin("replSetInitiate"), "replSetInitiate")
+    old = source.spawn(mongod("7.0.34"), "--replSet", "rs0")
+    with old.client(directConnection=True) as direct:
+        direct.admin.command("replSetInitiate")
     for side, process in [(source, old), (target, target.spawn(quired()))]:
         side.uri = f"mongodb://{process.address}"
         side.client = MongoClient(side.uri)
@@ -189,15 +202,18 @@ def test_without_authentication(migration: Migration) -> None:
     migration.assert_equal()
 
 
-def test_restored_backup_does_not_continue_by_itself(migration: Migration) -> None:
-    source, target = migration.source.replica_set(mongodb("7.0.34") / "mongod"), migration.target
-    backup, restored = target.directory / "backup", target.directory / "restored"
+def test_restored_backup_does_not_continue_by_itself(migration: Migration, tmp_path: Path) -> None:
+    source, target = migration.source.replica_set(mongod("7.0.34")), migration.target
+    backup, restored = tmp_path / "backup", tmp_path / "restored"
     (member,) = target.standalone(quired(), "--backupUrl", str(backup)).members
     populate(source.client.shop, (7, 0))
     migration.start()
     target.client.admin.command("quireBackup")
     subprocess.run([quired(), "restore", backup, "--dbpath", restored], check=True)
-    member.restart([*member.command[: member.command.index("--backupUrl")], "--dbpath", str(restored)])
+    member.stop()
+    member.flags = ["--auth"]
+    member.directory = str(restored)
+    member.start()
     source.client.shop.load.delete_many({"host.b": 1})
     assert "restored" in eventually(lambda: migration.status().get("error"), "the migration to stop")
     migration.run("resume")
@@ -208,7 +224,7 @@ def test_restored_backup_does_not_continue_by_itself(migration: Migration) -> No
 def test_source_with_tls_and_x509(migration: Migration, tmp_path: Path) -> None:
     files = Certificates(tmp_path)
     flags = ["--tlsMode", "allowTLS", "--tlsCertificateKeyFile", str(files.server), "--tlsCAFile", str(files.authority)]
-    source = migration.source.standalone(mongodb("7.0.34") / "mongod", *flags, "--setParameter", "enforceUserClusterSeparation=false")
+    source = migration.source.standalone(mongod("7.0.34"), *flags, "--setParameter", "enforceUserClusterSeparation=false")
     source.client["$external"].command("createUser", "CN=client,O=Quire", roles=[{"role": "backup", "db": "admin"}])
     source.client.shop.orders.insert_one({})
     migration.target.replica_set(quired())

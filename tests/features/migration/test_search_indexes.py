@@ -5,8 +5,9 @@ import struct
 import threading
 
 import bson
-from deployments import mongodb, quired
 from migration import Migration
+
+from harness.programs import mongod, quired
 
 OP_MSG = 2013
 
@@ -28,7 +29,7 @@ def test_definitions_are_copied_and_refreshed_at_cutover(migration: Migration) -
     manager.indexes = [{"name": "default", "latestDefinition": {"mappings": {"dynamic": True}}}]
     threading.Thread(target=manager.serve_forever, daemon=True).start()
     source = migration.source.replica_set(
-        mongodb("8.0.23") / "mongod",
+        mongod("8.0.23"),
         1,
         f"--setParameter=searchIndexManagementHostAndPort=127.0.0.1:{manager.server_address[1]}",
         "--setParameter=skipAuthenticationToSearchIndexManagementServer=true",

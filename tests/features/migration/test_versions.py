@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from deployments import eventually, mongodb, quired
 from migration import IS_LONG, Migration
 from pymongo import MongoClient
 from pymongo.errors import OperationFailure
 from workloads import APP_ROLES, Application, mutate, populate, running
+
+from harness.programs import mongod, quired
+from harness.waiting import eventually
 
 # No 4.4 binary is available. With that feature compatibility version, 5.0 writes its oplog format.
 SOURCES = [("replica_set", "5.0.3", "4.4"), ("replica_set", "8.3.7", "8.3"), ("sharded", "7.0.34", "7.0")]
@@ -33,7 +35,7 @@ def shard(client: MongoClient, name: str) -> None:
 
 @pytest.mark.parametrize(("topology", "binary", "compatibility"), SOURCES)
 def test_round_trip(migration: Migration, topology: str, binary: str, compatibility: str) -> None:
-    source = getattr(migration.source, topology)(mongodb(binary) / "mongod")
+    source = getattr(migration.source, topology)(mongod(binary))
     target = migration.target.replica_set(quired())
     old, new, version = source.client, target.client, (int(compatibility[0]), int(compatibility[2]))
     if not binary.startswith(compatibility):
@@ -83,8 +85,23 @@ def test_round_trip(migration: Migration, topology: str, binary: str, compatibil
     migration.assert_equal()
 
 
+@pytest.mark.tier1
+def test_copy_follow_and_cut_over(migration: Migration) -> None:
+    shop = migration.source.replica_set(mongod("8.0.23")).client.shop
+    migration.target.replica_set(quired())
+    populate(shop, (8, 0))
+
+    migration.start()
+    mutate(shop, (8, 0))
+    assert " 0 differences" in migration.run("verify")
+
+    migration.run("cutover", "--force")
+    migration.assert_equal()
+    migration.target.client.shop.types.insert_one({})
+
+
 def test_standalone_is_copied_once(migration: Migration) -> None:
-    populate(migration.source.standalone(mongodb("7.0.34") / "mongod").client.shop, (7, 0))
+    populate(migration.source.standalone(mongod("7.0.34")).client.shop, (7, 0))
     migration.target.replica_set(quired())
     assert "copied once" in migration.start()
     migration.run("verify")

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import os
 import re
-import socket
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from quired import Quired
 
-ROOT = Path(__file__).parents[3]
-PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/src/getting-started/*.md")), *sorted(ROOT.glob("docs/src/testing/*.md"))]
+from harness.programs import REPOSITORY, reserve_port
+from harness.server import Server
+
+PAGES = [REPOSITORY / "README.md", *sorted(REPOSITORY.glob("docs/src/getting-started/*.md")), *sorted(REPOSITORY.glob("docs/src/testing/*.md"))]
 # Its snippets build on each other, so the search suite runs them.
-PAGES.remove(ROOT / "docs/src/getting-started/search.md")
+PAGES.remove(REPOSITORY / "docs/src/getting-started/search.md")
 # `console` blocks are transcripts, and `javascript` blocks are catalogues of alternatives.
 SNIPPET = re.compile(r"^```(sh|python|js)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 SNIPPETS = [snippet for page in PAGES for snippet in SNIPPET.findall(page.read_text())]
@@ -42,8 +42,8 @@ def named(language: str, snippet: str) -> object:
 
 
 @pytest.fixture
-def server() -> Iterator[Quired]:
-    with Quired("--setParameter", "enableTestCommands=1") as server:
+def server() -> Iterator[Server]:
+    with Server("--setParameter", "enableTestCommands=1") as server:
         yield server
 
 
@@ -58,7 +58,7 @@ def workdir(tmp_path: Path) -> Iterator[Path]:
         subprocess.run([os.environ["QUIRE_BIN"], "--shutdown", "--dbpath", lock.parent], check=True)
 
 
-def adapted(snippet: str, server: Quired) -> str:
+def adapted(snippet: str, server: Server) -> str:
     """Adapts a snippet to the test environment.
 
     Port 27017 becomes the test server's port, and other ports become free ones. The shell's
@@ -67,11 +67,7 @@ def adapted(snippet: str, server: Quired) -> str:
     """
     ports = {"27017": server.port}
     others = sorted(set(PORTS.findall(snippet)) - ports.keys())
-    # Keep all sockets open until every port is chosen, so that the ports are distinct.
-    held = [socket.create_server(("127.0.0.1", 0)) for _ in others]
-    ports |= {port: one.getsockname()[1] for port, one in zip(others, held, strict=True)}
-    for one in held:
-        one.close()
+    ports |= {port: reserve_port() for port in others}
     snippet = snippet.replace("?replicaSet=rs0", "?replicaSet=rs0&serverSelectionTimeoutMS=60000")
     return PORTS.sub(lambda port: str(ports[port[0]]), snippet)
 
@@ -102,7 +98,7 @@ def run(workdir: Path, command: list[str | Path], typed: str) -> str:
     ("language", "snippet"),
     [named(*each) for each in SNIPPETS if not is_build(each[1])],
 )
-def test_snippet_runs(language: str, snippet: str, server: Quired, workdir: Path) -> None:
+def test_snippet_runs(language: str, snippet: str, server: Server, workdir: Path) -> None:
     snippet = adapted(snippet, server)
     if is_for_shell(language, snippet):
         output = run(workdir, ["mongosh", "--quiet", server.uri], f"{snippet}exit\n")

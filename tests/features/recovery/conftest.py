@@ -1,32 +1,27 @@
-"""Fixtures of the recovery suite, which builds on the helpers of the Python driver's suite."""
+"""Fixtures of the recovery suite."""
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import cache
-from pathlib import Path
 
 import pytest
 
+from harness.programs import mongod
+from harness.replica_set import ReplicaSet
 
-from cluster import Cluster, quire  # noqa: E402
-from mongod import Mongod  # noqa: E402
-
-Servers = Callable[[str, str], Cluster]
+Servers = Callable[[str, str], ReplicaSet]
 
 
 @pytest.fixture(scope="module")
-def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
+def servers() -> Iterator[Servers]:
     """Returns a set of one member by product ("quire" or "mongod") and role, started at its first use."""
     with ExitStack() as stack:
 
         @cache
-        def server(product: str, role: str) -> Cluster:
-            make = {"quire": quire, "mongod": Mongod}[product]
-            return stack.enter_context(Cluster(tmp_path_factory.mktemp(role), make)).start(
-                1, "--setParameter", "ttlMonitorSleepSecs=1"
-            )
+        def server(product: str, role: str) -> ReplicaSet:
+            cluster = ReplicaSet(program=mongod() if product == "mongod" else None, auth=True)
+            return stack.enter_context(cluster).start(1, "--setParameter", "ttlMonitorSleepSecs=1")
 
         yield server

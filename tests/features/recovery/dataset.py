@@ -10,9 +10,10 @@ from typing import Any
 
 import bson
 from bson import Binary, Code, Decimal128, Int64, MaxKey, MinKey, ObjectId, Timestamp
-from cluster import TIMEOUT, Client
 from pymongo import IndexModel
-from waiting import until
+
+from harness.server import Client
+from harness.waiting import TIMEOUT, until
 
 START = datetime(2026, 1, 1)
 CLERK = {"username": "clerk", "password": "pencil", "authSource": "shop"}

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import ddl
-from cluster import Cluster
 from conftest import Servers
+
+from harness.replica_set import ReplicaSet
 
 COMMANDS = ddl.CREATE + ddl.MODIFY + ddl.NOT_REPLAYABLE + ddl.DROP
 VARIABLE = ("_id", "clusterTime", "wallTime", "collectionUUID", "uuid", "dropTarget")
@@ -20,7 +21,7 @@ def normalized(value: Any) -> Any:
     }
 
 
-def events_by_command(cluster: Cluster) -> list[list[dict[str, Any]]]:
+def events_by_command(cluster: ReplicaSet) -> list[list[dict[str, Any]]]:
     database = cluster.direct(cluster.members[0]).events
     database.create_collection("separator")
     found: list[list[dict[str, Any]]] = [[]]

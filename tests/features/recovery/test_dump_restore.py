@@ -12,19 +12,22 @@ import dataset
 import ddl
 import pytest
 from bson import ObjectId
-from cluster import ROOT, SYSTEM, Cluster, eventually
 from conftest import Servers
 from dataset import CLERK, Writer, assert_same, image
-from mongod import Mongod
 from pymongo import MongoClient
 from pymongo.errors import OperationFailure
-from tools import intercepting, run_tool
+from tools import run_tool
+
+from harness.proxy import Proxy
+from harness.replica_set import ReplicaSet
+from harness.security import ROOT, SYSTEM
+from harness.waiting import eventually
 
 
 class Transfer:
     """A populated source and an empty target."""
 
-    def __init__(self, source: Cluster, target: Cluster) -> None:
+    def __init__(self, source: ReplicaSet, target: ReplicaSet) -> None:
         self._target_cluster = target
         self.source_server, self.target_server = source.members[0], target.members[0]
         self.source, self.target = (
@@ -55,8 +58,8 @@ class Transfer:
             elif positions_read == 1:
                 during(command)
 
-        with intercepting(self.source_server.port, before) as proxy:
-            run_tool("mongodump", proxy, "--oplog", "--numParallelCollections=1", *flags)
+        with Proxy(self.source_server.port, before_command=before) as proxy:
+            run_tool("mongodump", proxy.address, "--oplog", "--numParallelCollections=1", *flags)
         assert positions_read == 2
 
     def restore(self, *flags: str, login: dict[str, str] = ROOT) -> None:
@@ -87,6 +90,7 @@ def transfer(request: pytest.FixtureRequest, servers: Servers) -> Transfer:
     return Transfer(servers(source, "source"), servers(target, "target"))
 
 
+@pytest.mark.tier1
 def test_full_dump(transfer: Transfer, tmp_path: Path) -> None:
     transfer.dump(f"--out={tmp_path}")
     transfer.restore(f"--dir={tmp_path}")
@@ -158,7 +162,7 @@ def test_oplog_replay_with_ddl_and_user_changes(transfer: Transfer, tmp_path: Pa
     transfer.restore(
         "--oplogReplay",
         f"--dir={tmp_path}",
-        login=SYSTEM if isinstance(transfer.target_server, Mongod) else ROOT,
+        login=SYSTEM if transfer.target_server.is_mongod else ROOT,
     )
     assert {"ddl_early", "ddl_late"} <= set(transfer.target.list_database_names())
     transfer.verify()

@@ -11,10 +11,14 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 import pytest
-from cluster import Client, Cluster, eventually
 from pymongo import IndexModel
 from pymongo.errors import PyMongoError
 
+from harness.replica_set import ReplicaSet
+from harness.server import Client
+from harness.waiting import eventually
+
+RNG = random.Random(1)
 ROWS = 5_000
 INDEXES = [
     IndexModel([("a", 1), ("u", -1)]),
@@ -26,13 +30,13 @@ INDEXES = [
 
 
 @pytest.fixture(scope="module")
-def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(tmp_path_factory.mktemp("set")) as cluster:
+def shared() -> Iterator[ReplicaSet]:
+    with ReplicaSet(auth=True) as cluster:
         yield cluster.start(3, "--setParameter", "enableTestCommands=1")
 
 
 def fields() -> dict[str, Any]:
-    a, b = random.sample(range(100), 2)
+    a, b = RNG.sample(range(100), 2)
     return {"a": a, "p": b, "tags": [a, b], "words": f"w{a} w{b}"}
 
 
@@ -43,7 +47,7 @@ def writing(client: Client, database: str) -> Iterator[None]:
 
     def write() -> None:
         while not done.is_set():
-            n = random.randrange(ROWS)
+            n = RNG.randrange(ROWS)
             with suppress(PyMongoError), client.start_session() as session:
                 rows.update_many({"_id": {"$gte": n, "$lt": n + 3}}, {"$set": fields()})
                 rows.delete_one({"_id": n})
@@ -60,7 +64,7 @@ def writing(client: Client, database: str) -> Iterator[None]:
         writer.result()
 
 
-def assert_valid_everywhere(cluster: Cluster, database: str, name: str, indexes: int) -> None:
+def assert_valid_everywhere(cluster: ReplicaSet, database: str, name: str, indexes: int) -> None:
     cluster.wait_until_healthy()
     with cluster.client(w=3) as client:
         client[database].marker.insert_one({})
@@ -79,7 +83,7 @@ def load(client: Client, database: str) -> None:
     client[database].rows.insert_many({"_id": n, "u": n, **fields()} for n in range(ROWS))
 
 
-def test_build_on_a_fork_beside_writers(shared: Cluster) -> None:
+def test_build_on_a_fork_beside_writers(shared: ReplicaSet) -> None:
     with shared.client() as client:
         load(client, "origin")
         client.admin.command("quireFork", "origin", to="fork")
@@ -88,7 +92,7 @@ def test_build_on_a_fork_beside_writers(shared: Cluster) -> None:
     assert_valid_everywhere(shared, "fork", "rows", 1 + len(INDEXES))
 
 
-def test_build_on_a_time_series(shared: Cluster) -> None:
+def test_build_on_a_time_series(shared: ReplicaSet) -> None:
     start = datetime.datetime(2024, 1, 1)
     with shared.client() as client:
         series = client.series.create_collection("rows", timeseries={"timeField": "at"})
@@ -99,7 +103,7 @@ def test_build_on_a_time_series(shared: Cluster) -> None:
         assert series.count_documents({"v": 7}, hint=name) == ROWS // 100
 
 
-def test_next_primary_finishes_the_build(shared: Cluster) -> None:
+def test_next_primary_finishes_the_build(shared: ReplicaSet) -> None:
     primary = shared.primary()
     with shared.client() as client, ThreadPoolExecutor() as pool:
         load(client, "failover")

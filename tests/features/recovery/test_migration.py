@@ -8,10 +8,11 @@ import subprocess
 from pathlib import Path
 
 import dataset
-from cluster import Cluster
-from mongod import Mongod
 from runbook import executes
 from tools import run_tool
+
+from harness.programs import mongod
+from harness.replica_set import ReplicaSet
 
 
 def fingerprint(directory: str) -> dict[Path, tuple[int, str]]:
@@ -24,16 +25,16 @@ def fingerprint(directory: str) -> dict[Path, tuple[int, str]]:
 
 @executes("Migrate with a dump")
 def test_mongod_directory_is_rejected_and_migrated_by_a_dump(tmp_path: Path) -> None:
-    with Cluster(tmp_path, Mongod) as old, Cluster(tmp_path) as new:
-        mongod = old.start(1).members[0]
-        dataset.populate(old.direct(mongod))
-        mongod.stop()
-        before = fingerprint(mongod.directory)
+    with ReplicaSet(program=mongod(), auth=True) as old, ReplicaSet(auth=True) as new:
+        source = old.start(1).members[0]
+        dataset.populate(old.direct(source))
+        source.stop()
+        before = fingerprint(source.directory)
         for flags in ([], ["--replSet", "rs0"], ["--repair"]):
             command = [
                 os.environ["QUIRE_BIN"],
                 "--dbpath",
-                mongod.directory,
+                source.directory,
                 "--port",
                 "0",
                 "--nounixsocket",
@@ -42,11 +43,11 @@ def test_mongod_directory_is_rejected_and_migrated_by_a_dump(tmp_path: Path) -> 
             done = subprocess.run(command, capture_output=True, text=True, timeout=30)
             assert done.returncode == 100
             assert "mongodump" in done.stderr and "mongorestore" in done.stderr
-            assert fingerprint(mongod.directory) == before
+            assert fingerprint(source.directory) == before
 
-        mongod.start()
+        source.start()
         old.wait_until_healthy()
-        run_tool("mongodump", mongod.address, "--oplog", f"--archive={tmp_path}/dump")
+        run_tool("mongodump", source.address, "--oplog", f"--archive={tmp_path}/dump")
         run_tool(
             "mongorestore",
             new.start(3).primary().address,
@@ -54,5 +55,5 @@ def test_mongod_directory_is_rejected_and_migrated_by_a_dump(tmp_path: Path) -> 
             f"--archive={tmp_path}/dump",
         )
         dataset.assert_same(
-            dataset.image(new.direct(new.primary())), dataset.image(old.direct(mongod))
+            dataset.image(new.direct(new.primary())), dataset.image(old.direct(source))
         )

@@ -12,12 +12,15 @@ from typing import Any
 
 import bson
 import pytest
-from cluster import ROOT, Cluster, eventually, quire
 from dataset import assert_same, image, measurement, populate
 from pymongo.errors import OperationFailure, PyMongoError
-from quired import Quired
 from runbook import executes
 from tools import run_tool
+
+from harness.replica_set import ReplicaSet
+from harness.security import ROOT
+from harness.server import Server
+from harness.waiting import eventually
 
 NOTES = 3000
 # Enough megabytes that readahead from other collections cannot cache all of them.
@@ -32,8 +35,8 @@ class Backup:
     image: dict[str, Any]
 
 
-def serving(backup: Path, *flags: str, directory: str | None = None) -> Quired:
-    return quire("--queryableBackupMode", "--backupUrl", str(backup), *flags, directory=directory)
+def serving(backup: Path, *flags: str, directory: str | None = None) -> Server:
+    return Server("--queryableBackupMode", "--backupUrl", str(backup), *flags, directory=directory, is_secured=False)
 
 
 def files(directory: Path) -> dict[Path, int]:
@@ -44,7 +47,7 @@ def files(directory: Path) -> dict[Path, int]:
 def backup(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Backup]:
     """A replica set's backup, with a time between two base backups. No test may modify it."""
     path = tmp_path_factory.mktemp("backup")
-    with Cluster(tmp_path_factory.mktemp("source")) as cluster:
+    with ReplicaSet(auth=True) as cluster:
         cluster.start(1, "--backupUrl", str(path), "--setParameter", "ttlMonitorEnabled=false")
         client = cluster.direct(cluster.primary())
         populate(client)
@@ -70,6 +73,7 @@ def backup(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Backup]:
 
 
 @executes("Query a backup without restoring it")
+@pytest.mark.tier1
 def test_serves_a_past_state(backup: Backup, tmp_path: Path) -> None:
     with serving(backup.path, "--auth", "--backupTime", backup.time) as server:
         with server.client() as anonymous, pytest.raises(OperationFailure, match="authentication"):
@@ -93,7 +97,7 @@ def test_restart_at_another_time_rebuilds_search_indexes(backup: Backup) -> None
         eventually(lambda: found() == {7}, "the earlier results")
         server.kill()
         with pytest.raises(AssertionError, match="temporary files of --queryableBackupMode"):
-            quire(directory=server.directory).start()
+            Server(directory=server.directory, is_secured=False).start()
         server.start()
 
 
@@ -114,7 +118,7 @@ def test_data_never_changes(backup: Backup) -> None:
 
 
 def test_existing_data_directory_is_untouched(backup: Backup, tmp_path: Path) -> None:
-    quire(directory=str(tmp_path)).start().stop()
+    Server(directory=str(tmp_path), is_secured=False).start().stop()
     before = files(tmp_path)
     with pytest.raises(AssertionError, match="requires an empty --dbpath"):
         serving(backup.path, directory=str(tmp_path)).start()

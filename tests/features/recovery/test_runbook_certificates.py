@@ -6,12 +6,12 @@ import shutil
 from pathlib import Path
 
 import pytest
-from certificates import Certificates
-from cluster import Cluster
 from pymongo.errors import PyMongoError
 from runbook import executes
 
-pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
+from harness.certificates import Certificates
+from harness.replica_set import ReplicaSet
+from harness.shop import application
 
 
 @executes("Enable TLS", "Rotate certificates", "Authenticate with X.509 certificates")
@@ -30,7 +30,7 @@ def test_authority_is_replaced_and_a_client_logs_in_by_certificate(
     both.write_text(old_authority + new_authority)
     flags = ("--tlsCertificateKeyFile", str(certificate), "--tlsCAFile", str(trusted))
 
-    with Cluster(tmp_path) as cluster:
+    with ReplicaSet(auth=True) as cluster:
         cluster.start(
             3, "--tlsMode", "preferTLS", "--tlsAllowConnectionsWithoutCertificates", *flags
         )
@@ -42,7 +42,7 @@ def test_authority_is_replaced_and_a_client_logs_in_by_certificate(
                 cluster.direct(member).admin.command(*command, **options)
 
         on_each_member("setParameter", tlsMode="requireTLS")
-        with cluster.application():
+        with application(cluster):
             trusted.write_text(old_authority + new_authority)
             on_each_member("rotateCertificates")
             shutil.copy(new.server, certificate)

@@ -6,6 +6,10 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
+pytestmark = pytest.mark.tier1
+
 HERE = Path(__file__).parent
 TESTS = HERE.parent.parent
 DOCS = TESTS.parent / "docs/src"

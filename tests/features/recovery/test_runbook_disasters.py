@@ -9,21 +9,24 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cluster import LONG_LOG_MEGABYTES, Cluster, eventually, quire
-from quired import Quired
 from runbook import executes
 from tools import run_tool
 
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.shop import LONG_LOG_MEGABYTES, application, assert_replicated, write_long_log
+from harness.waiting import eventually
+
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[Cluster]:
-    with Cluster(tmp_path) as cluster:
-        cluster.start(3).write_long_log()
+def cluster() -> Iterator[ReplicaSet]:
+    with ReplicaSet(auth=True) as cluster:
+        write_long_log(cluster.start(3))
         yield cluster
 
 
 @pytest.fixture
-def backup(cluster: Cluster) -> Iterator[str]:
+def backup(cluster: ReplicaSet) -> Iterator[str]:
     """A copy of a stopped secondary. The collection `after` is written later."""
     with tempfile.TemporaryDirectory(prefix="quire-test-") as parent:
         member = cluster.secondaries()[0]
@@ -37,7 +40,7 @@ def backup(cluster: Cluster) -> Iterator[str]:
         yield f"{parent}/backup"
 
 
-def rebuild_from(cluster: Cluster, first: Quired, member_id: int | None) -> None:
+def rebuild_from(cluster: ReplicaSet, first: Server, member_id: int | None) -> None:
     """Forces a set of one member, and adds two empty ones at new addresses."""
     if member_id is None:
         cluster.reconfigure(
@@ -47,15 +50,15 @@ def rebuild_from(cluster: Cluster, first: Quired, member_id: int | None) -> None
         cluster.reconfigure(lambda _: [{"_id": member_id, "host": first.address}], force=first)
     cluster.members = [first]
     cluster.wait_until_healthy()
-    with cluster.application():
+    with application(cluster):
         cluster.add(cluster.server())
         cluster.add(cluster.server())
-    cluster.assert_replicated()
+    assert_replicated(cluster)
 
 
 @executes("Copy the data", "Restore or move one member")
-def test_every_member_is_restored_in_turn(cluster: Cluster, backup: str) -> None:
-    with cluster.application():
+def test_every_member_is_restored_in_turn(cluster: ReplicaSet, backup: str) -> None:
+    with application(cluster):
         for member in cluster.members:
             assert member.stop() == 0
             shutil.rmtree(member.directory)
@@ -67,12 +70,12 @@ def test_every_member_is_restored_in_turn(cluster: Cluster, backup: str) -> None
             eventually(lambda admin=admin: admin.command("hello")["secondary"], "the member to rejoin")
             cluster.wait_until_healthy()
 
-    cluster.assert_replicated()
+    assert_replicated(cluster)
     assert cluster.direct(cluster.primary()).shop.after.count_documents({}) == 1
 
 
 @executes("Copy the data", "Restore a copy")
-def test_restore_at_new_addresses(cluster: Cluster, backup: str) -> None:
+def test_restore_at_new_addresses(cluster: ReplicaSet, backup: str) -> None:
     for member in cluster.members:
         member.destroy()
     rebuild_from(cluster, cluster.server(directory=backup), member_id=10)
@@ -80,7 +83,7 @@ def test_restore_at_new_addresses(cluster: Cluster, backup: str) -> None:
 
 
 @executes("Copy the data", "Restore a copy")
-def test_restore_at_the_address_of_another_member(cluster: Cluster, backup: str) -> None:
+def test_restore_at_the_address_of_another_member(cluster: ReplicaSet, backup: str) -> None:
     first = cluster.primary()
     for member in cluster.members:
         member.kill()
@@ -92,20 +95,19 @@ def test_restore_at_the_address_of_another_member(cluster: Cluster, backup: str)
 
 @executes("Copy the data", "Restore a copy")
 def test_trial_restore_with_another_key_leaves_the_set_alone(
-    cluster: Cluster, backup: str, tmp_path: Path
+    cluster: ReplicaSet, backup: str
 ) -> None:
-    (tmp_path / "trial").mkdir()
-    with cluster.application(), Cluster(tmp_path / "trial") as trial:
+    with application(cluster), ReplicaSet(auth=True) as trial:
         trial.key_file.write_text("YW5vdGhlciBrZXk=")
         rebuild_from(trial, trial.server(directory=backup), member_id=10)
     cluster.wait_until_healthy()
-    cluster.assert_replicated()
+    assert_replicated(cluster)
 
 
 @executes("Restore a copy")
-def test_set_of_one_is_restored_at_a_new_address(tmp_path: Path) -> None:
-    with Cluster(tmp_path) as cluster:
-        cluster.start(1).write_long_log()
+def test_set_of_one_is_restored_at_a_new_address() -> None:
+    with ReplicaSet(auth=True) as cluster:
+        write_long_log(cluster.start(1))
         original = cluster.members[0]
         original.stop()
         cluster.members = [cluster.server(directory=original.directory)]
@@ -115,11 +117,11 @@ def test_set_of_one_is_restored_at_a_new_address(tmp_path: Path) -> None:
 
 @executes("Restore a copy", "Inspect a member's data")
 def test_one_collection_is_restored_from_a_backup(
-    cluster: Cluster, backup: str, tmp_path: Path
+    cluster: ReplicaSet, backup: str, tmp_path: Path
 ) -> None:
     shop = cluster.direct(cluster.primary()).shop
     shop.bulk.drop()
-    with quire("--auth", directory=backup) as copy:
+    with Server("--auth", directory=backup, is_secured=False) as copy:
         run_tool(
             "mongodump",
             copy.address,
@@ -133,7 +135,7 @@ def test_one_collection_is_restored_from_a_backup(
 
 
 @executes("Lost quorum")
-def test_survivor_is_forced_and_the_set_is_rebuilt(cluster: Cluster) -> None:
+def test_survivor_is_forced_and_the_set_is_rebuilt(cluster: ReplicaSet) -> None:
     survivor = cluster.secondaries()[0]
     for member in cluster.members:
         if member is not survivor:

@@ -6,7 +6,6 @@ import base64
 import json
 import os
 import shutil
-import socket
 import subprocess
 import urllib.error
 import urllib.request
@@ -14,40 +13,40 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from cluster import KEY, LONG_LOG_MEGABYTES, ROOT, SYSTEM, Cluster, eventually, quire
 from pymongo import MongoClient
 from pymongo.errors import OperationFailure
-from quired import Quired
 from runbook import executes
+
+from harness.programs import reserve_port
+from harness.replica_set import ReplicaSet
+from harness.security import KEY, ROOT, SYSTEM
+from harness.server import Server
+from harness.shop import LONG_LOG_MEGABYTES, application, assert_replicated, write_long_log
+from harness.waiting import eventually
 
 
 @pytest.fixture(scope="module")
-def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(tmp_path_factory.mktemp("set")) as cluster:
-        cluster.start(3).write_long_log()
+def shared() -> Iterator[ReplicaSet]:
+    with ReplicaSet(auth=True) as cluster:
+        write_long_log(cluster.start(3))
         yield cluster
 
 
 @pytest.fixture
-def cluster(shared: Cluster) -> Iterator[Cluster]:
-    with shared.application():
+def cluster(shared: ReplicaSet) -> Iterator[ReplicaSet]:
+    with application(shared):
         yield shared
     shared.wait_until_healthy()
-    shared.assert_replicated()
+    assert_replicated(shared)
 
 
-def unused_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as unused:
-        return unused.getsockname()[1]
-
-
-def restart(cluster: Cluster, member: Quired, *flags: str) -> None:
+def restart(cluster: ReplicaSet, member: Server, *flags: str) -> None:
     assert member.stop() == 0
     member.start(*flags)
     cluster.wait_until_healthy()
 
 
-def replace(cluster: Cluster, old: Quired, new: Quired) -> None:
+def replace(cluster: ReplicaSet, old: Server, new: Server) -> None:
     old.destroy()
     cluster.members.remove(old)
     cluster.reconfigure(
@@ -56,7 +55,7 @@ def replace(cluster: Cluster, old: Quired, new: Quired) -> None:
     cluster.add(new)
 
 
-def step_down(cluster: Cluster) -> Quired:
+def step_down(cluster: ReplicaSet) -> Server:
     former = cluster.primary()
     cluster.admin("replSetStepDown", 60)
     assert cluster.primary() is not former
@@ -66,8 +65,8 @@ def step_down(cluster: Cluster) -> Quired:
 
 
 @executes("Initiate a replica set")
-def test_set_is_initiated_on_the_member_that_has_data(tmp_path: Path) -> None:
-    with quire() as standalone, Cluster(tmp_path) as cluster:
+def test_set_is_initiated_on_the_member_that_has_data() -> None:
+    with Server(is_secured=False) as standalone, ReplicaSet(auth=True) as cluster:
         with standalone.client() as client:
             client.shop.before.insert_one({"_id": 1})
         standalone.stop()
@@ -79,8 +78,8 @@ def test_set_is_initiated_on_the_member_that_has_data(tmp_path: Path) -> None:
 
 
 @executes("Monitor a replica set", "Enable authentication")
-def test_status_and_metrics(cluster: Cluster) -> None:
-    member, port = cluster.secondaries()[0], unused_port()
+def test_status_and_metrics(cluster: ReplicaSet) -> None:
+    member, port = cluster.secondaries()[0], reserve_port()
     restart(cluster, member, "--httpPort", str(port))
 
     def get(path: str, login: str = "") -> str:
@@ -111,7 +110,7 @@ def test_status_and_metrics(cluster: Cluster) -> None:
 
 
 @executes("Restart or stop a member", "Safety rules")
-def test_primary_is_stopped_and_killed(cluster: Cluster) -> None:
+def test_primary_is_stopped_and_killed(cluster: ReplicaSet) -> None:
     restart(cluster, cluster.primary())
     primary = cluster.primary()
     primary.kill()
@@ -119,24 +118,24 @@ def test_primary_is_stopped_and_killed(cluster: Cluster) -> None:
 
 
 @executes("Upgrade the members")
-def test_rolling_restart(cluster: Cluster) -> None:
+def test_rolling_restart(cluster: ReplicaSet) -> None:
     for member in cluster.secondaries():
         restart(cluster, member)
     restart(cluster, step_down(cluster))
 
 
 @executes("Replace a member")
-def test_every_member_is_replaced_at_a_new_address(cluster: Cluster) -> None:
+def test_every_member_is_replaced_at_a_new_address(cluster: ReplicaSet) -> None:
     for old in list(cluster.members):
         if old is cluster.primary():
             step_down(cluster)
         replace(cluster, old, cluster.server())
 
 
-def move(cluster: Cluster, member: Quired) -> None:
+def move(cluster: ReplicaSet, member: Server) -> None:
     old_address = member.address
     member.stop()
-    member.port = unused_port()
+    member.port = reserve_port()
     member.start()
     cluster.reconfigure(
         lambda members: [
@@ -149,7 +148,7 @@ def move(cluster: Cluster, member: Quired) -> None:
 
 
 @executes("Move a member to another address")
-def test_moved_primary_adds_a_member(cluster: Cluster) -> None:
+def test_moved_primary_adds_a_member(cluster: ReplicaSet) -> None:
     moved, other = cluster.secondaries()
     move(cluster, moved)
     cluster.wait_until_healthy()
@@ -157,8 +156,8 @@ def test_moved_primary_adds_a_member(cluster: Cluster) -> None:
 
 
 @executes("Move a member to another address")
-def test_member_that_missed_a_move_catches_up(tmp_path: Path) -> None:
-    with Cluster(tmp_path) as cluster:
+def test_member_that_missed_a_move_catches_up() -> None:
+    with ReplicaSet(auth=True) as cluster:
         moved, absent, *_ = cluster.start(5).secondaries()
         absent.stop()
         cluster.members.remove(absent)
@@ -171,7 +170,7 @@ def test_member_that_missed_a_move_catches_up(tmp_path: Path) -> None:
 
 
 @executes("Recover a member that lost its disk", "Replace a member")
-def test_wiped_member_returns_at_its_address(cluster: Cluster) -> None:
+def test_wiped_member_returns_at_its_address(cluster: ReplicaSet) -> None:
     member = cluster.primary()
     member.kill()
     shutil.rmtree(member.directory)
@@ -180,7 +179,7 @@ def test_wiped_member_returns_at_its_address(cluster: Cluster) -> None:
 
 
 @executes("Corrupt files")
-def test_member_with_a_damaged_log_heals(cluster: Cluster) -> None:
+def test_member_with_a_damaged_log_heals(cluster: ReplicaSet) -> None:
     member = cluster.secondaries()[0]
     member.stop()
     for segment in (path for path in Path(member.directory, "log").iterdir() if path.is_file()):
@@ -191,10 +190,10 @@ def test_member_with_a_damaged_log_heals(cluster: Cluster) -> None:
 
 
 @executes("Inspect a member's data")
-def test_member_is_opened_without_its_set(cluster: Cluster) -> None:
+def test_member_is_opened_without_its_set(cluster: ReplicaSet) -> None:
     member = cluster.secondaries()[0]
     member.stop()
-    with quire("--auth", directory=member.directory) as alone:
+    with Server("--auth", directory=member.directory, is_secured=False) as alone:
         with alone.client(**ROOT) as client:
             assert client.shop.bulk.count_documents({}) == LONG_LOG_MEGABYTES * 10
             assert client.shop.command("validate", "bulk")["valid"]
@@ -208,7 +207,7 @@ def test_member_is_opened_without_its_set(cluster: Cluster) -> None:
 
 
 @executes("Disk full")
-def test_full_primary_steps_down_and_catches_up(cluster: Cluster, tmp_path: Path) -> None:
+def test_full_primary_steps_down_and_catches_up(cluster: ReplicaSet, tmp_path: Path) -> None:
     if subprocess.run(
         ["mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", tmp_path], capture_output=True
     ).returncode:
@@ -249,7 +248,7 @@ def test_full_primary_steps_down_and_catches_up(cluster: Cluster, tmp_path: Path
 
 
 @executes("Change or reset a password")
-def test_lost_password_is_reset_with_the_key(cluster: Cluster) -> None:
+def test_lost_password_is_reset_with_the_key(cluster: ReplicaSet) -> None:
     cluster.admin("createUser", "owner", pwd="forgotten", roles=["root"])
     with cluster.client(**SYSTEM) as system:
         system.admin.command("updateUser", "owner", pwd="remembered")
@@ -263,24 +262,24 @@ def test_lost_password_is_reset_with_the_key(cluster: Cluster) -> None:
 
 
 @executes("Rotate the key")
-def test_key_is_rotated_without_an_outage(tmp_path: Path) -> None:
+def test_key_is_rotated_without_an_outage() -> None:
     new = "YW5vdGhlciBrZXk="
-    with Cluster(tmp_path) as cluster:
-        cluster.start(3).write_long_log()
-        with cluster.application():
+    with ReplicaSet(auth=True) as cluster:
+        write_long_log(cluster.start(3))
+        with application(cluster):
             for keys in ((KEY, new), (new, KEY), (new,)):
                 cluster.key_file.write_text("".join(f"- {key}\n" for key in keys))
                 for member in cluster.members:
                     restart(cluster, member)
             cluster.add(cluster.server())
-        cluster.assert_replicated()
+        assert_replicated(cluster)
         with cluster.client(**SYSTEM) as with_old_key, pytest.raises(OperationFailure):
             with_old_key.shop.bulk.find_one()
 
 
 @executes("Change or reset a password")
 def test_lost_password_of_a_standalone_is_reset_without_authentication() -> None:
-    server = quire()
+    server = Server(is_secured=False)
     try:
         with server.start("--auth").client() as first:
             first.admin.command("createUser", "root", pwd="forgotten", roles=["root"])
@@ -295,7 +294,7 @@ def test_lost_password_of_a_standalone_is_reset_without_authentication() -> None
 
 
 @executes("Enable the audit log")
-def test_audit_log_is_filtered_and_rotated(cluster: Cluster, tmp_path: Path) -> None:
+def test_audit_log_is_filtered_and_rotated(cluster: ReplicaSet, tmp_path: Path) -> None:
     member, path = cluster.secondaries()[0], tmp_path / "audit.json"
     kinds = '{ atype: { $in: ["authenticate", "authCheck", "createUser", "dropCollection"] } }'
     restart(

@@ -1,12 +1,9 @@
 """Fixtures of the release suite."""
 
-import sys
-from pathlib import Path
 
 import pytest
 
-
-from certificates import Certificates  # noqa: E402
+from harness.certificates import Certificates
 
 
 @pytest.fixture(scope="session")

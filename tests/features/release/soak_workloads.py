@@ -4,16 +4,24 @@ A client yields the seconds to pause after a step, or None if it has made no pro
 """
 
 import itertools
+import os
 import random
 from contextlib import suppress
 from datetime import datetime, timedelta
 
-from cluster import eventually
 from pymongo.errors import PyMongoError
 from pymongo.read_concern import ReadConcern
-from requests_table import EXPLOSIVE, INTERRUPTIBLE
 
+from harness.scaling_requests import EXPLOSIVE, INTERRUPTIBLE
+from harness.waiting import eventually
+
+SEED = int(os.environ.get("QUIRE_SEED", 1))
 ACCOUNTS, ARTICLES, ARCHIVED = 20, 2000, 5000
+
+
+def seeded(name):
+    """Returns the generator of one thread, so that its choices do not depend on the scheduling of the others."""
+    return random.Random(f"{SEED} {name}")
 
 
 def retry(operation):
@@ -36,6 +44,7 @@ def prepare(client):
 
 
 def transactions(shop):
+    rng = seeded("transactions")
     balances = [0] * ACCOUNTS
 
     def transfer():
@@ -46,7 +55,7 @@ def transactions(shop):
             return [it["balance"] for it in shop.accounts.find(session=session)]
 
     for n in itertools.count():
-        changes = list(zip(random.sample(range(ACCOUNTS), 2), (n, -n)))
+        changes = list(zip(rng.sample(range(ACCOUNTS), 2), (n, -n)))
         for account, amount in changes:
             balances[account] += amount
         assert retry(transfer) == balances
@@ -78,9 +87,10 @@ def time_series(shop):
 
 
 def search(shop):
+    rng = seeded("search")
     with shop.client.start_session() as session:
         for n in itertools.count():
-            article = {"_id": n % ARTICLES, "text": f"word{n}", "v": [random.random() for _ in range(8)]}
+            article = {"_id": n % ARTICLES, "text": f"word{n}", "v": [rng.random() for _ in range(8)]}
             retry(lambda: shop.articles.replace_one({"_id": article["_id"]}, article, upsert=True, session=session))
             for stage in [
                 {"$search": {"text": {"path": "text", "query": article["text"]}}},
@@ -91,9 +101,10 @@ def search(shop):
 
 
 def cold_data(shop):
+    rng = seeded("cold_data")
     seeds = list(range(ARCHIVED))
     for seed in itertools.count(ARCHIVED):
-        n, new = random.randrange(ARCHIVED), random.Random(seed).randbytes(8000)
+        n, new = rng.randrange(ARCHIVED), random.Random(seed).randbytes(8000)
         old = retry(lambda: shop.archive.find_one_and_replace({"_id": n}, {"payload": new}))
         assert old["payload"] in (random.Random(seeds[n]).randbytes(8000), new)
         seeds[n] = seed
@@ -101,8 +112,9 @@ def cold_data(shop):
 
 
 def hostile(shop):
+    rng = seeded("hostile")
     own, cases = shop.client.scaling, [*INTERRUPTIBLE.values(), *(case for case, _ in EXPLOSIVE.values())]
-    while case := random.choice(cases):
+    while case := rng.choice(cases):
         with suppress(PyMongoError):
             own.c.drop()
             own.c.insert_one(dict(case.stored(8000)))

@@ -9,18 +9,20 @@ from contextlib import ExitStack, suppress
 
 import pytest
 import yaml
-from cluster import Cluster, eventually
-from programs import REPOSITORY, Programs, conda, http
 from pymongo import MongoClient
-from quired import Quired
 from writers import strict_writers
+
+from harness.programs import REPOSITORY, Programs, http, reserve_port, tool
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.waiting import eventually
 
 CHART = REPOSITORY / "deploy/helm/quire"
 EVERYTHING = "tls.secretName=tls,backup.url={0}/backups,backup.keySecretName=key,bucket.url={0}/tables,bucket.cacheGB=1,s3SecretName=s3"
 
 
 def helm(*arguments) -> str:
-    return subprocess.check_output([conda("helm", "kubernetes-helm=4") / "helm", *arguments], text=True)
+    return subprocess.check_output([tool("helm") / "helm", *arguments], text=True)
 
 
 def test_lint_and_invalid_values():
@@ -46,11 +48,11 @@ def test_pods_form_a_set_and_restart_without_errors(tmp_path, certificates, monk
         for name, source in secrets[mount["name"]].items():
             os.chmod(shutil.copy(source, directory / name), 0o440)
 
-    with Programs() as programs, ExitStack() as running:
-        ports = [(programs.reserve_port(), programs.reserve_port()) for _ in range(spec["replicas"])]
+    with ExitStack() as running:
+        ports = [(reserve_port(), reserve_port()) for _ in range(spec["replicas"])]
         arguments = " ".join(container["args"]).replace("=/etc", f"={tmp_path}/etc")
         arguments = re.sub(r"shop-(\d)\.shop\.\w+\.svc\.cluster\.local:27017", lambda it: f"127.0.0.1:{ports[int(it[1])][0]}", arguments)
-        pods = [Quired(*arguments.split(), f"--httpPort={http_port}") for _, http_port in ports]
+        pods = [Server(*arguments.split(), f"--httpPort={http_port}") for _, http_port in ports]
         for pod, (pod.port, _) in zip(pods, ports):
             running.enter_context(pod)
 
@@ -72,9 +74,9 @@ def test_pods_form_a_set_and_restart_without_errors(tmp_path, certificates, monk
 
 
 def test_api_server_accepts_install_and_upgrade(tmp_path, certificates, monkeypatch, capfd):
-    tools = conda("kubernetes", "kubernetes-server=1.34", "etcd")
+    tools = tool("kubernetes")
     with Programs() as programs:
-        port, etcd, peer = programs.reserve_port(), *(f"http://127.0.0.1:{programs.reserve_port()}" for _ in range(2))
+        port, etcd, peer = reserve_port(), *(f"http://127.0.0.1:{reserve_port()}" for _ in range(2))
         (tmp_path / "tokens").write_text("token,admin,admin,system:masters")
         for command in [
             f"etcd --listen-client-urls={etcd} --advertise-client-urls={etcd} --listen-peer-urls={peer}",
@@ -100,10 +102,10 @@ def test_api_server_accepts_install_and_upgrade(tmp_path, certificates, monkeypa
         assert not re.search("PodSecurity|unknown field", capfd.readouterr().err)
 
 
-def test_restarted_member_is_not_ready_without_a_primary(tmp_path):
-    with Programs() as programs, Cluster(tmp_path).start(2) as cluster:
+def test_restarted_member_is_not_ready_without_a_primary():
+    with ReplicaSet(auth=True).start(2) as cluster:
         cluster.admin("fsync")
-        port, member = programs.reserve_port(), cluster.members[0]
+        port, member = reserve_port(), cluster.members[0]
         for it in cluster.members:
             it.kill()
         member.start(f"--httpPort={port}")

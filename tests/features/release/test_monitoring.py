@@ -8,8 +8,10 @@ from contextlib import suppress
 from urllib.parse import urlencode
 
 import yaml
-from cluster import Cluster, eventually
-from programs import REPOSITORY, Programs, conda, http
+
+from harness.programs import REPOSITORY, Programs, http, reserve_port, tool
+from harness.replica_set import ReplicaSet
+from harness.waiting import eventually
 
 MONITORING, DOCS = REPOSITORY / "deploy/monitoring", REPOSITORY / "docs/src"
 RULES = yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"][0]["rules"]
@@ -23,9 +25,9 @@ def test_every_alert_links_to_a_runbook_section():
 
 
 def test_queries_and_alerts(tmp_path, certificates):
-    tools = conda("prometheus", "prometheus=2.34")
-    with Programs() as programs, Cluster(tmp_path, certificates=certificates) as cluster:
-        port, metrics_port = programs.reserve_port(), programs.reserve_port()
+    tools = tool("prometheus")
+    with Programs() as programs, ReplicaSet(auth=True, certificates=certificates) as cluster:
+        port, metrics_port = reserve_port(), reserve_port()
         cluster.start(1, f"--httpPort={metrics_port}", f"--backupUrl={tmp_path}/backup", f"--bucketUrl={tmp_path}/bucket")
         client = cluster.direct(cluster.primary())
         client.admin.command("createUser", "prometheus", pwd="secret", roles=["clusterMonitor"])

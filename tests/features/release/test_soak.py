@@ -1,12 +1,12 @@
 """All features at once, on three members with authentication and TLS, under faults.
 
 With QUIRE_LONG it runs for an hour, and adds power cuts, which need root to mount a file system.
+QUIRE_SEED selects other faults and data.
 """
 
 import fcntl
 import itertools
 import os
-import random
 import signal
 import statistics
 import struct
@@ -18,10 +18,13 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import soak_workloads as workloads
-from cluster import Cluster, eventually
-from s3 import S3Server
 from soak_workloads import retry
-from stores import TEST_COMMANDS, assert_equal_states, assert_nothing_missing_or_leaked
+
+from harness.buckets import assert_equal_states, assert_nothing_missing_or_leaked
+from harness.replica_set import ReplicaSet
+from harness.s3 import S3Server
+from harness.server import TEST_COMMANDS
+from harness.waiting import eventually
 
 IS_LONG = bool(os.environ.get("QUIRE_LONG"))
 SECONDS = int(os.environ.get("QUIRE_SOAK_SECONDS", 3600 if IS_LONG else 0))
@@ -32,9 +35,9 @@ def shell(command):
     return subprocess.check_output(command, shell=True, text=True)
 
 
-def inject(fault, cluster, s3):
+def inject(fault, cluster, s3, rng):
     # The first member is never restarted, so that a leak accumulates in it.
-    victim = random.choice(cluster.members[1:] if fault in ("kill", "power cut") else [*cluster.members, cluster.primary()])
+    victim = rng.choice(cluster.members[1:] if fault in ("kill", "power cut") else [*cluster.members, cluster.primary()])
 
     def for_a_while(begin, end):
         retry(lambda: cluster.direct(victim).admin.command(begin))
@@ -56,9 +59,9 @@ def inject(fault, cluster, s3):
             point = {"configureFailPoint": "quirePeerTraffic"}
             for_a_while(point | {"mode": "alwaysOn", "data": {"action": "drop"}}, point | {"mode": "off"})
         case "clock jump":
-            for_a_while({"quireClock": 1, "advanceMS": random.randrange(600_000)}, {"quireClock": 1, "reset": True})
+            for_a_while({"quireClock": 1, "advanceMS": rng.randrange(600_000)}, {"quireClock": 1, "reset": True})
         case "outage":
-            with s3.outage(hangs=random.random() < 0.5):
+            with s3.outage(hangs=rng.random() < 0.5):
                 time.sleep(6)
 
 
@@ -71,6 +74,8 @@ def usage(server):
 
 
 def run_under_faults(cluster, s3):
+    print(f"QUIRE_SEED={workloads.SEED}")
+    rng = workloads.seeded("faults")
     faults = ["kill", "partition", "clock jump", "outage"] + ["power cut"] * IS_LONG
     names = ["change_stream", "transactions", "time_series", "search", "cold_data", "hostile"]
     steps, stopped, samples = dict.fromkeys(names, 0), threading.Event(), []
@@ -86,9 +91,10 @@ def run_under_faults(cluster, s3):
         clients, end = {name: pool.submit(run, name) for name in names}, time.monotonic() + SECONDS
         try:
             for fault in itertools.takewhile(lambda _: time.monotonic() < end or len(samples) < len(faults), itertools.cycle(faults)):
-                retry(lambda: cluster.direct(random.choice(cluster.members)).admin.command("fsync"))
-                time.sleep(random.random() * (10 if IS_LONG else 1))
-                inject(fault, cluster, s3)
+                flushed = rng.choice(cluster.members)
+                retry(lambda: cluster.direct(flushed).admin.command("fsync"))
+                time.sleep(rng.random() * (10 if IS_LONG else 1))
+                inject(fault, cluster, s3, rng)
                 cluster.wait_until_healthy()
                 before = dict(steps)
                 for name, it in clients.items():
@@ -112,7 +118,7 @@ def test_everything_at_once(tmp_path, certificates):
                 stack.callback(shell, f"umount {path} && rm {path}.img")
         flags = f"""--bucketUrl={tables} --bucketCacheGB=0.016 --bucketGraceSeconds=10 --backupUrl={backup} --backupKeepDays=0.02
             --wiredTigerCacheSizeGB=0.25 --oplogSize=100 --quiet --slowms=10000""".split()
-        cluster = stack.enter_context(Cluster(tmp_path, certificates=certificates))
+        cluster = stack.enter_context(ReplicaSet(auth=True, certificates=certificates))
         cluster.initiate([cluster.server(*TEST_COMMANDS, *flags, directory=str(it)) for it in directories])
         stack.callback(lambda: [Path(f"{it.directory}.log").write_text("\n".join(it.lines)) for it in cluster.members])
         workloads.prepare(cluster.direct(cluster.primary()))

@@ -9,11 +9,14 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
-from cluster import ROOT, SYSTEM, Cluster, eventually
 from pymongo.errors import OperationFailure
-from quired import Quired
-from stores import TEST_COMMANDS, assert_equal_states
 from writers import strict_writers
+
+from harness.buckets import assert_equal_states
+from harness.replica_set import ReplicaSet
+from harness.security import ROOT, SYSTEM
+from harness.server import TEST_COMMANDS, Server
+from harness.waiting import eventually
 
 OLD, NEW = os.environ["QUIRE_BIN"], os.environ["QUIRE_NEXT_BIN"]
 FIXTURES = Path(__file__).parent / "fixtures"
@@ -37,7 +40,7 @@ def restart(server, program):
 def test_rolling_upgrade_and_rollback(tmp_path):
     backup = tmp_path / "backup"
     flags = [*TEST_COMMANDS, f"--backupUrl={backup}", f"--bucketUrl={tmp_path}/bucket"]
-    with Cluster(tmp_path).start(3, *flags) as cluster, cluster.client() as client:
+    with ReplicaSet(auth=True).start(3, *flags) as cluster, cluster.client() as client:
         first = format_of(client)
         with strict_writers(64, cluster.members, ROOT["password"]) as wait_for_writes:
             for program in (NEW, OLD, NEW):
@@ -66,8 +69,9 @@ def test_rolling_upgrade_and_rollback(tmp_path):
         restore(NEW, "c").check_returncode()
 
 
-def test_old_release_acknowledges_nothing_after_finalising(tmp_path):
-    with Cluster(tmp_path).start(1) as cluster, cluster.client() as client:
+@pytest.mark.tier1
+def test_old_release_acknowledges_nothing_after_finalising():
+    with ReplicaSet(auth=True).start(1) as cluster, cluster.client() as client:
         server = cluster.primary()
         restart(server, NEW)
         eventually(lambda: finalise(client), "finalising")
@@ -104,7 +108,7 @@ def content(client):
 
 def create_fixture(archive):
     """Leaves half of the writes in table files, and half only in the log."""
-    with Quired(*TEST_COMMANDS) as server, server.client() as client:
+    with Server(*TEST_COMMANDS) as server, server.client() as client:
         shop = client.shop
         client.admin.command("createUser", ROOT["username"], pwd=ROOT["password"], roles=["root"])
         shop.create_collection("capped", capped=True, size=4096, max=3)
@@ -130,12 +134,13 @@ def create_fixture(archive):
 
 @pytest.mark.parametrize("program", [OLD, NEW], ids=["this", "next"])
 @pytest.mark.parametrize("release", ["1.0.0-rc.1"])
+@pytest.mark.tier1
 def test_data_directory_of_a_release(tmp_path, release, program):
     archive = FIXTURES / f"data-{release}.tar.xz"
     if os.environ.get("QUIRE_UPDATE") and not archive.exists():
         create_fixture(archive)
     shutil.unpack_archive(archive, tmp_path)
-    server = Quired("--auth", directory=str(tmp_path))
+    server = Server("--auth", directory=str(tmp_path))
     server.program = program
     with server, server.client(**ROOT) as client:
         finalise(client)

@@ -8,7 +8,7 @@ from pathlib import Path
 from subprocess import PIPE
 from urllib.parse import urlencode
 
-from programs import Programs
+from harness.programs import Programs
 
 
 @contextmanager

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-
-
-from monitored_server import ObservedServer  # noqa: E402
+from monitored_server import ObservedServer
 
 
 @pytest.fixture(scope="module")

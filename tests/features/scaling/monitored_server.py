@@ -16,10 +16,11 @@ from typing import Any
 from unittest import mock
 
 import bson
-import security
 from pymongo import MongoClient
 from pymongo.errors import ConnectionFailure, OperationFailure
-from quired import Quired
+
+from harness import security
+from harness.server import Server
 
 IS_LONG = os.environ.get("QUIRE_LONG") == "1"
 MIB = 1 << 20
@@ -48,7 +49,7 @@ class ObservedServer:
 
     def __init__(self, *flags: str) -> None:
         limits = ("--requestMemoryGB", "0.25", "--wiredTigerCacheSizeGB", "0.25")
-        self.process = Quired("--auth", *limits, *flags, is_secured=False)
+        self.process = Server("--auth", *limits, *flags, is_secured=False)
 
     def __enter__(self) -> ObservedServer:
         self._start()
@@ -78,7 +79,7 @@ class ObservedServer:
         if not self._status_bytes("VmRSS"):
             self.client.close()
             self.process.destroy()
-            self.process = Quired(*self.process.flags, is_secured=False)
+            self.process = Server(*self.process.flags, is_secured=False)
             self._start()
 
     def cpu_seconds(self) -> float:

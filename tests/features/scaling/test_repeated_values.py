@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from monitored_server import MIB, Document, ObservedServer
 from pymongo.errors import OperationFailure
-from requests_table import TOO_LARGE, Case, fields, find, index, numbers, update
+
+from harness.scaling_requests import TOO_LARGE, Case, fields, find, index, numbers, update
 
 LONG = "x" * 1_000_000
 COMPOUND = {"a": 1, "b": 1}

@@ -8,7 +8,8 @@ from __future__ import annotations
 import bson
 import pytest
 from monitored_server import IS_LONG, MIB, Cost, Document, ObservedServer
-from requests_table import EXPLOSIVE, INTERRUPTIBLE, LINEAR, Case
+
+from harness.scaling_requests import EXPLOSIVE, INTERRUPTIBLE, LINEAR, Case
 
 GROWTH = 8
 WRITES = {"insert", "update", "delete", "findAndModify", "bulkWrite", "createIndexes", "collMod", "create", "createRole", "createUser"}

@@ -25,7 +25,8 @@ from psycopg.adapt import Dumper
 from psycopg.pq import Format
 from pymongo.collection import Collection
 from pymongo.database import Database
-from quired import Quired
+
+from harness.server import Server
 
 VECTORS = int(os.environ.get("QUIRE_VECTORS", 20_000))
 TEXTS = int(os.environ.get("QUIRE_TEXTS", 0)) or None
@@ -93,7 +94,7 @@ def insert_rate(collection: Collection, documents: list[dict]) -> float:
     return len(documents) / (time.monotonic() - started)
 
 
-def load_quire(server: Quired, db: Database, index: dict, documents: list[dict]) -> None:
+def load_quire(server: Server, db: Database, index: dict, documents: list[dict]) -> None:
     """Fills `db.indexed` and waits for the background merges, which build the graphs."""
     plain = insert_rate(db.create_collection("plain"), documents)
     db.plain.drop()
@@ -129,7 +130,7 @@ def bson_vectors(vectors: np.ndarray) -> list[Binary]:
     return [Binary.from_vector(it.tolist(), BinaryVectorDtype.FLOAT32) for it in vectors]
 
 
-def test_vector_search(server: Quired, db: Database, postgres: Connection) -> None:
+def test_vector_search(server: Server, db: Database, postgres: Connection) -> None:
     vectors, queries = np.split(corpus.embeddings(VECTORS + QUERIES), [VECTORS])
     print(f"\n{VECTORS} vectors of {corpus.DIMENSIONS} dimensions")
     # The vectors have unit length, so both servers can use the dot product.
@@ -176,7 +177,7 @@ def find_ids(db: Database, *stages: dict) -> list[int]:
     return [it["_id"] for it in db.indexed.aggregate([*stages, {"$project": {"_id": 1}}])]
 
 
-def test_full_text_search(server: Quired, db: Database, postgres: Connection) -> None:
+def test_full_text_search(server: Server, db: Database, postgres: Connection) -> None:
     texts = corpus.glosses()[:TEXTS]
     print(f"\n{len(texts)} texts, with English stemming and stop words")
     definition = {"analyzer": "lucene.english", "mappings": {"fields": {"text": {"type": "string"}}}}

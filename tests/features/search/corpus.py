@@ -13,6 +13,7 @@ from pathlib import Path
 import numpy as np
 
 MODEL = "Xenova/all-MiniLM-L6-v2"
+REVISION = "751bff37182d3f1213fa05d7196b954e230abad9"
 DIMENSIONS = 384
 BATCH = 32
 
@@ -36,11 +37,11 @@ def _model():
     from huggingface_hub import hf_hub_download
     from tokenizers import Tokenizer
 
-    tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
+    tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json", revision=REVISION))
     tokenizer.padding = None
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
-    weights = hf_hub_download(MODEL, "onnx/model_quantized.onnx")
+    weights = hf_hub_download(MODEL, "onnx/model_quantized.onnx", revision=REVISION)
     return tokenizer.compile(), onnxruntime.InferenceSession(weights, options)
 
 

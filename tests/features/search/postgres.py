@@ -12,20 +12,22 @@ from pathlib import Path
 
 import psycopg
 
+from harness.programs import REPOSITORY
+
 # Data and index builds fit in memory, and a query runs in one process, whose CPU time can be measured.
 SETTINGS = "-c shared_buffers=1GB -c maintenance_work_mem=1GB -c work_mem=64MB -c max_parallel_workers_per_gather=0 -c jit=off"
 
 
 @contextmanager
 def running_postgres() -> Iterator[psycopg.Connection]:
-    install = [Path(__file__).parents[2] / "conda", "postgresql-18", "postgresql=18", "pgvector"]
+    install = [REPOSITORY / "deploy/tool", "postgresql"]
     environment = dict(os.environ)
     # PostgreSQL does not run as root.
     user = "nobody" if os.geteuid() == 0 else None
     with tempfile.TemporaryDirectory(prefix="quire-postgres-") as directory:
         if user:
             # Other users may be unable to read root's cache, and an installation cannot be moved.
-            environment["QUIRE_CACHE"] = directory
+            environment["QUIRE_TOOLS"] = directory
             shutil.chown(directory, user)
         programs = Path(subprocess.check_output(install, env=environment, text=True).strip())
 

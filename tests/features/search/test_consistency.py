@@ -12,12 +12,14 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from cluster import Cluster, eventually
 from pymongo.collection import Collection
 from pymongo.database import Database
 from pymongo.errors import OperationFailure, PyMongoError
 from pymongo.operations import SearchIndexModel
-from quired import Quired
+
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.waiting import eventually
 
 ROUNDS, FAULTS = (100_000, 60) if os.environ.get("QUIRE_LONG") else (2_000, 6)
 WORDS = [f"w{n}" for n in range(8)]
@@ -87,6 +89,7 @@ def write(collection: Collection, rng: random.Random) -> None:
             collection.replace_one({"_id": n}, content(rng), upsert=True)
 
 
+@pytest.mark.tier2
 def test_first_query_after_a_write_finds_it(db: Database) -> None:
     collection, clients = populate(db.c), 4
 
@@ -103,8 +106,9 @@ def test_first_query_after_a_write_finds_it(db: Database) -> None:
     assert_equals_scan(collection)
 
 
-def test_every_member_equals_a_scan_after_faults(tmp_path: Path) -> None:
-    with Cluster(tmp_path).start(3) as cluster, cluster.client() as client:
+@pytest.mark.tier2
+def test_every_member_equals_a_scan_after_faults() -> None:
+    with ReplicaSet(auth=True).start(3) as cluster, cluster.client() as client:
         collection, rng, done = populate(client.shop.c, 6000), random.Random(1), threading.Event()
 
         def keep_writing() -> int:
@@ -135,8 +139,8 @@ def test_every_member_equals_a_scan_after_faults(tmp_path: Path) -> None:
             assert_equals_scan(shop.c)
 
 
-def test_secondary_reads_its_sessions_writes(tmp_path: Path) -> None:
-    with Cluster(tmp_path).start(3) as cluster, cluster.client(readPreference="secondary") as client:
+def test_secondary_reads_its_sessions_writes() -> None:
+    with ReplicaSet(auth=True).start(3) as cluster, cluster.client(readPreference="secondary") as client:
         collection = populate(client.shop.c)
         with client.start_session() as session:
             for n in range(200):
@@ -146,7 +150,7 @@ def test_secondary_reads_its_sessions_writes(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("flags", [[], ["--storageEngine", "inMemory"]], ids=["disk", "memory"])
 def test_snapshots_forks_and_catalog_changes(flags: list[str]) -> None:
-    with Quired("--setParameter", "enableTestCommands=1", *flags) as server, server.client() as client:
+    with Server("--setParameter", "enableTestCommands=1", *flags) as server, server.client() as client:
         shop, rng = client.shop, random.Random(3)
         populate(shop.c, 3000)
         for change, name in [
@@ -182,7 +186,7 @@ def test_time_series_is_rejected(db: Database) -> None:
 
 def test_backup_and_restore(tmp_path: Path) -> None:
     backup, restored = tmp_path / "backup", tmp_path / "restored"
-    with Quired("--backupUrl", str(backup)) as server, server.client() as client:
+    with Server("--backupUrl", str(backup)) as server, server.client() as client:
         # The first base backup runs in the background, and no earlier time is restorable.
         client.admin.command("quireBackup")
         populate(client.shop.c)
@@ -192,12 +196,12 @@ def test_backup_and_restore(tmp_path: Path) -> None:
         client.admin.command("quireRecover", "shop.c", at=time, **{"as": "shop.before"})
         assert_equals_scan(client.shop.before)
     subprocess.run([os.environ["QUIRE_BIN"], "restore", backup, "--dbpath", restored], check=True)
-    with Quired(directory=str(restored)) as server, server.client() as client:
+    with Server(directory=str(restored)) as server, server.client() as client:
         assert_equals_scan(client.shop.c)
 
 
 def test_damaged_index_is_rebuilt_and_reported() -> None:
-    with Quired() as server, server.client() as client:
+    with Server() as server, server.client() as client:
         assert_equals_scan(populate(client.shop.c, 20_000))
         files = Path(server.directory, "search")
         eventually(lambda: list(files.rglob("*.segment")), "a segment file")
@@ -214,6 +218,7 @@ def test_damaged_index_is_rebuilt_and_reported() -> None:
         eventually(lambda: not list(files.rglob("*.segment")), "the files to be removed")
 
 
+@pytest.mark.tier2
 def test_recall_after_replacing_every_vector(db: Database) -> None:
     count, rng = 12_000, random.Random(5)
     collection = populate(db.c, count)
@@ -238,8 +243,8 @@ def test_hybrid_search(db: Database) -> None:
         assert fused[0] == 7 and sorted(fused) == sorted(set(both))
 
 
-def test_privileges(tmp_path: Path) -> None:
-    with Cluster(tmp_path).start(1) as cluster, cluster.client() as root:
+def test_privileges() -> None:
+    with ReplicaSet(auth=True).start(1) as cluster, cluster.client() as root:
         populate(root.shop.secret), populate(root.shop.public)
         privilege = {"resource": {"db": "shop", "collection": "public"}, "actions": ["find", "createSearchIndexes"]}
         root.admin.command("createRole", "limited", privileges=[privilege], roles=[])

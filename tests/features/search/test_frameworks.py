@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 
 import corpus
 import django
@@ -24,7 +22,11 @@ from llama_index.core.vector_stores import MetadataFilter, MetadataFilters, Vect
 from llama_index.vector_stores.mongodb import MongoDBAtlasVectorSearch as LlamaIndexStore
 from pymongo import AsyncMongoClient
 from pymongo.database import Database
-from quired import Quired
+
+from harness.programs import without
+from harness.server import Server
+
+pytestmark = pytest.mark.tier2
 
 PUPPY = "The puppy chased the ball across the park"
 DOG = "The dog chased the ball across the muddy park all day"
@@ -55,9 +57,7 @@ def model() -> MiniLM:
     try:
         corpus.embed(["download"])
     except OSError as error:
-        reason = f"cannot download {corpus.MODEL}: {error}"
-        subprocess.run([Path(__file__).parents[2] / "without", "embedding-model", reason], check=True)
-        pytest.skip(reason)
+        without("embedding-model", f"cannot download {corpus.MODEL}: {error}")
     return MiniLM()
 
 
@@ -109,7 +109,7 @@ def test_langgraph_store(db: Database, model: MiniLM) -> None:
     assert best("users", filter={"topic": "finance"}) == CAT
 
 
-def test_llama_index_query_modes(server: Quired, db: Database, model: MiniLM) -> None:
+def test_llama_index_query_modes(server: Server, db: Database, model: MiniLM) -> None:
     store = LlamaIndexStore(db.client, AsyncMongoClient(server.uri), db.name)
     store.create_vector_search_index(corpus.DIMENSIONS, "embedding", "cosine", ["metadata.topic"])
     store.create_fulltext_search_index("text")
@@ -128,7 +128,7 @@ def test_llama_index_query_modes(server: Quired, db: Database, model: MiniLM) ->
 
 
 @pytest.fixture(scope="module")
-def articles(server: Quired) -> Iterator[models.Manager]:
+def articles(server: Server) -> Iterator[models.Manager]:
     """The nth text has `number` n, and lies at longitude n, except that PUPPY has no location."""
     settings.configure(DATABASES={"default": {"ENGINE": "django_mongodb_backend", "HOST": server.uri, "NAME": "django"}})
     django.setup()

@@ -1,21 +1,17 @@
-"""Fixtures of the security suite. It uses the helpers of the Python driver suite."""
+"""Fixtures of the security suite."""
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-
-
-from deployment import Deployment  # noqa: E402
+from deployment import Deployment
 
 
 @pytest.fixture(scope="session")
-def deployment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
+def deployment() -> Iterator[Deployment]:
     """A replica set with planted secrets and restricted users."""
-    started = Deployment(tmp_path_factory.mktemp("key"))
+    started = Deployment()
     try:
         started.start()
         yield started

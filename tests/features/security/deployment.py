@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import datetime
 import re
-from pathlib import Path
 from typing import Any
 
 import bson
 from pymongo import MongoClient
-from quired import Quired
-from waiting import until
+
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.waiting import until
 
 Document = dict[str, Any]
 
@@ -86,21 +87,15 @@ def secret(location: str) -> str:
 
 
 class Deployment:
-    def __init__(self, directory: Path) -> None:
-        key = directory / "key"
-        key.write_text("c2VjdXJpdHkgc3VpdGU=")
-        key.chmod(0o600)
-        flags = ["--replSet", "rs0", "--keyFile", str(key), "--slowms", "0"]
-        for parameter in ("internalQueryStatsRateLimit=-1", "transactionLifetimeLimitSeconds=3600"):
-            flags += ["--setParameter", parameter]
-        self.primary, self.secondary = (Quired(*flags, is_secured=False) for _ in range(2))
-        self.members = [self.primary, self.secondary]
+    def __init__(self) -> None:
+        self._cluster = ReplicaSet(auth=True)
+        self._cluster.login["password"] = PASSWORD
         self._clients: dict[tuple[str, int], MongoClient[Document]] = {}
         self._kept: list[Any] = []
         self._pattern = re.compile(b"")
         self.cursor_ids: list[bson.Int64] = []
 
-    def client(self, user: str, member: Quired | None = None) -> MongoClient[Document]:
+    def client(self, user: str, member: Server | None = None) -> MongoClient[Document]:
         """A direct connection, by default to the primary."""
         member = member or self.primary
         if (user, member.port) not in self._clients:
@@ -114,17 +109,17 @@ class Deployment:
         return self.client("root")
 
     def start(self) -> None:
-        for member in self.members:
-            member.start()
-        with MongoClient(self.primary.address, directConnection=True) as first:
-            # The secondary cannot take over, however busy the machine is.
-            members = [
-                {"_id": 0, "host": self.primary.address},
-                {"_id": 1, "host": self.secondary.address, "priority": 0},
-            ]
-            first.admin.command("replSetInitiate", {"_id": "rs0", "members": members})
-            until(lambda: first.admin.command("hello")["isWritablePrimary"], "a primary", timeout=60.0)
-            first.admin.command("createUser", "root", pwd=PASSWORD, roles=["root"], writeConcern=EVERYWHERE)
+        flags = ["--slowms", "0"]
+        for parameter in ("internalQueryStatsRateLimit=-1", "transactionLifetimeLimitSeconds=3600"):
+            flags += ["--setParameter", parameter]
+        self.primary = self._cluster.server(*flags)
+        self.secondary = self._cluster.server(*flags)
+        self.members = [self.primary, self.secondary]
+
+        # The secondary cannot take over, however busy the machine is.
+        hosts = [{"_id": 0, "host": self.primary.address}, {"_id": 1, "host": self.secondary.address, "priority": 0}]
+        self._cluster.initiate(self.members, members=hosts)
+
         self.started_at = self.root.admin.command("ping")["operationTime"]
         self._plant_data()
         self._create_users()
@@ -140,8 +135,7 @@ class Deployment:
     def destroy(self) -> None:
         for client in self._clients.values():
             client.close()
-        for member in self.members:
-            member.destroy()
+        self._cluster.destroy()
 
     def secrets_in(self, value: Document | list[Document] | str) -> set[str]:
         data = value.encode() if isinstance(value, str) else bson.encode({"value": value})

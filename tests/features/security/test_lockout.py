@@ -13,16 +13,17 @@ from collections.abc import Iterator
 import bson
 import pytest
 from pymongo import MongoClient
-from quired import Quired
-from waiting import until
+
+from harness.programs import reserve_port
+from harness.server import Server
+from harness.waiting import until
 
 FAILED_LOGIN = '"id":5286307,'
 
 
-class Server(Quired):
+class ServerWithHttp(Server):
     def __init__(self) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as unused:
-            self.http_port = unused.getsockname()[1]
+        self.http_port = reserve_port()
         super().__init__("--auth", "--httpPort", str(self.http_port), is_secured=False)
 
     def get(self, path: str, **headers: str) -> int:
@@ -35,8 +36,8 @@ class Server(Quired):
 
 
 @pytest.fixture
-def server() -> Iterator[Server]:
-    with Server() as started:
+def server() -> Iterator[ServerWithHttp]:
+    with ServerWithHttp() as started:
         with MongoClient(started.address, directConnection=True) as first:
             first.admin.command("createUser", "root", pwd="right", roles=["root"])
         yield started
@@ -53,7 +54,7 @@ def receive(connection: socket.socket) -> dict:
         return bson.decode(stream.read(length - 4)[17:])
 
 
-def send_wrong_proof(server: Server) -> socket.socket:
+def send_wrong_proof(server: ServerWithHttp) -> socket.socket:
     """Starts a login as root with a wrong password, without waiting for the rejection."""
     connection = socket.create_connection(("127.0.0.1", server.port), timeout=60)
     send(connection, {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=root,r=nonce"})
@@ -67,7 +68,7 @@ def basic(password: str) -> str:
     return "Basic " + base64.b64encode(f"root:{password}".encode()).decode()
 
 
-def test_the_right_password_is_accepted_among_wrong_ones(server: Server) -> None:
+def test_the_right_password_is_accepted_among_wrong_ones(server: ServerWithHttp) -> None:
     with contextlib.ExitStack() as stack:
         client = stack.enter_context(MongoClient(server.address, directConnection=True, username="root", password="right"))
         for _ in range(200):
@@ -77,7 +78,7 @@ def test_the_right_password_is_accepted_among_wrong_ones(server: Server) -> None
         until(lambda: server.failed_logins() == 200, "only wrong passwords to be rejected", timeout=30.0)
 
 
-def test_repeated_failures_are_answered_late(server: Server) -> None:
+def test_repeated_failures_are_answered_late(server: ServerWithHttp) -> None:
     began = time.monotonic()
     for _ in range(15):
         with send_wrong_proof(server) as connection:
@@ -86,7 +87,7 @@ def test_repeated_failures_are_answered_late(server: Server) -> None:
 
 
 @pytest.mark.parametrize("sent", ["", "GET /heal", f"GET /metrics HTTP/1.1\r\nhost: x\r\nauthorization: {basic('wrong')}\r\n\r\n"], ids=["idle", "partial", "wrong_password"])
-def test_open_connections_do_not_fail_the_health_check(server: Server, sent: str) -> None:
+def test_open_connections_do_not_fail_the_health_check(server: ServerWithHttp, sent: str) -> None:
     with contextlib.ExitStack() as stack:
         for _ in range(100):
             connection = stack.enter_context(socket.create_connection(("127.0.0.1", server.http_port)))

@@ -13,6 +13,8 @@ from deployment import USERS, Deployment, Document, secret
 from generator import Generator
 from pymongo.client_session import ClientSession
 
+pytestmark = pytest.mark.tier2
+
 SEED = int(os.environ.get("SECURITY_SEED", "1"))
 COMMANDS = int(os.environ.get("SECURITY_COMMANDS", "3000"))
 RESET_EVERY = 150

@@ -3,7 +3,7 @@
 
 const { MongoClient } = require('mongodb');
 const security = require('./security.js');
-const { Quired } = require('./quired.js');
+const { Server } = require('./server.js');
 
 const NAME = 'rs0';
 
@@ -12,7 +12,7 @@ class ReplicaSet {
   constructor({ parameters = [], flags = [], size = 3 } = {}) {
     const settings = parameters.flatMap(parameter => ['--setParameter', parameter]);
     const all = ['--replSet', NAME, ...settings, ...flags];
-    this.members = Array.from({ length: size }, () => new Quired(all));
+    this.members = Array.from({ length: size }, () => new Server(all));
   }
 
   get uri() {

@@ -18,10 +18,11 @@ from pathlib import Path
 from urllib.parse import quote
 
 import pytest
-import security
-from proxy import Proxy
 from pymongo import MongoClient
-from quired import Quired
+
+from harness import security
+from harness.proxy import Proxy
+from harness.server import Server
 
 HERE = Path(__file__).parent / "clients"
 
@@ -51,25 +52,25 @@ class Endpoint:
 
 
 @pytest.fixture(scope="module")
-def local() -> Iterator[Quired]:
+def local() -> Iterator[Server]:
     """A server bound to loopback and a Unix socket."""
     # Some drivers lowercase the socket path.
     sockets = tempfile.mkdtemp(prefix="quire-test-")
     listen = ("--bind_ip", "127.0.0.1", "--unixSocketPrefix", sockets)
-    with Quired(listen=listen) as server:
+    with Server(listen=listen) as server:
         yield server
     shutil.rmtree(sockets)
 
 
 @pytest.fixture(scope="module")
-def remote() -> Iterator[Quired]:
+def remote() -> Iterator[Server]:
     """A server bound to all interfaces, which cannot know its clients' addresses for it."""
-    with Quired(listen=("--bind_ip_all", "--nounixsocket")) as server:
+    with Server(listen=("--bind_ip_all", "--nounixsocket")) as server:
         yield server
 
 
 @pytest.fixture(scope="module")
-def endpoints(local: Quired, remote: Quired) -> Iterator[dict[str, Endpoint]]:
+def endpoints(local: Server, remote: Server) -> Iterator[dict[str, Endpoint]]:
     socket = f"{local.listen[-1]}/mongodb-{local.port}.sock"
     with Proxy(local.port) as before, Proxy(remote.port) as mapped:
         yield {
@@ -84,7 +85,7 @@ def endpoints(local: Quired, remote: Quired) -> Iterator[dict[str, Endpoint]]:
 ENDPOINTS = ["127.0.0.1", "localhost", "a local proxy", "a mapped port", "a socket file"]
 
 
-def callers(server: Quired) -> set[int]:
+def callers(server: Server) -> set[int]:
     """Returns the source ports of the connections that the server accepted."""
     accepted = [json.loads(line) for line in list(server.lines) if '"id":22943,' in line]
     return {int(line["attr"]["remote"].rsplit(":", 1)[1]) for line in accepted}
@@ -93,7 +94,7 @@ def callers(server: Quired) -> set[int]:
 @pytest.mark.parametrize("endpoint", ENDPOINTS)
 @pytest.mark.parametrize("client", PRESENT)
 def test_client_commits_and_watches(
-    client: str, endpoint: str, endpoints: dict[str, Endpoint], remote: Quired, tmp_path: Path
+    client: str, endpoint: str, endpoints: dict[str, Endpoint], remote: Server, tmp_path: Path
 ) -> None:
     if (client, endpoint) in NOT_OFFERED:
         return
@@ -121,7 +122,7 @@ def test_client_commits_and_watches(
 
 def test_client_reconnects_to_recreated_server() -> None:
     """Emulates a container that is recreated with empty data while the application keeps running."""
-    with Quired() as server:
+    with Server() as server:
         for _ in range(3):
             server.stop()
             server.start()

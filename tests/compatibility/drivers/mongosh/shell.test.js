@@ -8,10 +8,10 @@ const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
 const { after, before, test } = require('node:test');
-const { Quired } = require('../../../support/node/quired.js');
+const { Server } = require('../../../support/node/server.js');
 const STAGES = require('./stages.js');
 
-const server = new Quired(['--setParameter', 'enableTestCommands=1']);
+const server = new Server(['--setParameter', 'enableTestCommands=1']);
 const home = fs.mkdtempSync(path.join(os.tmpdir(), 'quire-shell-'));
 
 before(() => server.start());
@@ -220,7 +220,7 @@ test('errors include their code names', async () => {
 test('rs.status() reports a single-node replica set, and fails on a standalone', async () => {
   const members = await evaluate('rs.status().members.map(({ stateStr }) => stateStr)');
   assert.deepEqual(members, ['PRIMARY']);
-  const standalone = new Quired(['--standalone']);
+  const standalone = new Server(['--standalone']);
   await standalone.start();
   try {
     const { code, errors } = await shell(['--quiet', '--eval', 'rs.status()'], '', standalone);
@@ -232,7 +232,7 @@ test('rs.status() reports a single-node replica set, and fails on a standalone',
 });
 
 test('users created in the shell can authenticate', async () => {
-  const secured = new Quired(['--auth'], { isSecured: false });
+  const secured = new Server(['--auth'], { isSecured: false });
   await secured.start();
   try {
     const root = "db.getSiblingDB('admin').createUser({ user: 'root', pwd: 'secret', roles: ['root'] })";

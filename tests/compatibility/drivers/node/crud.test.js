@@ -4,9 +4,9 @@
 const assert = require('node:assert/strict');
 const { after, before, beforeEach, describe, test } = require('node:test');
 const { Binary, Decimal128, Long, MaxKey, MinKey, ObjectId, Timestamp } = require('mongodb');
-const { Quired } = require('../../../support/node/quired.js');
+const { Server } = require('../../../support/node/server.js');
 
-const server = new Quired(['--setParameter', 'enableTestCommands=1']);
+const server = new Server(['--setParameter', 'enableTestCommands=1']);
 let client;
 let db;
 let things;

@@ -5,7 +5,7 @@ const assert = require('node:assert/strict');
 const { after, afterEach, before, beforeEach, test } = require('node:test');
 const { configure, withFailPoint } = require('./fail_points.js');
 const { Commands } = require('./listeners.js');
-const { Quired } = require('../../../support/node/quired.js');
+const { Server } = require('../../../support/node/server.js');
 const { ReplicaSet } = require('../../../support/node/replica_set.js');
 
 const TRANSACTIONAL = 'onPrimaryTransactionalWrite';
@@ -91,7 +91,7 @@ test('an unknown fail point is rejected', () =>
   assert.rejects(configure(client, 'noSuchFailPoint', 'alwaysOn'), { code: 266 }));
 
 test('fail points require enableTestCommands', async () => {
-  const server = await new Quired().start();
+  const server = await new Server().start();
   const own = server.client();
   try {
     await assert.rejects(configure(own, 'failCommand', 'off'), { code: 59 });

@@ -7,9 +7,9 @@ const { after, before, beforeEach, test } = require('node:test');
 const { Readable } = require('node:stream');
 const { pipeline } = require('node:stream/promises');
 const { GridFSBucket } = require('mongodb');
-const { Quired } = require('../../../support/node/quired.js');
+const { Server } = require('../../../support/node/server.js');
 
-const server = new Quired([
+const server = new Server([
   ...['--setParameter', 'enableTestCommands=1', '--setParameter', 'ttlMonitorSleepSecs=1'],
   ...['--networkMessageCompressors', 'snappy,zlib'],
 ]);
@@ -72,7 +72,7 @@ test('sessions support operations and transactions', async () => {
 });
 
 test('a standalone rejects transactions', async () => {
-  const standalone = new Quired(['--standalone']);
+  const standalone = new Server(['--standalone']);
   await standalone.start();
   const own = standalone.client();
   try {
@@ -205,7 +205,7 @@ test('diagnostic commands used by tools succeed', async () => {
 });
 
 test('SIGTERM shuts down cleanly, and the driver reconnects after a restart', async () => {
-  const own = new Quired();
+  const own = new Server();
   await own.start();
   const patient = own.client();
   try {

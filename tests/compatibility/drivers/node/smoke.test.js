@@ -3,9 +3,9 @@
 
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
-const { Quired } = require('../../../support/node/quired.js');
+const { Server } = require('../../../support/node/server.js');
 
-const server = new Quired();
+const server = new Server();
 let client;
 
 before(async () => {

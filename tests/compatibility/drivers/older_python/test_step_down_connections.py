@@ -7,9 +7,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from connection_counter import ConnectionCounter
-from replica_set import ReplicaSet
-from waiting import until
+
+from harness.connection_counter import ConnectionCounter
+from harness.replica_set import ReplicaSet
+from harness.waiting import until
 
 NOT_WRITABLE_PRIMARY = 10107
 
@@ -17,7 +18,7 @@ NOT_WRITABLE_PRIMARY = 10107
 @pytest.fixture
 def members() -> Iterator[ReplicaSet]:
     flags = ["--emulateVersion", "4.0", "--setParameter", "enableTestCommands=1"]
-    with ReplicaSet(*flags) as members:
+    with ReplicaSet(heartbeat_millis=10_000).start(3, *flags) as members:
         yield members
 
 

@@ -10,21 +10,25 @@ import pytest
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.database import Database
-from quired import Quired
-from replica_set import ReplicaSet
+
+from harness.replica_set import ReplicaSet
+from harness.server import TEST_COMMANDS, Server
 
 Document = dict[str, Any]
 
+# The driver's default, which the specifications assume.
+DRIVER_HEARTBEAT_MILLIS = 10_000
+
 
 @pytest.fixture(scope="session")
-def server() -> Iterator[Quired]:
+def server() -> Iterator[Server]:
     """A shared server. Tests that stop or reconfigure a server start their own."""
-    with Quired("--setParameter", "enableTestCommands=1") as server:
+    with Server("--setParameter", "enableTestCommands=1") as server:
         yield server
 
 
 @pytest.fixture(scope="session")
-def client(server: Quired) -> Iterator[MongoClient[Document]]:
+def client(server: Server) -> Iterator[MongoClient[Document]]:
     with server.client() as client:
         yield client
 
@@ -32,7 +36,7 @@ def client(server: Quired) -> Iterator[MongoClient[Document]]:
 @pytest.fixture(scope="session")
 def members() -> Iterator[ReplicaSet]:
     """A shared replica set. Tests must leave it with a primary and no enabled fail points."""
-    with ReplicaSet("--setParameter", "enableTestCommands=1") as members:
+    with ReplicaSet(heartbeat_millis=DRIVER_HEARTBEAT_MILLIS).start(3, *TEST_COMMANDS) as members:
         yield members
 
 

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from pymongo import MongoClient
 from pymongo.errors import OperationFailure
-from quired import Quired
+
+from harness.server import Server
 
 Document = dict[str, Any]
 
@@ -19,16 +20,16 @@ AUTHENTICATION_FAILED = 18
 
 
 @pytest.fixture(scope="module")
-def secured() -> Iterator[Quired]:
+def secured() -> Iterator[Server]:
     """A server with a `root` user, created through the localhost exception."""
-    with Quired("--auth", is_secured=False) as server:
+    with Server("--auth", is_secured=False) as server:
         with server.client() as first:
             first.admin.command("createUser", "root", pwd=PASSWORD, roles=["root"])
         yield server
 
 
 @pytest.fixture(scope="module")
-def root(secured: Quired) -> Iterator[MongoClient[Document]]:
+def root(secured: Server) -> Iterator[MongoClient[Document]]:
     with secured.client(username="root", password=PASSWORD) as client:
         yield client
 
@@ -40,7 +41,7 @@ def code_of(client: MongoClient[Document], *command: Any, **arguments: Any) -> i
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_only_correct_password_authenticates(secured: Quired, root: object, mechanism: str) -> None:
+def test_only_correct_password_authenticates(secured: Server, root: object, mechanism: str) -> None:
     with secured.client(username="root", password=PASSWORD, authMechanism=mechanism) as client:
         assert client.shop.things.find_one({}) is None
     for user, password in [("root", "guess"), ("root", PASSWORD + "x"), ("nobody", PASSWORD)]:
@@ -48,14 +49,14 @@ def test_only_correct_password_authenticates(secured: Quired, root: object, mech
             assert code_of(client, "ping") == AUTHENTICATION_FAILED
 
 
-def test_unauthenticated_client_is_rejected(secured: Quired, root: object) -> None:
+def test_unauthenticated_client_is_rejected(secured: Server, root: object) -> None:
     with secured.client() as anonymous:
         assert anonymous.admin.command("ping")["ok"] == 1
         assert code_of(anonymous, "find", "things") == UNAUTHORIZED
         assert code_of(anonymous, "createUser", "me", pwd="p", roles=["root"]) == UNAUTHORIZED
 
 
-def test_roles_limit_privileges(secured: Quired, root: MongoClient[Document]) -> None:
+def test_roles_limit_privileges(secured: Server, root: MongoClient[Document]) -> None:
     root.shop.things.insert_many([{"_id": n} for n in range(10)])
     root.other.things.insert_one({})
     for name, roles in [("reader", ["read"]), ("writer", ["readWrite"]), ("admin", ["dbAdmin"])]:
@@ -79,7 +80,7 @@ def test_roles_limit_privileges(secured: Quired, root: MongoClient[Document]) ->
 
 
 def test_password_change_applies_to_next_login(
-    secured: Quired, root: MongoClient[Document]
+    secured: Server, root: MongoClient[Document]
 ) -> None:
     root.admin.command("createUser", "mover", pwd="old", roles=["readAnyDatabase"])
     with secured.client(username="mover", password="old") as client:

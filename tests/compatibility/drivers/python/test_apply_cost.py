@@ -16,8 +16,11 @@ from typing import Any
 import pytest
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, OperationFailure
-from quired import Quired
-from waiting import until
+
+from harness.server import Server
+from harness.waiting import until
+
+pytestmark = pytest.mark.tier2
 
 TOO_LARGE = 388
 MEMORY_MAX = 900 << 20
@@ -27,20 +30,20 @@ OLD = datetime.datetime(2000, 1, 1)
 Things = Collection[dict[str, Any]]
 
 
-def peak_memory(server: Quired) -> int:
+def peak_memory(server: Server) -> int:
     lines = Path(f"/proc/{server.pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) << 10 for line in lines if line.startswith("VmHWM"))
 
 
-def cpu_seconds(server: Quired) -> float:
+def cpu_seconds(server: Server) -> float:
     fields = Path(f"/proc/{server.pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 @pytest.fixture
-def own() -> Iterator[Quired]:
+def own() -> Iterator[Server]:
     flags = ("--wiredTigerCacheSizeGB", "0.25", "--setParameter", "ttlMonitorSleepSecs=1")
-    with Quired(*flags) as server:
+    with Server(*flags) as server:
         # A regression must fail the test, not exhaust the machine.
         subprocess.run(["prlimit", f"--pid={server.pid}", f"--data={4 << 30}"], check=True)
         yield server
@@ -55,7 +58,7 @@ def own() -> Iterator[Quired]:
 
 
 @pytest.fixture
-def things(own: Quired) -> Iterator[Things]:
+def things(own: Server) -> Iterator[Things]:
     with own.client(retryWrites=True) as client:
         yield client.test.things
 
@@ -248,7 +251,7 @@ LINEAR: dict[str, tuple[Any, dict[str, Any], Callable[[int], dict[str, Any]]]] =
 
 
 @pytest.mark.parametrize("case", LINEAR)
-def test_key_generation_is_not_quadratic(own: Quired, things: Things, case: str) -> None:
+def test_key_generation_is_not_quadratic(own: Server, things: Things, case: str) -> None:
     key, options, make = LINEAR[case]
     things.create_index(key, **options)
 

@@ -6,7 +6,8 @@ import threading
 from typing import Any
 
 from pymongo.collection import Collection
-from replica_set import ReplicaSet
+
+from harness.replica_set import ReplicaSet
 
 Document = dict[str, Any]
 Things = Collection[Document]

@@ -9,20 +9,21 @@ from typing import Any
 import pytest
 from pymongo import MongoClient, monitoring
 from pymongo.errors import AutoReconnect, ConfigurationError, PyMongoError
-from quired import Quired
-from waiting import until
+
+from harness.server import Server
+from harness.waiting import until
 
 Document = dict[str, Any]
 
 
 @pytest.fixture(scope="module")
 def compressing() -> Any:
-    with Quired("--networkMessageCompressors", "snappy,zstd,zlib") as server:
+    with Server("--networkMessageCompressors", "snappy,zstd,zlib") as server:
         yield server
 
 
 @pytest.mark.parametrize("compressor", ["zlib", "snappy", "zstd"])
-def test_negotiated_compressor_is_used(compressing: Quired, compressor: str) -> None:
+def test_negotiated_compressor_is_used(compressing: Server, compressor: str) -> None:
     with compressing.client(compressors=compressor) as client:
         hello = client.admin.command({"hello": 1, "compression": [compressor]})
         assert hello["compression"] == [compressor]
@@ -46,7 +47,7 @@ class Heartbeats(monitoring.ServerHeartbeatListener):
         pass
 
 
-def test_monitor_uses_streaming_protocol(server: Quired) -> None:
+def test_monitor_uses_streaming_protocol(server: Server) -> None:
     heartbeats = Heartbeats()
     with server.client(event_listeners=[heartbeats], heartbeatFrequencyMS=500) as client:
         client.admin.command("ping")
@@ -54,7 +55,7 @@ def test_monitor_uses_streaming_protocol(server: Quired) -> None:
         assert heartbeats.awaited[0] is False
 
 
-def test_hello_reports_single_node_replica_set(server: Quired, client: MongoClient[Document]) -> None:
+def test_hello_reports_single_node_replica_set(server: Server, client: MongoClient[Document]) -> None:
     hello = client.admin.command("hello")
     assert hello["isWritablePrimary"] is True
     assert hello["maxBsonObjectSize"] == 16 * 1024 * 1024
@@ -70,7 +71,7 @@ def test_hello_reports_single_node_replica_set(server: Quired, client: MongoClie
     assert client.topology_description.topology_type_name == "ReplicaSetWithPrimary"
 
 
-def test_concurrent_clients_insert(server: Quired) -> None:
+def test_concurrent_clients_insert(server: Server) -> None:
     def write(number: int) -> None:
         with server.client() as client:
             for position in range(20):
@@ -86,7 +87,7 @@ def test_concurrent_clients_insert(server: Quired) -> None:
         client.drop_database("test_many")
 
 
-def test_concurrent_increments_are_not_lost(server: Quired) -> None:
+def test_concurrent_increments_are_not_lost(server: Server) -> None:
     with server.client() as client:
         counters = client.test_counters.counters
         counters.insert_one({"_id": 1, "n": 0})
@@ -105,7 +106,7 @@ def test_concurrent_increments_are_not_lost(server: Quired) -> None:
 
 
 def test_shutdown_stops_server() -> None:
-    with Quired() as server:
+    with Server() as server:
         with server.client() as client:
             client.test.things.insert_one({"_id": 1})
             with suppress(PyMongoError):  # the connection may close before the reply
@@ -113,7 +114,7 @@ def test_shutdown_stops_server() -> None:
         assert server.wait() == 0
 
 
-def test_wrong_replica_set_name_fails(server: Quired) -> None:
+def test_wrong_replica_set_name_fails(server: Server) -> None:
     with (
         server.client(replicaSet="rs0", serverSelectionTimeoutMS=500) as client,
         pytest.raises((ConfigurationError, AutoReconnect)),

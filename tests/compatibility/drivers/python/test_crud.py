@@ -21,7 +21,8 @@ from pymongo import (
 )
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteError
-from waiting import until
+
+from harness.waiting import until
 
 Document = dict[str, Any]
 Things = Collection[Document]

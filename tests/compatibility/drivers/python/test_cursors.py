@@ -11,8 +11,9 @@ from assertions import rejected
 from bson import Int64
 from pymongo import CursorType, MongoClient
 from pymongo.database import Database
-from quired import Quired
-from waiting import until
+
+from harness.server import Server
+from harness.waiting import until
 
 Document = dict[str, Any]
 Base = Database[Document]
@@ -66,7 +67,7 @@ def test_tailable_requires_capped_collection(database: Base) -> None:
 
 def test_idle_cursor_times_out_unless_exempt() -> None:
     with (
-        Quired(
+        Server(
             *("--setParameter", "cursorTimeoutMillis=200"),
             *("--setParameter", "clientCursorMonitorFrequencySecs=1"),
             # The driver always sends a session, and session cursors otherwise live as long as it.

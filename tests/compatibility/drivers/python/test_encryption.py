@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from certificates import Certificates
 from pymongo.errors import ServerSelectionTimeoutError
-from quired import Quired
 
-pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
+from harness.certificates import Certificates
+from harness.server import Server
 
 SOON = {"serverSelectionTimeoutMS": 1_000}
 
@@ -22,10 +20,10 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
 
 
 @pytest.fixture(scope="module")
-def encrypting(certificates: Certificates) -> Iterator[Quired]:
+def encrypting(certificates: Certificates) -> Iterator[Server]:
     files = ("--tlsCertificateKeyFile", str(certificates.server))
     authority = ("--tlsCAFile", str(certificates.authority))
-    with Quired("--tlsMode", "requireTLS", *files, *authority, is_secured=False) as server:
+    with Server("--tlsMode", "requireTLS", *files, *authority, is_secured=False) as server:
         yield server
 
 
@@ -40,7 +38,7 @@ def options(certificates: Certificates, **more: Any) -> dict[str, Any]:
 
 @pytest.mark.parametrize("compressors", ["", "zstd"])
 def test_documents_round_trip_over_tls(
-    encrypting: Quired, certificates: Certificates, compressors: str
+    encrypting: Server, certificates: Certificates, compressors: str
 ) -> None:
     with encrypting.client(**options(certificates, compressors=compressors)) as client:
         things = client.test_encryption.things
@@ -54,7 +52,7 @@ def test_documents_round_trip_over_tls(
 
 
 def test_client_without_tls_or_certificate_is_rejected(
-    encrypting: Quired, certificates: Certificates
+    encrypting: Server, certificates: Certificates
 ) -> None:
     nameless = {"tls": True, "tlsCAFile": str(certificates.authority)}
     for wrong in ({}, nameless):
@@ -64,7 +62,7 @@ def test_client_without_tls_or_certificate_is_rejected(
 
 
 def test_rotated_certificate_applies_to_new_clients(
-    encrypting: Quired, certificates: Certificates
+    encrypting: Server, certificates: Certificates
 ) -> None:
     with encrypting.client(**options(certificates)) as before:
         before.admin.command("ping")

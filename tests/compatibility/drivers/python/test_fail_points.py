@@ -7,13 +7,14 @@ from typing import Any
 
 import pytest
 from assertions import rejected
-from fail_points import configure, fail_point
-from listeners import Commands
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import AutoReconnect, OperationFailure
-from quired import Quired
-from replica_set import ReplicaSet
+
+from harness.fail_points import configure, fail_point
+from harness.listeners import Commands
+from harness.replica_set import ReplicaSet
+from harness.server import Server
 
 Document = dict[str, Any]
 
@@ -115,7 +116,7 @@ def test_configure_requires_admin_database(things: Collection[Document]) -> None
 
 
 def test_fail_points_require_test_commands() -> None:
-    with Quired() as server, server.client() as client, rejected(59):
+    with Server() as server, server.client() as client, rejected(59):
         configure(client, "failCommand", "off")
 
 

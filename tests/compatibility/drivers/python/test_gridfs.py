@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import os
+import random
 from typing import Any
 
 import pytest
@@ -14,7 +14,7 @@ Base = Database[dict[str, Any]]
 
 
 def test_file_round_trips(database: Base) -> None:
-    content = os.urandom(3 * 255 * 1024 + 17)
+    content = random.Random(1).randbytes(3 * 255 * 1024 + 17)
     files = GridFS(database)
     number = files.put(content, filename="a", metadata={"of": "test"})
     with files.get(number) as file:

@@ -10,8 +10,9 @@ from assertions import rejected
 from pymongo import ASCENDING, DESCENDING, IndexModel
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, DuplicateKeyError
-from quired import Quired
-from waiting import until
+
+from harness.server import Server
+from harness.waiting import until
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -224,7 +225,7 @@ def test_built_index_includes_later_writes(collection: Things) -> None:
 
 def test_ttl_index_expires_documents() -> None:
     with (
-        Quired("--setParameter", "ttlMonitorSleepSecs=1") as server,
+        Server("--setParameter", "ttlMonitorSleepSecs=1") as server,
         server.client() as client,
     ):
         things = client.test.things

@@ -8,13 +8,14 @@ from datetime import datetime
 from typing import Any
 
 import pytest
-import security
 from assertions import rejected
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import ExecutionTimeout, OperationFailure
-from quired import Quired
-from waiting import until
+
+from harness import security
+from harness.server import Server
+from harness.waiting import until
 
 Document = dict[str, Any]
 Client = MongoClient[Document]
@@ -54,7 +55,7 @@ def test_end_refresh_and_kill_sessions(client: Client) -> None:
     assert client.admin.command("killAllSessionsByPattern", [])["ok"] == 1
 
 
-def test_kill_all_sessions_kills_cursors(server: Quired, collection: Things) -> None:
+def test_kill_all_sessions_kills_cursors(server: Server, collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(10)])
     cursor = collection.find(batch_size=2)
     next(cursor)
@@ -93,7 +94,7 @@ def test_negative_max_time_ms_is_rejected(collection: Things) -> None:
         collection.database.command("find", "things", maxTimeMS=-1)
 
 
-def test_current_op_and_kill_op(server: Quired, collection: Things) -> None:
+def test_current_op_and_kill_op(server: Server, collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     failures: list[OperationFailure] = []
 
@@ -127,7 +128,7 @@ def test_current_op_and_kill_op(server: Quired, collection: Things) -> None:
     assert [failure.code for failure in failures] == [11601]
 
 
-def test_client_disconnect_interrupts_query(server: Quired, collection: Things) -> None:
+def test_client_disconnect_interrupts_query(server: Server, collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     impatient = server.client(socketTimeoutMS=300, retryReads=False)
     with pytest.raises(Exception, match="timed out"):
@@ -236,14 +237,14 @@ def test_profiler_records_comments(collection: Things) -> None:
 
 
 def test_lower_ttl_interval_applies_immediately() -> None:
-    with Quired("--setParameter", "ttlMonitorSleepSecs=86400") as server, server.client() as client:
+    with Server("--setParameter", "ttlMonitorSleepSecs=86400") as server, server.client() as client:
         client.db.events.create_index("at", expireAfterSeconds=0)
         client.db.events.insert_one({"at": datetime(2000, 1, 1)})
         client.admin.command("setParameter", ttlMonitorSleepSecs=1)
         until(lambda: client.db.events.count_documents({}) == 0, "expiry", timeout=60.0)
 
 
-def test_current_op_lists_idle_connections_on_request(server: Quired, client: Client) -> None:
+def test_current_op_lists_idle_connections_on_request(server: Server, client: Client) -> None:
     def idle(options: Document) -> list[Document]:
         match = {"$match": {"appName": "idler", "active": False}}
         return list(client.admin.aggregate([{"$currentOp": {"allUsers": True, **options}}, match]))

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 from pymongo import MongoClient
 from pymongo.errors import DuplicateKeyError, OperationFailure
-from quired import Quired
+
+from harness.server import Server
 
 Document = dict[str, Any]
 
@@ -44,7 +45,7 @@ def run(*words: str | Path) -> tuple[int, str]:
 
 def test_recording_replays_and_shows_version_differences(tmp_path: Path) -> None:
     flags = ("--setParameter", "enableTestCommands=1", "--record", str(tmp_path))
-    with Quired(*flags) as server, server.client(appname="shop") as client:
+    with Server(*flags) as server, server.client(appname="shop") as client:
         program(client)
     code, output = run("replay", tmp_path)
     assert code == 0, output

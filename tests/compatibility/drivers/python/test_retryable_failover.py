@@ -5,12 +5,13 @@ from __future__ import annotations
 import threading
 from typing import Any
 
-from fail_points import configure
-from listeners import Commands
 from pymongo import MongoClient
 from pymongo.errors import PyMongoError
-from replica_set import ReplicaSet
-from waiting import until
+
+from harness.fail_points import configure
+from harness.listeners import Commands
+from harness.replica_set import ReplicaSet
+from harness.waiting import until
 
 Document = dict[str, Any]
 
@@ -30,7 +31,8 @@ def test_write_is_retried_on_new_primary(members: ReplicaSet) -> None:
         assert things.insert_one({"_id": 1}).acknowledged
         assert client.primary is not None
         old = client.primary
-        direct = members.direct(*old)
+        (old_member,) = (member for member in members.members if member.port == old[1])
+        direct = old_member.client(directConnection=True)
         configure(direct, HANG, "alwaysOn")
         hanging = threading.Thread(target=step_down, args=[stepping])
         try:

@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
-from fail_points import Mode, fail_point
-from listeners import Commands
 from pymongo import DeleteOne, InsertOne, MongoClient, ReplaceOne, UpdateOne
 from pymongo.collection import Collection, ReturnDocument
 from pymongo.errors import AutoReconnect, BulkWriteError, PyMongoError
-from replica_set import ReplicaSet
+
+from harness.fail_points import Mode, fail_point
+from harness.listeners import Commands
+from harness.replica_set import ReplicaSet
 
 Document = dict[str, Any]
 State = list[tuple[int, int]]

@@ -14,8 +14,9 @@ from typing import Any
 import pytest
 from pymongo import MongoClient
 from pymongo.errors import OperationFailure, PyMongoError
-from quired import Quired
-from waiting import until
+
+from harness.server import Server
+from harness.waiting import until
 
 Client = MongoClient[dict[str, Any]]
 
@@ -47,15 +48,15 @@ NATIVE_LOOP = """function() {
 
 
 @pytest.fixture
-def own() -> Iterator[Quired]:
-    with Quired() as server:
+def own() -> Iterator[Server]:
+    with Server() as server:
         with server.client() as client:
             client.db.c.insert_one({"_id": 1})
         yield server
 
 
 @pytest.fixture
-def client(own: Quired) -> Iterator[Client]:
+def client(own: Server) -> Iterator[Client]:
     with own.client(retryReads=False, socketTimeoutMS=TIMEOUT * 1000) as client:
         yield client
 
@@ -78,12 +79,12 @@ def status(pid: int) -> dict[str, str]:
     return {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
 
 
-def workers(server: Quired) -> list[int]:
+def workers(server: Server) -> list[int]:
     pids = (int(name) for name in os.listdir("/proc") if name.isdigit())
     return [pid for pid in pids if status(pid).get("PPid") == str(server.pid)]
 
 
-def busy_workers(server: Quired, count: int) -> list[int]:
+def busy_workers(server: Server, count: int) -> list[int]:
     """Waits for `count` sandboxed workers. The spare worker has not entered the sandbox."""
 
     def confined() -> list[int]:
@@ -104,7 +105,7 @@ def test_engine_crash_costs_one_error(client: Client) -> None:
     assert evaluate(client, "() => 7") == 7
 
 
-def test_max_time_ms_stops_native_loops(own: Quired, client: Client) -> None:
+def test_max_time_ms_stops_native_loops(own: Server, client: Client) -> None:
     db, limit = client.db, {"maxTimeMS": 700}
     db.create_collection("view", viewOn="c", pipeline=[{"$set": {"x": function(NATIVE_LOOP)}}])
     accumulator = {"init": NATIVE_LOOP, "accumulate": "s => s", "accumulateArgs": [], "merge": "s => s", "lang": "js"}
@@ -129,7 +130,7 @@ def test_call_timeout_stops_script(client: Client) -> None:
     assert failure.value.code == INTERRUPTED
 
 
-def test_spinning_scripts_do_not_block_queries(own: Quired, client: Client) -> None:
+def test_spinning_scripts_do_not_block_queries(own: Server, client: Client) -> None:
     db = client.db
     db.many.insert_many({"a": n} for n in range(20_000))
     db.create_collection("view", viewOn="c", pipeline=[{"$set": {"x": function(NATIVE_LOOP)}}])
@@ -153,13 +154,13 @@ def test_spinning_scripts_do_not_block_queries(own: Quired, client: Client) -> N
     busy_workers(own, 0)
 
 
-def test_disconnect_kills_worker(own: Quired) -> None:
+def test_disconnect_kills_worker(own: Server) -> None:
     with own.client(retryReads=False, socketTimeoutMS=1000) as impatient, pytest.raises(PyMongoError):
         evaluate(impatient, NATIVE_LOOP)
     busy_workers(own, 0)
 
 
-def test_worker_is_sandboxed_and_exits_with_server(own: Quired, client: Client) -> None:
+def test_worker_is_sandboxed_and_exits_with_server(own: Server, client: Client) -> None:
     with ThreadPoolExecutor(1) as pool:
         pool.submit(evaluate, client, "function() { sleep(1e6) }")
         try:
@@ -181,7 +182,7 @@ def test_worker_is_sandboxed_and_exits_with_server(own: Quired, client: Client) 
     until(lambda: all(status(pid).get("State", "Z")[0] == "Z" for pid in pids), "the workers to exit", timeout=TIMEOUT)
 
 
-def test_killed_workers_are_replaced(own: Quired, client: Client) -> None:
+def test_killed_workers_are_replaced(own: Server, client: Client) -> None:
     with ThreadPoolExecutor(1) as pool:
         sleeping = pool.submit(evaluate, client, "function() { sleep(1e6) }")
         busy_workers(own, 1)
@@ -196,7 +197,7 @@ def test_killed_workers_are_replaced(own: Quired, client: Client) -> None:
 
 
 def test_workers_start_after_executable_is_replaced(tmp_path: Path) -> None:
-    server = Quired()
+    server = Server()
     server.program = shutil.copy(server.program, tmp_path / "quired")
     with server, server.client() as client:
         os.remove(server.program)

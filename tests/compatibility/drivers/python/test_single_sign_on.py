@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from identity_provider import IdentityProvider
-from quired import Quired
-from waiting import until
 
-pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
+from harness.server import Server
+from harness.waiting import until
 
 
 @pytest.fixture
@@ -22,9 +20,9 @@ def provider(tmp_path: Path) -> Iterator[IdentityProvider]:
 
 
 @pytest.fixture
-def oidc_server(provider: IdentityProvider) -> Iterator[Quired]:
+def oidc_server(provider: IdentityProvider) -> Iterator[Server]:
     """A server on which the provider's `developers` group can write to `shop`."""
-    with Quired(*provider.flags(), is_secured=False) as server:
+    with Server(*provider.flags(), is_secured=False) as server:
         with server.client() as first:
             first.admin.command("createUser", "root", pwd="secret", roles=["root"])
         with server.client(username="root", password="secret") as root:
@@ -34,7 +32,7 @@ def oidc_server(provider: IdentityProvider) -> Iterator[Quired]:
 
 
 @pytest.mark.parametrize("kind", ["OIDC_CALLBACK", "OIDC_HUMAN_CALLBACK"])
-def test_token_authenticates(provider: IdentityProvider, oidc_server: Quired, kind: str) -> None:
+def test_token_authenticates(provider: IdentityProvider, oidc_server: Server, kind: str) -> None:
     login = {"authMechanism": "MONGODB-OIDC", "authMechanismProperties": {kind: provider}}
     with oidc_server.client(**login) as client:
         client.shop.things.insert_one({"_id": 1})
@@ -47,7 +45,7 @@ def test_token_authenticates(provider: IdentityProvider, oidc_server: Quired, ki
 
 
 def test_driver_refreshes_expired_token(
-    provider: IdentityProvider, oidc_server: Quired
+    provider: IdentityProvider, oidc_server: Server
 ) -> None:
     provider.seconds = 2
     properties = {"OIDC_CALLBACK": provider}

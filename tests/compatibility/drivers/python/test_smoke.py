@@ -6,7 +6,8 @@ from typing import Any
 
 from pymongo import MongoClient
 from pymongo.collection import Collection
-from quired import Quired
+
+from harness.server import Server
 
 
 def test_ping_succeeds(client: MongoClient[dict[str, Any]]) -> None:
@@ -22,7 +23,7 @@ def test_inserted_documents_are_found(collection: Collection[dict[str, Any]]) ->
 
 
 def test_sigterm_exits_cleanly_and_keeps_data() -> None:
-    with Quired() as server:
+    with Server() as server:
         with server.client() as client:
             client.test.things.insert_one({"_id": 1})
         assert server.stop() == 0
@@ -32,7 +33,7 @@ def test_sigterm_exits_cleanly_and_keeps_data() -> None:
 
 
 def test_crash_loses_no_acknowledged_write() -> None:
-    with Quired() as server:
+    with Server() as server:
         with server.client() as client:
             for number in range(100):
                 client.test.things.insert_one({"_id": number})

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-import os
+import random
 import threading
 import time
 from typing import Any
 
 from pymongo import MongoClient
-from replica_set import ReplicaSet
-from waiting import until
+
+from harness.replica_set import ReplicaSet
+from harness.waiting import until
+
+RNG = random.Random(1)
 
 
 def read(client: MongoClient[dict[str, Any]], **concern: Any) -> tuple[Any, Any]:
@@ -19,8 +22,8 @@ def read(client: MongoClient[dict[str, Any]], **concern: Any) -> tuple[Any, Any]
 
 
 def test_snapshot_time_stays_readable_on_all_members() -> None:
-    with ReplicaSet() as members, members.client(w=3) as client:
-        direct = [members.direct("127.0.0.1", member.port) for member in members.members]
+    with ReplicaSet().start(3) as members, members.client(w=3) as client:
+        direct = [member.client(directConnection=True) for member in members.members]
         client.db.c.insert_one({"_id": 1, "n": 0})
         done = threading.Event()
 
@@ -38,7 +41,7 @@ def test_snapshot_time_stays_readable_on_all_members() -> None:
             began = time.monotonic()
             # Write far more than members retain for snapshots that no client has read.
             for _ in range(40):
-                client.db.other.replace_one({}, {"padding": os.urandom(1 << 20)}, upsert=True)
+                client.db.other.replace_one({}, {"padding": RNG.randbytes(1 << 20)}, upsert=True)
             time.sleep(max(0.0, began + 12 - time.monotonic()))
         finally:
             done.set()
@@ -49,8 +52,8 @@ def test_snapshot_time_stays_readable_on_all_members() -> None:
 
 
 def test_history_retains_only_read_versions() -> None:
-    with ReplicaSet(size=1) as members, members.client() as client:
-        client.db.c.insert_one({"_id": 1, "n": 0, "padding": os.urandom(400_000)})
+    with ReplicaSet().start(1) as members, members.client() as client:
+        client.db.c.insert_one({"_id": 1, "n": 0, "padding": RNG.randbytes(400_000)})
         seen = []
         for n in range(1000):
             if n % 100 == 0:

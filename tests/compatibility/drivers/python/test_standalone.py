@@ -10,7 +10,8 @@ from assertions import rejected
 from bson import Binary, Int64
 from pymongo import MongoClient, WriteConcern
 from pymongo.collection import Collection
-from quired import Quired
+
+from harness.server import Server
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -20,7 +21,7 @@ NUMBERS = "Transaction numbers are only allowed on a replica set member or mongo
 
 @pytest.fixture(scope="module")
 def standalone() -> Iterator[MongoClient[Document]]:
-    with Quired("--standalone") as server, server.client() as client:
+    with Server("--standalone") as server, server.client() as client:
         yield client
 
 

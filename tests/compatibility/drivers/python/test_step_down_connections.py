@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from connection_counter import ConnectionCounter
 from pymongo.write_concern import WriteConcern
-from replica_set import ReplicaSet
-from waiting import until
+
+from harness.connection_counter import ConnectionCounter
+from harness.replica_set import ReplicaSet
+from harness.waiting import until
 
 NOT_WRITABLE_PRIMARY = 10107
 SHUTDOWN_IN_PROGRESS = 91

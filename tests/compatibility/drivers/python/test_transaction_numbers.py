@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from listeners import Commands
 from pymongo import DeleteMany, DeleteOne, InsertOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.collection import Collection
 from pymongo.write_concern import WriteConcern
-from replica_set import ReplicaSet
+
+from harness.listeners import Commands
+from harness.replica_set import ReplicaSet
 
 Document = dict[str, Any]
 Things = Collection[Document]

@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from pymongo.client_session import ClientSession
-from replica_set import ReplicaSet
+
+from harness.replica_set import ReplicaSet
 
 WRITERS = 4
 TIMES = 10

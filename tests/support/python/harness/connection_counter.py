@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from fail_points import fail_point
-from listeners import Pools
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import NotPrimaryError
 from pymongo.write_concern import WriteConcern
-from replica_set import ReplicaSet
+
+from harness.fail_points import fail_point
+from harness.listeners import Pools
+from harness.replica_set import ReplicaSet
 
 Document = dict[str, Any]
 

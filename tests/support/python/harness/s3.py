@@ -14,10 +14,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from programs import Programs, conda, http
-from waiting import until
+from harness.programs import Programs, http, reserve_port, tool
+from harness.waiting import until
 
-HERE = Path(__file__).parent
+LATENCY_SECONDS = 0.02
+
 # The threshold disables vacuuming, which can hang for minutes.
 FLAGS = """-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.config=s3.json -s3.port.iceberg=0
     -master.telemetry=false -master.peers=none -volume.max=1000 -volume.minFreeSpace=0 -master.volumeSizeLimitMB=200
@@ -28,17 +29,20 @@ class S3Server(Programs):
     """Sets the environment variables with which child processes reach it."""
 
     def start(self) -> S3Server:
-        weed = conda("seaweedfs", "seaweedfs=4.18") / "weed"
+        weed = tool("seaweedfs") / "weed"
         directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="quire-s3-")))
         identity = {"name": "test", "credentials": [{"accessKey": "id", "secretKey": "secret"}], "actions": ["Admin"]}
         (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
-        listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
-        self.ports = {f"{it}.port{kind}": self.reserve_port() for it in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
+
+        self.ports = {f"{it}.port{kind}": reserve_port() for it in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")}
         ports = [f"-{name}={port}" for name, port in self.ports.items()]
         self.spawn([weed, *FLAGS, *ports], cwd=directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         until(self._create_bucket, "SeaweedFS to start", 120)
-        self.proxy = self.spawn([sys.executable, HERE / "proxy.py", str(listener.fileno()), str(self.ports["s3.port"])], pass_fds=[listener.fileno()])
-        endpoint = f"http://127.0.0.1:{listener.getsockname()[1]}"
+
+        # In its own process, the proxy does not compete with the test for the interpreter lock.
+        proxy = [sys.executable, "-m", "harness.proxy", str(self.ports["s3.port"]), str(LATENCY_SECONDS)]
+        self.proxy = self.spawn(proxy, stdout=subprocess.PIPE)
+        endpoint = f"http://127.0.0.1:{int(self.proxy.stdout.readline())}"
         os.environ.update(AWS_ENDPOINT_URL=endpoint, AWS_ACCESS_KEY_ID="id", AWS_SECRET_ACCESS_KEY="secret", NO_PROXY="127.0.0.1")
         return self
 

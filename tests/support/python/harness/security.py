@@ -6,25 +6,33 @@ Enabled by QUIRE_SECURED=yes tests/run SUITE. Security tests configure their own
 from __future__ import annotations
 
 import os
-from typing import Any
+from pathlib import Path
 from urllib.parse import urlencode
-
-from pymongo import MongoClient
-from waiting import until
 
 # Directory with the certificates and the key file, created by tests/run.
 DIRECTORY = os.environ.get("QUIRE_SECURED_FILES", "")
 IS_ENABLED = DIRECTORY != ""
+AUTHORITY = f"{DIRECTORY}/authority.crt"
 
-USER, PASSWORD = "root", "secret"
+USER = "root"
+PASSWORD = "secret"
+KEY = "c2VjcmV0IG9mIHRoZSBzZXQ="
+
+# Client options that log in as the root user, and as a member of a replica set with the key `KEY`.
+ROOT = {"username": USER, "password": PASSWORD}
+SYSTEM = {"username": "__system", "password": KEY, "authSource": "local"}
+
+
+def tls_flags(directory: Path | str) -> list[str]:
+    """Returns the flags that require TLS, for a directory that `Certificates` has filled."""
+    files = ["--tlsCertificateKeyFile", f"{directory}/server.pem", "--tlsCAFile", f"{directory}/authority.crt"]
+    return ["--tlsMode", "requireTLS", "--tlsAllowConnectionsWithoutCertificates", *files]
 
 
 def flags(*, in_set: bool) -> list[str]:
-    files = {"--tlsCertificateKeyFile": "server.pem", "--tlsCAFile": "authority.crt"}
-    if in_set:
-        files["--keyFile"] = "key"
-    named = [word for flag, name in files.items() for word in (flag, f"{DIRECTORY}/{name}")]
-    return ["--auth", "--tlsMode", "requireTLS", "--tlsAllowConnectionsWithoutCertificates", *named]
+    """Returns the flags that QUIRE_SECURED adds to a server."""
+    key_file = ["--keyFile", f"{DIRECTORY}/key"] if in_set else []
+    return ["--auth", *tls_flags(DIRECTORY), *key_file]
 
 
 def root_user_environment() -> dict[str, str]:
@@ -32,27 +40,19 @@ def root_user_environment() -> dict[str, str]:
     return {"MONGO_INITDB_ROOT_USERNAME": USER, "MONGO_INITDB_ROOT_PASSWORD": PASSWORD}
 
 
-def create_root_user(first: MongoClient[dict[str, Any]], members: int) -> None:
-    """Creates the root user through the localhost exception and replicates it to all members."""
-    until(lambda: first.admin.command("hello")["isWritablePrimary"], "a primary", timeout=30.0)
-    everywhere = {"w": members}
-    first.admin.command("createUser", USER, pwd=PASSWORD, roles=["root"], writeConcern=everywhere)
-
-
 def uri(
     hosts: str,
     *,
     is_secured: bool = IS_ENABLED,
-    authenticates: bool = True,
     encrypts: bool = True,
     **options: str,
 ) -> str:
     """Builds a connection string with the credentials and TLS options that the suite needs."""
     login = ""
-    if is_secured and authenticates:
+    if is_secured:
         login = f"{USER}:{PASSWORD}@"
         options["authSource"] = "admin"
     if is_secured and encrypts:
-        options |= {"tls": "true", "tlsCAFile": f"{DIRECTORY}/authority.crt"}
+        options |= {"tls": "true", "tlsCAFile": AUTHORITY}
     query = f"?{urlencode(options)}" if options else ""
     return f"mongodb://{login}{hosts}/{query}"

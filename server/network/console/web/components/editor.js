@@ -21,7 +21,9 @@ export function Editor({ label, text, hint = "" }) {
       placeholder(hint),
       EditorView.lineWrapping,
       EditorView.contentAttributes.of({ "aria-label": label }),
-      EditorView.updateListener.of(({ docChanged, state }) => docChanged && (text.current = state.doc.toString())),
+      EditorView.updateListener.of(({ docChanged, state }) => {
+        if (docChanged) text.current = state.doc.toString();
+      }),
     ];
     if (text.current.length <= HIGHLIGHTED_LENGTH_MAX) {
       extensions.push(language, bracketMatching(), syntaxHighlighting(classHighlighter));

@@ -100,9 +100,9 @@ export function parse(text) {
     throw new SyntaxError(`Expected a value, but found: ${source.slice(node.start, node.end).slice(0, 60)}`);
   };
   const visit = (node) => {
-    const constructor = CONSTRUCTORS[node.callee?.name];
-    if (node.arguments?.length > constructor?.length) throw new SyntaxError(`Too many arguments for ${node.callee.name}`);
-    if (constructor) return constructor(...node.arguments.map(visit));
+    const construct = CONSTRUCTORS[node.callee?.name];
+    if (node.arguments?.length > construct?.length) throw new SyntaxError(`Too many arguments for ${node.callee.name}`);
+    if (construct) return construct(...node.arguments.map(visit));
     if (node.type === "ArrayExpression") return node.elements.map((it) => visit(it ?? unsupported(node)));
     if (node.type === "ObjectExpression") {
       const name = (it) => (it.key && !it.computed ? String(it.key.name ?? it.key.value) : unsupported(it));

@@ -1,27 +1,32 @@
-"""Compares the server's answers with answers recorded from MongoDB. Usage: ask.py FOLDER
+"""Compares the server's answers with answers recorded from MongoDB.
 
-The folder is outside this repository and provides the runner (run.py). The differences must
-match those listed in tests/compatibility/answers/known_differences.json exactly.
+QUIRE_ANSWERS names their folder, which is outside this repository and provides the runner (run.py).
+The differences must match those listed in known_differences.json exactly.
 """
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-TESTS = Path(__file__).resolve().parents[2]
+import pytest
 
-from quired import Quired  # noqa: E402
+from harness.programs import REPOSITORY
+from harness.server import Server
 
 # The default emulated version, and the version that the answers were recorded from.
 VERSIONS = ["8.0", "8.2"]
 
 
-def has_only_known_differences(folder: Path, version: str) -> bool:
+@pytest.mark.skipif(not os.environ.get("QUIRE_ANSWERS"), reason="QUIRE_ANSWERS names no folder of recorded replies")
+@pytest.mark.parametrize("version", VERSIONS)
+def test_only_known_differences(version: str) -> None:
+    folder = REPOSITORY / os.environ["QUIRE_ANSWERS"]
     flags = ["--standalone", "--storageEngine", "inMemory", "--emulateVersion", version]
-    with tempfile.TemporaryDirectory() as scratch, Quired(*flags) as server:
+    with tempfile.TemporaryDirectory() as scratch, Server(*flags) as server:
         # Run serially, because some cases inspect the whole server. The runner exits non-zero on
         # any difference.
         ask = [sys.executable, folder / "run.py", "--uri", server.uri, "--jobs", "1", "--failed"]
@@ -30,10 +35,5 @@ def has_only_known_differences(folder: Path, version: str) -> bool:
             output = subprocess.run([*ask, *files], stdout=subprocess.PIPE, text=True, check=False).stdout
             print(f"emulating {version}, totals of {part.name}:", *output.splitlines()[-1:], flush=True)
             assert files[0].exists(), "the runner failed"
-        judge = [sys.executable, TESTS / "compatibility" / "answers" / "run", scratch, "--shown", version]
-        return subprocess.run(judge, check=False).returncode == 0
-
-
-if __name__ == "__main__":
-    verdicts = [has_only_known_differences(Path(sys.argv[1]), version) for version in VERSIONS]
-    sys.exit(0 if all(verdicts) else 1)
+        judge = [sys.executable, Path(__file__).with_name("run"), scratch, "--shown", version]
+        subprocess.run(judge, check=True)

@@ -8,11 +8,12 @@ const os = require('node:os');
 const path = require('node:path');
 const readline = require('node:readline');
 const { MongoClient } = require('mongodb');
+const { reservePort } = require('./ports.js');
 const security = require('./security.js');
 
 const WAITING_FOR_CONNECTIONS = 23016;
 
-class Quired {
+class Server {
   /** @param {string[]} flags */
   constructor(flags = [], { isSecured = security.IS_ENABLED } = {}) {
     this.flags = flags;
@@ -42,6 +43,7 @@ class Quired {
 
   /** Starts the process and waits until it accepts connections. */
   async start(timeoutMs = 30_000) {
+    this.port ||= await reservePort();
     const flags = ['--dbpath', this.directory, '--port', String(this.port)];
     flags.push('--bind_ip', '127.0.0.1', '--nounixsocket', ...this.flags);
     const env = { ...process.env };
@@ -61,7 +63,7 @@ class Quired {
         readline.createInterface({ input: stream }).on('line', line => {
           this.lines.push(line);
           if (line.includes(`"id":${WAITING_FOR_CONNECTIONS},`)) {
-            resolve(JSON.parse(line).attr.port);
+            resolve();
           }
         });
       }
@@ -73,7 +75,7 @@ class Quired {
       this.exited.then(code => fail(`the server exited with code ${code}`));
     });
     try {
-      this.port = await Promise.race([announced, failed]);
+      await Promise.race([announced, failed]);
     } catch (error) {
       await this.destroy();
       throw error;
@@ -105,4 +107,4 @@ class Quired {
   }
 }
 
-module.exports = { Quired };
+module.exports = { Server };

@@ -1,10 +1,9 @@
-"""Starts, stops, kills and restarts a `quired` process with its own data directory."""
+"""Starts, stops, kills and restarts a Quire or MongoDB process with its own data directory."""
 
 from __future__ import annotations
 
 import json
 import os
-import queue
 import shutil
 import signal
 import subprocess
@@ -15,35 +14,46 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import security
 from pymongo import MongoClient
 
+from harness import security
+from harness.programs import quired, reserve_port
+from harness.waiting import TIMEOUT
+
+Client = MongoClient[dict[str, Any]]
+
 WAITING_FOR_CONNECTIONS = 23016
+TEST_COMMANDS = ("--setParameter", "enableTestCommands=1")
 
 # Default listen flags: loopback only, no Unix socket.
 LOOPBACK = ("--bind_ip", "127.0.0.1", "--nounixsocket")
 
 
-class Quired:
-    """A server process. `port` and `uri` are valid once it has started."""
+class Server:
+    """A server process, which a `with` block starts and destroys.
+
+    `program` selects a `mongod` or `mongos` instead of the Quire under test, and is exempt from QUIRE_SECURED.
+    A test may change `program`, `flags`, `directory` and `port` while the server is stopped.
+    """
 
     def __init__(
         self,
         *flags: str,
+        program: Path | None = None,
         directory: str | None = None,
         listen: Sequence[str] = LOOPBACK,
         is_secured: bool = security.IS_ENABLED,
     ) -> None:
-        self.program = os.environ["QUIRE_BIN"]
+        self.program = str(program or quired())
         self.flags = list(flags)
-        self.is_secured = is_secured
+        self.is_secured = is_secured and program is None
         self.listen = listen
-        self._own_directory = directory is None
-        self.directory = directory or tempfile.mkdtemp(prefix="quire-test-")
-        self.port = 0
+        self._temporary_directory = None if directory else tempfile.mkdtemp(prefix="quire-test-")
+        self.directory = directory or self._temporary_directory
+        self.port = reserve_port()
         self.lines: list[str] = []
         self._process: subprocess.Popen[str] | None = None
-        self._announced: queue.Queue[int | None] = queue.Queue()
+        self._reader: threading.Thread | None = None
 
     @property
     def address(self) -> str:
@@ -54,54 +64,63 @@ class Quired:
         return security.uri(self.address, is_secured=self.is_secured)
 
     @property
+    def is_mongod(self) -> bool:
+        return Path(self.program).name == "mongod"
+
+    @property
     def pid(self) -> int:
         assert self._process is not None, "the server is not running"
         return self._process.pid
 
-    def client(self, **options: Any) -> MongoClient[dict[str, Any]]:
+    def client(self, **options: Any) -> Client:
         options.setdefault("serverSelectionTimeoutMS", 10_000)
         return MongoClient(self.uri, **options)
 
-    def start(self, *more_flags: str, timeout: float = 30.0) -> Quired:
+    def start(self, *more_flags: str, timeout: float = TIMEOUT) -> Server:
         """Starts the process and waits until it accepts connections.
 
         A restarted server reuses its port, so that clients can reconnect.
         """
         assert self._process is None, "the server is already running"
-        self._announced = queue.Queue()
-        command = [
-            self.program,
-            *("--dbpath", self.directory),
-            *("--port", str(self.port)),
-            *self.listen,
-            *self.flags,
-            *more_flags,
-        ]
         environment = dict(os.environ)
-        if self.is_secured:
-            in_set = "--replSet" in self.flags
-            command += security.flags(in_set=in_set)
-            environment |= {} if in_set else security.root_user_environment()
+        if self.is_secured and "--replSet" not in self.flags:
+            environment |= security.root_user_environment()
         self._process = subprocess.Popen(
-            command,
+            [*self._command(), *more_flags],
             env=environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
             errors="replace",
         )
-        threading.Thread(target=self._read, args=(self._process,), daemon=True).start()
-        try:
-            port = self._announced.get(timeout=timeout)
-        except queue.Empty:
-            self.kill()
-            raise AssertionError(f"the server did not start within {timeout} s:\n{self.log()}") from None
-        if port is None:
-            code = self._process.wait()
-            self._process = None
-            raise AssertionError(f"the server exited with code {code}:\n{self.log()}")
-        self.port = port
+
+        listening = threading.Event()
+        self._reader = threading.Thread(target=self._read_log, args=(self._process, listening), daemon=True)
+        self._reader.start()
+
+        deadline = time.monotonic() + timeout
+        while not listening.wait(0.02):
+            if self._process.poll() is not None:
+                code = self.wait()
+                raise AssertionError(f"the server exited with code {code}:\n{self.log()}")
+            if time.monotonic() > deadline:
+                self.kill()
+                raise AssertionError(f"the server did not start within {timeout} s:\n{self.log()}")
         return self
+
+    def _command(self) -> list[str]:
+        command = [self.program, "--port", str(self.port), *self.listen, *self.flags]
+        if Path(self.program).name != "mongos":
+            command += ["--dbpath", self.directory]
+        if self.is_secured:
+            command += security.flags(in_set="--replSet" in self.flags)
+
+        # By default, mongod waits 15 seconds before a shutdown, and takes half of the memory.
+        if self.is_mongod:
+            command += ["--setParameter", "shutdownTimeoutMillisForSignaledShutdown=0"]
+            if "--wiredTigerCacheSizeGB" not in command:
+                command += ["--wiredTigerCacheSizeGB", "0.25"]
+        return command
 
     def stop(self, timeout: float = 30.0) -> int:
         """Sends SIGTERM and returns the exit code."""
@@ -116,13 +135,16 @@ class Quired:
         assert self._process is not None, "the server is not running"
         code = self._process.wait(timeout)
         self._process = None
+
+        # Collect the last log lines.
+        self._reader.join(timeout)
         return code
 
     def destroy(self) -> None:
         if self._process is not None:
             self.kill()
-        if self._own_directory:
-            shutil.rmtree(self.directory, ignore_errors=True)
+        if self._temporary_directory:
+            shutil.rmtree(self._temporary_directory, ignore_errors=True)
 
     def log(self, last: int = 50) -> str:
         return "\n".join(self.lines[-last:])
@@ -151,16 +173,14 @@ class Quired:
             self._process = None
             raise AssertionError(f"the server did not exit within {timeout} s:\n{self.log()}") from None
 
-    def _read(self, process: subprocess.Popen[str]) -> None:
-        assert process.stdout is not None
-        announced = self._announced
-        for line in process.stdout:
-            self.lines.append(line.rstrip("\n"))
-            if f'"id":{WAITING_FOR_CONNECTIONS},' in line:
-                announced.put(int(json.loads(line)["attr"]["port"]))
-        announced.put(None)
+    def _read_log(self, process: subprocess.Popen[str], listening: threading.Event) -> None:
+        with process.stdout as log:
+            for line in log:
+                self.lines.append(line.rstrip("\n"))
+                if f'"id":{WAITING_FOR_CONNECTIONS},' in line:
+                    listening.set()
 
-    def __enter__(self) -> Quired:
+    def __enter__(self) -> Server:
         return self.start()
 
     def __exit__(self, *_: object) -> None:

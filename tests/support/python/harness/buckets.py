@@ -7,12 +7,12 @@ import random
 from contextlib import suppress
 from pathlib import Path
 
-from cluster import Client, Cluster, eventually
-from quired import Quired
-from s3 import S3Server
+from harness.replica_set import ReplicaSet
+from harness.s3 import S3Server
+from harness.server import TEST_COMMANDS, Client, Server
+from harness.waiting import eventually
 
 COUNT = 12_000
-TEST_COMMANDS = ("--setParameter", "enableTestCommands=1")
 
 
 def flags(url: str, cache_megabytes: float = 2, grace: int = 4) -> list[str]:
@@ -42,7 +42,7 @@ def assert_filled(client: Client) -> None:
     assert list(client.shop.items.find()) == [document(n) for n in range(COUNT)]
 
 
-def disk_bytes(server: Quired) -> int:
+def disk_bytes(server: Server) -> int:
     total = 0
     for path in Path(server.directory).glob("data*/*.sst"):
         with suppress(FileNotFoundError):
@@ -50,7 +50,7 @@ def disk_bytes(server: Quired) -> int:
     return total
 
 
-def needed_objects(server: Quired, minimum_bytes: int = 0) -> set[str]:
+def needed_objects(server: Server, minimum_bytes: int = 0) -> set[str]:
     """Reads the names from the server's files, independently of its reports."""
     names = set()
     for stub in Path(server.directory).glob("data*/*.stub"):
@@ -62,7 +62,7 @@ def needed_objects(server: Quired, minimum_bytes: int = 0) -> set[str]:
     return names
 
 
-def assert_nothing_missing_or_leaked(s3: S3Server, url: str, members: list[Quired]) -> None:
+def assert_nothing_missing_or_leaked(s3: S3Server, url: str, members: list[Server]) -> None:
     eventually(lambda: set(s3.list(f"{url}/tables")) == set().union(*map(needed_objects, members)), "the needed objects")
     eventually(lambda: len(s3.list(f"{url}/holders")) == len(members), "earlier processes to expire")
 
@@ -71,5 +71,5 @@ def state_hash(client: Client) -> str:
     return client.admin.command("quireStateHash")["hash"]
 
 
-def assert_equal_states(cluster: Cluster) -> None:
+def assert_equal_states(cluster: ReplicaSet) -> None:
     eventually(lambda: len({state_hash(cluster.direct(it)) for it in cluster.members}) == 1, "equal state hashes")
