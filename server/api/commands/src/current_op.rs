@@ -12,7 +12,7 @@ use quire_request::lsid::lsid_of;
 use quire_request::operations::{Operation, RETAINED_BODY_BYTES};
 use quire_request::redaction;
 use quire_request::transaction_info::TransactionInfo;
-use quire_security::access::is_owner;
+use quire_security::access_control::is_owner;
 use quire_server_state::Context;
 use quire_telemetry::operation_report::operation_kind;
 use quire_transactions::checkouts::SessionTransaction;

@@ -8,7 +8,7 @@ use quire_memory::{MemoryCharge, MemoryUser};
 use quire_privileges::RequiredPrivileges;
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
-use quire_security::access::owner;
+use quire_security::access_control::owner;
 use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;

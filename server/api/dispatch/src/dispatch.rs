@@ -23,7 +23,7 @@ use quire_request::lsid::session_key;
 use quire_request::operations;
 use quire_request::operations::Operation;
 use quire_request::reply::{FinishedReply, Reply};
-use quire_security::access::{adopt_session, authorize, impersonate};
+use quire_security::access_control::{adopt_session, authorize, impersonate};
 use quire_security::audit::{AuditContext, AuditedCommand};
 use quire_server_state::{Command, Context, Server, profiler};
 use quire_telemetry::operation_report::FinishedCommand;

@@ -13,7 +13,7 @@ use quire_replset::read_preference::{MemberRequirement, check_may_serve};
 use quire_request::client::Client;
 use quire_request::command::{CommandProperties, DataUse, DatabaseScope};
 use quire_request::generic_arguments::GenericArguments;
-use quire_security::access::observe_cluster_time;
+use quire_security::access_control::observe_cluster_time;
 use quire_server_state::Server;
 
 /// Rejects a command that this server may not run in its current state.

@@ -1,6 +1,6 @@
 //! Authorisation at the point where a namespace is opened.
 //!
-//! [`authorize`](quire_security::access::authorize) checks a request's text before the command runs, so that a
+//! [`authorize`](quire_security::access_control::authorize) checks a request's text before the command runs, so that a
 //! rejected request has no effect. The command parses that text again and might interpret it differently. The checks
 //! here are the authoritative ones: they apply to the namespace that is really opened.
 //!
@@ -22,7 +22,7 @@ use quire_execution::Sequencer;
 use quire_execution::writes::{WriteContext, ends_command};
 use quire_privileges::{AccessTarget, ActionSet, PrivilegeAction};
 use quire_query::Constants;
-use quire_security::access::unauthorized_error;
+use quire_security::access_control::unauthorized_error;
 use std::sync::Arc;
 
 pub fn target_of(namespace: &Namespace) -> AccessTarget {

@@ -25,7 +25,7 @@ use quire_request::operations::{Operation, Operations};
 use quire_request::query_randomness::QueryRandomness;
 use quire_search::SearchService;
 use quire_security::SecurityState;
-use quire_security::access::AccessControl;
+use quire_security::access_control::AccessControl;
 use quire_security::audit::AuditLog;
 use quire_telemetry::counters::Counters;
 use quire_telemetry::profiling::Profiling;

@@ -14,7 +14,7 @@ use quire_privileges::{AccessTarget, PrivilegeAction};
 use quire_query::pipeline::{Pipeline, foreign_collections, nested_constants};
 use quire_query::{Constants, ValueOrder};
 use quire_request::query_settings::QuerySettings;
-use quire_security::access::own_digest;
+use quire_security::access_control::own_digest;
 use quire_transactions::sessions::{SessionListing, collection_namespace};
 use std::sync::Arc;
 

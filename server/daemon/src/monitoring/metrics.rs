@@ -15,7 +15,7 @@ use crate::monitoring::oplog_window::OplogWindow;
 use crate::process::shutdown::Shutdown;
 use quire_replset::{MemberState, ReplicaSet};
 use quire_request::tls::TlsStatus;
-use quire_security::access::authorize_http_request;
+use quire_security::access_control::authorize_http_request;
 use quire_server_state::Server;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -29,7 +29,7 @@ use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
 use quire_sasl::Zeroize;
-use quire_security::access::pre_auth_limits;
+use quire_security::access_control::pre_auth_limits;
 use quire_server_state::Server;
 use std::future::poll_fn;
 use std::io;

@@ -21,7 +21,7 @@ use quire_config::exit::NET_ERROR;
 use quire_errors::Code;
 use quire_request::client::{Client, RemoteEnd};
 use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
-use quire_security::access::pre_auth_limits;
+use quire_security::access_control::pre_auth_limits;
 use quire_server_state::Server;
 use std::fs::Permissions;
 use std::io;

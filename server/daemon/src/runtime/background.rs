@@ -10,7 +10,7 @@ use quire_bson::doc;
 use quire_compat::parameters::Parameters;
 use quire_execution::DiskSpaceLevel;
 use quire_request::host::DiskSpace;
-use quire_security::access::key_refresh_tasks;
+use quire_security::access_control::key_refresh_tasks;
 use quire_server_state::Server;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,7 +14,7 @@ use quire_config::{FirstStart, FirstUser};
 use quire_dispatch::Response;
 use quire_protocol::Request;
 use quire_request::client::Client;
-use quire_security::access::{expect_first_user, needs_first_user};
+use quire_security::access_control::{expect_first_user, needs_first_user};
 use quire_server_state::Server;
 use scripts::InitScripts;
 use std::fs::File;

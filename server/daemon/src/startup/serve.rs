@@ -50,7 +50,7 @@ use quire_query::scripts::ScriptEngine;
 use quire_query::{DiskUse, Workspace};
 use quire_replset::{HostPort, ReplicaSet};
 use quire_request::operations::Stop;
-use quire_security::access::AccessControl;
+use quire_security::access_control::AccessControl;
 use quire_security::audit::{AuditEvent, AuditLog};
 use quire_server_state::{Server, ServerParts};
 use quire_telemetry::profiling::{Profiling, ProfilingLevel};

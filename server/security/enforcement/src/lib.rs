@@ -3,7 +3,7 @@
 //! The data model (users, roles, privileges) is in the lower-level crate `quire-privileges`, because
 //! connections, commands and server parameters also depend on it.
 
-pub mod access;
+pub mod access_control;
 pub mod audit;
 mod state;
 

@@ -1,6 +1,6 @@
 //! The state that authentication, authorization and auditing share.
 
-use crate::access::{AccessControl, ProviderKeys};
+use crate::access_control::{AccessControl, ProviderKeys};
 use crate::audit::AuditLog;
 use quire_bson::ObjectId;
 use quire_compat::parameters::Parameters;

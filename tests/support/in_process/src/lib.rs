@@ -34,7 +34,7 @@ use quire_request::host::{
 };
 use quire_request::reply::FinishedReply;
 use quire_request::tls::TlsHost;
-use quire_security::access::AccessControl;
+use quire_security::access_control::AccessControl;
 use quire_security::audit::{AuditFormat, AuditLog, AuditSink};
 use quire_server_state::{Server, ServerParts};
 use std::collections::HashMap;

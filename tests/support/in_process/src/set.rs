@@ -17,7 +17,7 @@ use quire_replset::set::{
 use quire_replset::{HostPort, RaftId, ReplicaSet};
 use quire_request::client::Client;
 use quire_request::host::Host;
-use quire_security::access::AccessControl;
+use quire_security::access_control::AccessControl;
 use quire_security::audit::{AuditFormat, AuditLog};
 use quire_server_state::{Server, ServerParts};
 use std::sync::{Arc, Weak};

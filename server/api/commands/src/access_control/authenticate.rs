@@ -7,7 +7,7 @@ use quire_privileges::{EXTERNAL, UserName};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_sasl::X509;
-use quire_security::access::log_in_with_certificate;
+use quire_security::access_control::log_in_with_certificate;
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(

@@ -10,7 +10,7 @@ use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
-use quire_security::access::read_role;
+use quire_security::access_control::read_role;
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(

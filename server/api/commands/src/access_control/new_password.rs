@@ -7,7 +7,7 @@ use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_privileges::{EXTERNAL, UserName, append_credentials};
 use quire_sasl::{ScramCredentials, ScramError, ScramMechanism, Zeroizing};
-use quire_security::access::salt;
+use quire_security::access_control::salt;
 use quire_server_state::Context;
 use std::sync::Arc;
 

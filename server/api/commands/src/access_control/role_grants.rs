@@ -11,7 +11,7 @@ use quire_errors::{CommandError, Result};
 use quire_privileges::{Privileges, role_names};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
-use quire_security::access::read_role;
+use quire_security::access_control::read_role;
 use quire_server_state::{Command, Context, Handler};
 
 pub const GRANT_PRIVILEGES: Command = Command::new(

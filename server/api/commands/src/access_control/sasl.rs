@@ -10,7 +10,7 @@ use quire_privileges::EXTERNAL;
 use quire_request::arguments::{integer, read_arguments};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
-use quire_security::access::{self, SaslMessage, SaslReply};
+use quire_security::access_control::{self, SaslMessage, SaslReply};
 use quire_server_state::{Command, Context, Handler};
 
 pub const START: Command = Command::new(
@@ -36,7 +36,7 @@ async fn start(context: &Context<'_>) -> Result<Reply> {
     if let (Some(RawValue::String(mechanism)), Some(RawValue::Binary { bytes, .. })) =
         (field("mechanism"), field("payload"))
     {
-        access::await_keys(context.server.security(), mechanism, bytes).await;
+        access_control::await_keys(context.server.security(), mechanism, bytes).await;
     }
     let mut arguments = context.arguments()?;
     let begun = begin(context, &mut arguments, context.database(), false)?;
@@ -59,7 +59,7 @@ fn begin(
         options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
     let payload = payload.as_slice();
     let message = SaslMessage { database, mechanism, payload, skip_empty_exchange, is_speculative };
-    access::begin(context.server.security(), context.client, &message)
+    access_control::begin(context.server.security(), context.client, &message)
 }
 
 /// Runs speculative authentication within a handshake. Returns `None` on any failure; the client
@@ -89,7 +89,8 @@ async fn proceed(context: &Context<'_>) -> Result<Reply> {
     let payload = payload(&mut arguments)?;
     arguments.finish()?;
     let id = i32::try_from(id).unwrap_or(i32::MAX);
-    let answer = access::proceed(context.server.security(), context.client, id, &payload).await?;
+    let answer =
+        access_control::proceed(context.server.security(), context.client, id, &payload).await?;
     Ok(Reply::with(|reply| append(reply, &answer)))
 }
 

@@ -10,7 +10,7 @@ use quire_query::ValueOrder;
 use quire_query::interruption::checkpoint;
 use quire_query::update::{Update, UpdateOptions};
 use quire_request::namespaces::namespace;
-use quire_security::access::read_role;
+use quire_security::access_control::read_role;
 use quire_server_state::Context;
 use std::ops::ControlFlow;
 

@@ -13,7 +13,7 @@ use quire_request::command::{
 };
 use quire_request::reply::Reply;
 use quire_sasl::ScramMechanism;
-use quire_security::access::read_user;
+use quire_security::access_control::read_user;
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(

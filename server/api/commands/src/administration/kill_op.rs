@@ -7,7 +7,7 @@ use quire_request::command::{
 };
 use quire_request::operations::Stop;
 use quire_request::reply::Reply;
-use quire_security::access::{is_allowed, is_owner};
+use quire_security::access_control::{is_allowed, is_owner};
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(

@@ -5,7 +5,7 @@ use super::list_collections::entries;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
-use quire_security::access::is_allowed;
+use quire_security::access_control::is_allowed;
 use quire_server_state::Context;
 
 /// Returns the output documents of `$listClusterCatalog`, covering the databases in which the user

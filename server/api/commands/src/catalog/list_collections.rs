@@ -12,7 +12,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
-use quire_security::access::enforced_rights;
+use quire_security::access_control::enforced_rights;
 use quire_server_state::{Command, Context, Handler, virtual_collections};
 
 pub const COMMAND: Command = Command::new(

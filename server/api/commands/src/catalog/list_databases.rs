@@ -10,7 +10,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
-use quire_security::access::{enforced_rights, is_allowed};
+use quire_security::access_control::{enforced_rights, is_allowed};
 use quire_server_state::{Command, Context, Handler, Server};
 use std::collections::BTreeSet;
 

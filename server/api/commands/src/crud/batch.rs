@@ -13,7 +13,7 @@ use quire_query::PipelineRow;
 use quire_query::pipeline::{Flow, Stopped};
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
-use quire_security::access::owner;
+use quire_security::access_control::owner;
 use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;

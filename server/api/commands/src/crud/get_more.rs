@@ -16,7 +16,7 @@ use quire_failpoints::FailPointRequest;
 use quire_oplog::oplog_view;
 use quire_request::command::{Authorization, DataUse, OperationClass};
 use quire_request::reply::Reply;
-use quire_security::access::is_still_allowed;
+use quire_security::access_control::is_still_allowed;
 use quire_server_state::scripts::check;
 use quire_server_state::{Command, Context, Handler};
 use quire_transactions::checkouts::TransactionStatement;

@@ -9,7 +9,7 @@ use quire_request::command::{
     AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
 };
 use quire_request::reply::Reply;
-use quire_security::access::{is_allowed, is_owner};
+use quire_security::access_control::{is_allowed, is_owner};
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(

@@ -4,7 +4,7 @@ use quire_errors::Result;
 use quire_privileges::{append_privileges, append_role_names};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
-use quire_security::access::rights_of;
+use quire_security::access_control::rights_of;
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(

@@ -19,7 +19,7 @@ use quire_request::arguments::integer;
 use quire_request::client::Client;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
-use quire_security::access;
+use quire_security::access_control;
 use quire_server_state::{Command, Context, Handler, Server};
 use std::time::Duration;
 
@@ -156,7 +156,7 @@ fn negotiate_auth(context: &Context<'_>, hello: &Hello<'_>) -> Result<AuthReply>
     let mechanisms = hello
         .mechanisms_of
         .as_ref()
-        .map(|user| access::mechanisms_of(context.server.security(), user));
+        .map(|user| access_control::mechanisms_of(context.server.security(), user));
     let speculative_reply = hello.login.and_then(|login| speculate(context, login));
     Ok(AuthReply { mechanisms: mechanisms.transpose()?, speculative_reply })
 }

@@ -15,7 +15,7 @@ use quire_request::command::{
 use quire_request::lsid::session_key;
 use quire_request::operations::Stop;
 use quire_request::reply::Reply;
-use quire_security::access::owner;
+use quire_security::access_control::owner;
 use quire_server_state::{Command, Context, Handler};
 use std::collections::HashSet;
 

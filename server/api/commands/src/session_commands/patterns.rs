@@ -5,7 +5,7 @@ use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::digest_of;
 use quire_request::lsid::session_key;
-use quire_security::access::session_of;
+use quire_security::access_control::session_of;
 use quire_server_state::Context;
 
 #[derive(Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::lsid::lsid_of;
 use quire_request::reply::Reply;
-use quire_security::access::own_digest;
+use quire_security::access_control::own_digest;
 use quire_server_state::{Command, Context, Handler};
 
 pub const START: Command = Command::new(

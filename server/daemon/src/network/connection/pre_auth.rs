@@ -7,7 +7,7 @@
 use super::{CloseReason, ServedConnection};
 use crate::transport::socket::Socket;
 use quire_protocol::{Compressors, DecodeLimits, Rejected, Request, Violation};
-use quire_security::access::{PreAuthLimits, is_login};
+use quire_security::access_control::{PreAuthLimits, is_login};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 

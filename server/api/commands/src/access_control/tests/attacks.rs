@@ -9,7 +9,7 @@ use quire_protocol::Request;
 use quire_request::command::Authorization;
 use quire_request::generic_arguments::GenericArguments;
 use quire_sasl::ScramClientFirst;
-use quire_security::access::adopt_session;
+use quire_security::access_control::adopt_session;
 
 const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;

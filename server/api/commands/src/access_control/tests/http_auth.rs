@@ -5,7 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::doc;
 use quire_in_process::Rig;
-use quire_security::access::authorize_http_request;
+use quire_security::access_control::authorize_http_request;
 
 #[test]
 fn metrics_require_server_status_privilege() {

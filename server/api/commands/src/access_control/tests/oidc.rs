@@ -4,7 +4,7 @@ use super::code;
 use quire_bson::{DocBuf, Document, RawDoc, doc};
 use quire_in_process::login::{TestProvider, binary};
 use quire_in_process::{Rig, block_on};
-use quire_security::access::key_refresh_tasks;
+use quire_security::access_control::key_refresh_tasks;
 use std::time::Duration;
 
 const ISSUER: &str = "https://id.example";

@@ -10,7 +10,7 @@ use quire_execution::wait::{Either, race};
 use quire_replset::ReplicaSet;
 use quire_request::arguments::integer;
 use quire_request::reply::Reply;
-use quire_security::access::{IMPERSONATION_ARGUMENT, append_impersonation};
+use quire_security::access_control::{IMPERSONATION_ARGUMENT, append_impersonation};
 use quire_server_state::Context;
 use std::time::Duration;
 

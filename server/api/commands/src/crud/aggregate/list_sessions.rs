@@ -4,7 +4,7 @@
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
-use quire_security::access::own_digest;
+use quire_security::access_control::own_digest;
 use quire_server_state::Context;
 use quire_server_state::views::{self, ResolvedNamespace};
 use quire_transactions::sessions::{SessionListing, collection_namespace};

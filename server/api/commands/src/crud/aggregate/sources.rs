@@ -15,7 +15,7 @@ use quire_oplog::change_streams::{STAGE, is_change_stream};
 use quire_query::Constants;
 use quire_query::pipeline::{self, Endpoint, Pipeline, ends_in_sink};
 use quire_request::command::{AccessTarget, PrivilegeAction, ReadConcernLevel};
-use quire_security::access::own_digest;
+use quire_security::access_control::own_digest;
 use quire_server_state::views::{self, DescribedNamespace};
 use quire_server_state::{Context, Server};
 use quire_transactions::sessions::{SessionEntry, SessionListing};
