@@ -11,7 +11,6 @@ mod backup;
 pub mod catalog;
 pub mod crud;
 mod current_op;
-mod dedicated_thread;
 pub mod diagnostics;
 mod first_batch;
 pub mod handshake;

@@ -6,8 +6,10 @@
 use crate::adjustable_clock::ClockSetting;
 use crate::client::Client;
 use crate::tls::TlsHost;
+use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
+use quire_errors::CommandError;
 use quire_execution::wait::BoxedFuture;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -171,5 +173,19 @@ impl dyn Host + '_ {
     pub fn now_millis(&self) -> i64 {
         let since = self.now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+    }
+
+    /// Runs `work` with [`Host::spawn_blocking`] and returns its result, or an internal error if it
+    /// panics. Once started, the work runs to completion even if the future is dropped.
+    pub async fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, CommandError> {
+        let slot = Arc::new(Mutex::new(None));
+        let worker_slot = slot.clone();
+        self.spawn_blocking(Box::new(move || *worker_slot.lock() = Some(work()))).await;
+
+        let result = slot.lock().take();
+        result.ok_or_else(|| CommandError::internal("a blocking task exited without a result"))
     }
 }

@@ -2,14 +2,12 @@
 //!
 //! The password is zeroed after use and never reaches the replicated log.
 
-use parking_lot::Mutex;
 use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_privileges::{EXTERNAL, UserName, append_credentials};
 use quire_sasl::{ScramCredentials, ScramError, ScramMechanism, Zeroizing};
 use quire_security::access_control::salt;
 use quire_server_state::Context;
-use std::sync::Arc;
 
 /// The password and credential options of a `createUser` or `updateUser` command.
 pub struct NewPassword {
@@ -75,16 +73,13 @@ impl NewPassword {
         };
         let derivations: Vec<_> = wanted.into_iter().map(derivation).collect();
         let (name, is_digested) = (user.user.clone(), self.is_digested);
-        let made = Arc::new(Mutex::new(None));
-        let slot = made.clone();
+
         // Key derivation is deliberately slow, so run it on a blocking thread.
-        let make = move || *slot.lock() = Some(derive(&name, &text, is_digested, &derivations));
-        server.host().spawn_blocking(Box::new(make)).await;
-        let made = made.lock().take();
-        let made =
-            made.ok_or_else(|| CommandError::internal("failed to derive SCRAM credentials"))??;
+        let derive_keys = move || derive(&name, &text, is_digested, &derivations);
+        let credentials = server.host().run_blocking(derive_keys).await??;
+
         let mut builder = DocBuilder::new();
-        append_credentials(&mut builder, &made);
+        append_credentials(&mut builder, &credentials);
         Ok(builder.finish().as_raw().to_document())
     }
 }

@@ -106,7 +106,7 @@ fn release(server: &Server) -> Option<u32> {
 async fn make_durable(context: &Context<'_>) -> Result<()> {
     let server = context.server.clone();
     let flush = move || server.groups().all().try_for_each(|group| group.replica().checkpoint());
-    let durable = crate::dedicated_thread::run_on_thread("fsync", flush).await?;
+    let durable = context.server.host().run_blocking(flush).await?;
     durable.map_err(|fatal| {
         CommandError::new(Code::OperationFailed, format!("fsync failed: {}", fatal.reason))
     })

@@ -1,13 +1,11 @@
 //! `rotateCertificates`: reloads the TLS certificates without affecting open connections.
 
-use parking_lot::Mutex;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_request::tls::tls_not_enabled;
 use quire_server_state::{Command, Context, Handler};
-use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "rotateCertificates",
@@ -36,12 +34,9 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
         userMessage = message,
         "Rotating certificates"
     );
-    let outcome = Arc::new(Mutex::new(None));
-    let (slot, reading) = (outcome.clone(), host.clone());
-    let read = move || *slot.lock() = reading.tls().map(|tls| tls.rotate());
-    host.spawn_blocking(Box::new(read)).await;
-    let outcome = outcome.lock().take();
-    match outcome {
+
+    let reload = move || host.tls().map(|tls| tls.rotate());
+    match context.server.host().run_blocking(reload).await? {
         Some(Ok(())) => Ok(Reply::ok()),
         Some(Err(why)) => Err(CommandError::new(Code::InvalidSSLConfiguration, why)),
         None => Err(CommandError::internal("failed to reload the TLS certificates")),

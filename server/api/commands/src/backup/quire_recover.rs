@@ -4,7 +4,6 @@
 //! collections, which one log entry then renames, so a failure leaves no partial result.
 
 use super::{BACKUP_ACTION, append_point, command_error, service, wait_for};
-use crate::dedicated_thread::run_on_thread;
 use quire_backup::{BackupError, RestorePoint, RestoreTarget, ScratchStore};
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_documents::{
@@ -207,7 +206,7 @@ async fn restore(
     .await?;
     let permit = wait_for(context, || service.scratch_permit()).await?;
     let (operation, host) = (context.operation.clone(), context.server.host().clone());
-    let restoring = run_on_thread("recover", move || {
+    let restoring = context.server.host().run_blocking(move || {
         let (store, point) = service.restore_temporarily(permit, target, &mut |_, _| {
             if host.disk().is_some_and(|disk| disk.free < RESERVE_BYTES.min(disk.total / 5)) {
                 return Err(BackupError::local(
@@ -250,7 +249,7 @@ async fn copy<'a>(
         context.operation.check()?;
         let (store, id) = (past.store()?, source.id);
         let (batch, last) =
-            run_on_thread("recover", move || read_batch(&store, id, lower)).await??;
+            context.server.host().run_blocking(move || read_batch(&store, id, lower)).await??;
         copy.insert(writer, &batch.iter().map(DocBuf::as_raw).collect::<Vec<_>>(), true).await?;
         *documents += batch.len() as i64;
         position = last.map(Bound::Excluded);

@@ -4,7 +4,6 @@
 //! on a dedicated thread.
 
 use super::{sizes, target};
-use crate::dedicated_thread::run_on_thread;
 use quire_bson::FieldReader;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
@@ -52,9 +51,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     // space.
     if target.is_none_or(|target| before as f64 >= target * MIB) {
         let (documents, compacted) = (context.group().documents.clone(), collection.clone());
-        run_on_thread("compact", move || documents.compact(&compacted))
-            .await?
-            .map_err(local_failure)?;
+        let compact = move || documents.compact(&compacted);
+        context.server.host().run_blocking(compact).await?.map_err(local_failure)?;
         freed = before.saturating_sub(occupied());
     }
     Ok(Reply::with(|reply| sizes::append_count(reply, "bytesFreed", freed)))

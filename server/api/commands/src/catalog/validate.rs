@@ -7,7 +7,6 @@ mod options;
 
 use super::sizes::append_count;
 use super::{listing, target};
-use crate::dedicated_thread::run_on_thread;
 use options::{Repair, SetMembership};
 use quire_bson::{RawDoc, RawValue};
 use quire_documents::{Collection, Index, ReadView, ValidationReport};
@@ -48,8 +47,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let rules = rules_of(&collection)?;
     let constants = context.constants(None, collection.order())?;
     let checked = collection.clone();
-    let found =
-        run_on_thread("validate", move || check(&view, &checked, &rules, &constants)).await??;
+    let validate = move || check(&view, &checked, &rules, &constants);
+    let found = context.server.host().run_blocking(validate).await??;
     Ok(reply(&collection, &found, repair))
 }
 

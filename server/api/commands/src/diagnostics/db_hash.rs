@@ -3,7 +3,6 @@
 //! All collections are read from one snapshot, on a dedicated thread because that can take minutes.
 //! The thread stops early if the command is cancelled.
 
-use crate::dedicated_thread::run_on_thread;
 use md5::{Digest, Md5};
 use quire_bson::{FieldReader, RawValue, hex_text};
 use quire_documents::{Collection, EngineError, ReadView};
@@ -45,7 +44,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         of_database.filter(|found| is_hashed(found, &wanted)).map(Arc::clone).collect();
     let (hashed, caller) = (collections.clone(), CancelGuard::default());
     let is_awaited = Arc::clone(&caller.is_awaited);
-    let digests = run_on_thread("dbHash", move || digests(&view, &hashed, &is_awaited)).await?;
+    let hash_all = move || digests(&view, &hashed, &is_awaited);
+    let digests = context.server.host().run_blocking(hash_all).await?;
     let digests = digests.map_err(local_failure)?;
     let digests = digests.ok_or_else(|| CommandError::internal("dbHash was interrupted"))?;
     Ok(reply(context, &collections, &digests))

@@ -1,6 +1,5 @@
 //! The `replSetResizeOplog` command.
 
-use parking_lot::Mutex;
 use quire_bson::{FieldReader, RawValue};
 use quire_consensus::Retention;
 use quire_errors::{Code, CommandError, Result};
@@ -37,10 +36,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(CommandError::new(Code::NamespaceNotFound, "oplog does not exist"));
     }
     let (replica, host) = (context.group().replica().clone(), context.server.host().clone());
-    let outcome = Arc::new(Mutex::new(None));
-    let task_outcome = outcome.clone();
     let resize = move || {
-        let resized = replica.change_retention(|before| {
+        replica.change_retention(|before| {
             let now = changed(before, megabytes, hours);
             // Persist the new oplog retention before applying it, so that an acknowledged setting
             // survives a crash.
@@ -53,15 +50,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
                 "replSetResizeOplog success"
             );
             Ok(now)
-        });
-        *task_outcome.lock() = Some(resized);
+        })
     };
-    context.server.host().spawn_blocking(Box::new(resize)).await;
-    let resized = outcome
-        .lock()
-        .take()
-        .unwrap_or_else(|| Err("the oplog resize task was interrupted".to_owned()));
-    resized.map_err(|reason| {
+    let resized = context.server.host().run_blocking(resize).await?;
+    resized.map_err(|reason: String| {
         let message = format!("Failed to persist the oplog size: {reason}");
         CommandError::new(Code::InternalError, message)
     })?;

@@ -1,7 +1,6 @@
 //! The `quireStateHash` test command: hashes this member's whole replicated state.
 
 use super::quire_snapshot::OVER_ALL_DATABASES;
-use crate::dedicated_thread::run_on_thread;
 use quire_backup::BackupError;
 use quire_bson::{RawValue, hex_text};
 use quire_errors::{CommandError, Result};
@@ -25,7 +24,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let (view, operation) = (context.group().documents.view(), context.operation.clone());
     let at = view.applied().map_err(local_failure)?.timestamp;
     let check = move |_| operation.check().map_err(|_| BackupError::Interrupted);
-    let hash = run_on_thread("state hash", move || view.interruptible_state_hash(check)).await?;
+    let compute_hash = move || view.interruptible_state_hash(check);
+    let hash = context.server.host().run_blocking(compute_hash).await?;
     context.operation.check()?;
     let hash = hash.map_err(|error| CommandError::internal(error.to_string()))?;
     Ok(Reply::with(|b| {
