@@ -14,6 +14,7 @@ mod random;
 mod replica_set;
 mod s3_server;
 mod small_disk;
+mod tls_settings;
 mod transport;
 mod without;
 
@@ -28,6 +29,7 @@ pub use random::Random;
 pub use replica_set::{SET_NAME, TestReplicaSet, free_port, members_of};
 pub use s3_server::S3Server;
 pub use small_disk::SmallDisk;
+pub use tls_settings::tls_settings;
 pub use without::not_tested_without;
 
 use std::path::PathBuf;

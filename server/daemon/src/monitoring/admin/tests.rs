@@ -11,7 +11,7 @@ use super::{AdminLimits, AdminServer, AdminSource, is_local_client, victim};
 use crate::monitoring::console::ConsoleAccess;
 use crate::monitoring::health::HealthFault;
 use crate::transport::tls::TlsContext;
-use crate::transport::tls::tests::certified_by;
+use quire_config::ClusterAuth;
 use quire_x509::authority::TestAuthority;
 
 #[derive(Default)]
@@ -246,4 +246,10 @@ async fn bind_fails_if_address_in_use() {
     let error =
         AdminServer::bind(port.address, AdminLimits::default(), None).await.err().expect("taken");
     assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
+}
+
+fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = quire_harness::tls_settings(directory.path(), authority, &Default::default());
+    TlsContext::open(Some(&settings), &Default::default(), ClusterAuth::KeyFile).unwrap().unwrap()
 }

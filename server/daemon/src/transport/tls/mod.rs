@@ -15,7 +15,7 @@ mod server_certificate;
 mod stapling;
 mod stream;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod verifiers;
 
 pub(crate) use detection::FirstBytes;

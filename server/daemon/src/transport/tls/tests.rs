@@ -1,6 +1,7 @@
 use super::{AcceptedStream, FirstBytes, MaybeTlsStream, TlsAcceptError, TlsContext};
 use quire_compat::parameters::Parameters;
-use quire_config::{ClusterAuth, PemFile, TlsMode, TlsProtocol, TlsSettings};
+use quire_config::{ClusterAuth, TlsMode, TlsSettings};
+use quire_harness::tls_settings;
 use quire_request::tls::TlsHost;
 use quire_x509::authority::{TestAuthority, TestSubject};
 use std::fs;
@@ -19,24 +20,8 @@ struct Files {
 impl Files {
     fn of(authority: &TestAuthority, owner: &TestSubject<'_>) -> Files {
         let directory = tempfile::tempdir().unwrap();
-        let path_of = |name: &str| directory.path().join(name);
-        let settings = TlsSettings {
-            mode: TlsMode::Prefer,
-            certificate: PemFile { path: path_of("own.pem"), password: None },
-            member_certificate: None,
-            ca_file: Some(path_of("ca.pem")),
-            client_ca_file: None,
-            crl_file: None,
-            protocols: vec![TlsProtocol::V1_2, TlsProtocol::V1_3],
-            logged: Vec::new(),
-            needs_client_certificates: true,
-            allow_invalid_hostnames: false,
-            allow_invalid_certificates: false,
-        };
-        let files = Files { directory, settings, cluster_auth: ClusterAuth::KeyFile };
-        files.write("own.pem", &authority.certify(owner));
-        files.write("ca.pem", &authority.pem);
-        files
+        let settings = tls_settings(directory.path(), authority, owner);
+        Files { directory, settings, cluster_auth: ClusterAuth::KeyFile }
     }
 
     fn write(&self, name: &str, text: &str) -> PathBuf {
@@ -54,10 +39,6 @@ impl Files {
     fn open(&self) -> Arc<TlsContext> {
         self.try_open().unwrap()
     }
-}
-
-pub(crate) fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
-    Files::of(authority, &TestSubject::default()).open()
 }
 
 const CALLER: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -132,7 +113,7 @@ async fn untrusted_certificate_requires_allow_invalid() {
 
 #[tokio::test]
 async fn oversized_client_hello_is_rejected() {
-    let server = certified_by(&TestAuthority::new("authority"));
+    let server = Files::of(&TestAuthority::new("authority"), &TestSubject::default()).open();
     let (mut client, far) = duplex(64 << 10);
     // A ClientHello that announces 60,000 bytes, sent in records of the maximum size.
     let mut record = vec![22, 3, 1, 0x40, 0, 1, 0, 0xea, 0x60, 3, 3];

@@ -3,11 +3,13 @@
 use super::harness::{HarnessNode, Setup, TEST_TIMEOUT, eventually, short_pause, short_timing};
 use crate::cluster::peers::dial::DialError;
 use crate::cluster::peers::{ConfigurationVersion, PeerStatus};
-use crate::transport::tls::tests::certified_by;
+use crate::transport::tls::TlsContext;
+use quire_config::ClusterAuth;
 use quire_consensus::{Message, Transport};
 use quire_log::LogIndex;
 use quire_request::tls::TlsHost;
 use quire_x509::authority::TestAuthority;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -190,4 +192,10 @@ async fn close_drains_queue_then_stops_delivery() {
     assert_eq!(a.received.messages.lock().len(), heard);
     let failure = b.links.probe(&a.host, TEST_TIMEOUT).await.expect_err("closing");
     assert!(matches!(failure, DialError::Rejected { code: 91, .. }), "{failure:?}");
+}
+
+fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
+    let directory = tempfile::tempdir().unwrap();
+    let settings = quire_harness::tls_settings(directory.path(), authority, &Default::default());
+    TlsContext::open(Some(&settings), &Default::default(), ClusterAuth::KeyFile).unwrap().unwrap()
 }
