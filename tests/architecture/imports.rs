@@ -82,7 +82,10 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("mongodb", &["quire-migration", "quire-chaos"]),
     ("object_store", &["quire-object-store"]),
     ("reqwest", &["quire-object-store"]),
-    ("tokio", &["quired", "quire-object-store", "quire-migration"]),
+    (
+        "tokio",
+        &["quired", "quire-object-store", "quire-backup", "quire-migration", "quire-tiering"],
+    ),
     ("hyper", &["quired"]),
     ("hyper-util", &["quired"]),
     ("http-body-util", &["quired"]),

@@ -3,13 +3,11 @@
 //! Startup order: logging, sockets, stores, clients. Shutdown order: stop accepting clients, wait
 //! for running commands, flush the log, close the stores.
 
-use crate::cluster::backup::BackupTasks;
 use crate::cluster::key_file::KeyFile;
 use crate::cluster::member_client::{MemberCredential, MemberLogin};
-use crate::cluster::migration::keep_migrating;
 use crate::cluster::peers::Keys;
 use crate::cluster::replication::Replication;
-use crate::cluster::{local_group, single_node, standalone};
+use crate::cluster::{backup, local_group, migration, single_node, standalone};
 use crate::logging::{Logging, audit_file, startup_log, terminal};
 use crate::monitoring::admin::{AdminLimits, AdminServer};
 use crate::monitoring::console::ConsoleAccess;
@@ -162,7 +160,7 @@ async fn run(
     let parts = server_parts(&settings, parameters, &stores, host, server_info, set, workspace)?;
     let access = access(&settings, keys.as_ref());
     let own_group = local_group::of_member(&settings.storage, replication.is_some())?;
-    let backup_tasks = backup.map(|(settings, target)| BackupTasks::new(settings, target, &stores));
+    let backup_tasks = backup.map(|(settings, target)| backup::create(settings, target, &stores));
     let backup = backup_tasks.as_ref().map(|tasks| tasks.service.clone());
     let server = Arc::new(Server::new(ServerParts {
         access,
@@ -176,7 +174,7 @@ async fn run(
     single_node::initialise_cluster_time(&server).await;
     background::start(&server, &shutdown);
     if let Some(tasks) = &backup_tasks {
-        tasks.start(server.host().clone(), &shutdown).await;
+        backup::start(tasks, server.host().clone(), &shutdown).await;
     }
     if let Some(tls) = &tls {
         background::spawn(&shutdown, watch_expiry(tls.clone()));
@@ -194,8 +192,7 @@ async fn run(
     if settings.storage.queryable_backup.is_none() {
         let data = settings.storage.on_disk();
         first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
-        let migration = keep_migrating(server.clone(), shutdown.clone(), data.map(Into::into));
-        background::spawn(&shutdown, migration);
+        migration::start(&server, &shutdown, data);
     }
 
     let probe = RuntimeProbe::new(Handle::current(), server.failpoints().clone());

@@ -6,16 +6,15 @@ use crate::storage::data_store;
 use quire_backup::{BackupError, BackupKey, BackupResult, Repository, ScratchStore};
 use quire_config::BackupLocation;
 use quire_config::exit::BAD_OPTIONS;
-use quire_documents::Documents;
 use quire_engine::RocksEngine;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 
 const SCRATCH_CACHE_BYTES: u64 = 128 << 20;
 
-/// Does not access the destination. With `create`, a missing directory is created on first use.
+/// Opens a repository without accessing its destination. With `create`, a missing directory is
+/// created on first use.
 pub(crate) fn open(location: &BackupLocation, create: bool) -> Result<Repository, FatalError> {
     let bucket = quire_object_store::open(&location.url, create).map_err(|error| {
         FatalError::new(BAD_OPTIONS, format!("cannot use the backup at {}: {error}", location.url))
@@ -24,33 +23,17 @@ pub(crate) fn open(location: &BackupLocation, create: bool) -> Result<Repository
 }
 
 pub(crate) fn read_key(path: &Path) -> Result<BackupKey, FatalError> {
-    let key = fs::read(path).map_err(BackupError::local).and_then(|it| BackupKey::new(&it));
+    let key = fs::read(path).map_err(BackupError::local).and_then(|bytes| BackupKey::new(&bytes));
     key.map_err(|error| {
         FatalError::new(BAD_OPTIONS, format!("cannot use the key file {}: {error}", path.display()))
     })
 }
 
-struct ScratchDirectory(PathBuf);
-
-impl Drop for ScratchDirectory {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
-
 /// Creates an empty store in a new subdirectory of `parent`, or in memory.
 pub(crate) fn scratch_store(parent: Option<&Path>) -> BackupResult<ScratchStore> {
     let path = parent.map(|parent| parent.join(format!("quire-restore-{:016x}", random::bits())));
-    if let Some(path) = &path {
-        DirBuilder::new().mode(0o700).create(path).map_err(|error| {
-            BackupError::Local(format!("cannot create {}: {error}", path.display()))
-        })?;
-    }
-    let guard = Box::new(path.clone().map(ScratchDirectory));
-    let engine =
-        RocksEngine::open(data_store::options(path.as_deref(), Some(SCRATCH_CACHE_BYTES), None)?)?;
-    Ok(ScratchStore {
-        documents: Documents::open(Arc::new(engine)).map_err(BackupError::local)?,
-        guard,
+    ScratchStore::create(path.as_deref(), |path| {
+        let options = data_store::options(path, Some(SCRATCH_CACHE_BYTES), None)?;
+        Ok(Arc::new(RocksEngine::open(options)?))
     })
 }

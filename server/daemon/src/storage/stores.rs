@@ -8,7 +8,7 @@ use crate::process::random;
 use crate::runtime::disk_waits::DiskWaits;
 use crate::storage::data_directory::{DataDirectory, QUERYABLE_BACKUP};
 use crate::storage::failing_disk::FailingDisk;
-use crate::storage::{bucket, data_store, queryable_backup};
+use crate::storage::{data_store, queryable_backup};
 use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
 use quire_config::{QueryableBackupSettings, Storage, StorageEngine};
 use quire_consensus::{RecoveryError, Replica, ReplicaContext, ReplicaOptions, StartMode};
@@ -60,7 +60,9 @@ impl Stores {
         let documents = open_documents(FailingDisk::wrap_engine(data, points))?;
         let log = open_log(path, start_mode, documents.applied().index, points)?;
         let group = start_group(documents, log, clock, start)?;
-        tiering.map_or(Ok(()), |it| bucket::start(it, &group)).map_err(failed)?;
+        if let Some(tiering) = tiering {
+            tiering.start_for_member(group.replica(), &group.documents).map_err(failed)?;
+        }
         Ok(Stores { group, directory })
     }
 

@@ -4,7 +4,7 @@ use super::progress_bar::ProgressBar;
 use crate::process::exit::{self, FatalError};
 use crate::process::file_modes;
 use crate::storage::data_directory::{RESTORE_MARKER, RESTORED_MIGRATION, contents};
-use crate::storage::{bucket, data_store, stores};
+use crate::storage::{data_store, stores};
 use quire_backup::{BackupError, BackupResult, Repository, RestorePlan, RestoreTarget};
 use quire_bson::hex_text;
 use quire_config::exit::BAD_OPTIONS;
@@ -50,7 +50,7 @@ fn restore(
     if let Some(tiering) = tiering {
         let node = stores::new_node_id();
         log.set_identity(node)?;
-        bucket::start_alone(&tiering, node).map_err(unusable)?;
+        tiering.start_for_restore(node).map_err(unusable)?;
     }
     let documents = Documents::open(engine).map_err(BackupError::local)?;
     let point = plan.run(&documents, &mut |phase, fraction| bar.update(phase, fraction))?;

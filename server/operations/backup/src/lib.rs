@@ -1,8 +1,8 @@
 //! Continuous backup and point-in-time restore.
 //!
 //! A [`Repository`] holds base backups and the archived Raft log in a bucket. A member's
-//! [`BackupService`] writes it, and [`RestorePlan`] and [`verify()`] read it. All functions block, and
-//! none starts a timer: the daemon or the simulator decides when to call them.
+//! [`BackupService`] writes it, and [`RestorePlan`] and [`verify()`] read it. Their functions block,
+//! and none starts a timer: [`BackupTasks`] or the simulator decides when to call them.
 //!
 //! `docs/src/design/0012-backup.md` explains the design.
 
@@ -13,7 +13,9 @@ mod parallel;
 mod queryable;
 mod repository;
 mod restore;
+mod scratch_directory;
 mod service;
+mod tasks;
 mod time;
 mod verify;
 
@@ -26,5 +28,6 @@ pub use service::{
     BackupOptions, BackupService, BackupSource, BackupState, BackupStatus, Leadership,
     ScratchPermit,
 };
+pub use tasks::BackupTasks;
 pub use time::{RestorePoint, RestoreTarget, format_millis};
 pub use verify::{ScratchSpace, ScratchStore, VerifyReport, verify};

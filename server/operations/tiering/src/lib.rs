@@ -5,6 +5,7 @@ mod cache;
 mod engine;
 mod identity;
 mod liveness;
+mod membership;
 mod objects;
 mod records;
 mod service;
