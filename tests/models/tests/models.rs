@@ -238,9 +238,9 @@ fn every_guard_is_removed_by_a_test() {
 
 #[test]
 fn every_counterexample_has_a_test_of_the_real_code() {
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../server");
-    let mut sources = fs::read_to_string(server.join("replset/src/set/copies.rs")).unwrap();
-    for file in fs::read_dir(server.join("consensus/tests/set")).unwrap() {
+    let replication = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../server/replication");
+    let mut sources = fs::read_to_string(replication.join("replset/src/set/copies.rs")).unwrap();
+    for file in fs::read_dir(replication.join("consensus/tests/integration/set")).unwrap() {
         sources += &fs::read_to_string(file.unwrap().path()).unwrap();
     }
 

@@ -1,5 +1,5 @@
 //! Tests a primary that fails to apply a committed entry, using real processes.
-//! `server/replication/consensus/tests/traces` runs the same scenario on the Raft core.
+//! `server/replication/consensus/tests/integration/traces` runs the same scenario on the Raft core.
 
 use quire_bson::{Document, doc};
 use quire_harness::TestReplicaSet;

@@ -1,6 +1,6 @@
 //! Tests for catch-up by snapshot, including log and storage failures.
 
-use crate::fixture::{RaftTestCluster, members};
+use super::fixture::{RaftTestCluster, members};
 use quire_consensus::{Consensus, ConsensusKind, ELECTION_TICKS, Message, NoPeers};
 use quire_engine::{EngineCall, EngineError, EngineFault, FailedCallEffect};
 use quire_log::{FileFault, LogIndex, LogStore, StateMachine, Term};

@@ -1,6 +1,6 @@
 //! Tests for members that detect the loss of acknowledged entries or votes.
 
-use crate::fixture::{NEW_ID_OFFSET, RaftTestCluster, has_succeeded, members};
+use super::fixture::{NEW_ID_OFFSET, RaftTestCluster, has_succeeded, members};
 use quire_consensus::{
     ELECTION_TICKS, Member, RecoveryError, ReplicaOptions, Role, StartMode, belongs_to_replica_set,
     establish_identity,

@@ -1,6 +1,6 @@
 //! Tests for propagation of the commit index to followers.
 
-use crate::fixture::{RaftTestCluster, members};
+use super::fixture::{RaftTestCluster, members};
 
 fn three() -> RaftTestCluster {
     let mut set = RaftTestCluster::new(3);

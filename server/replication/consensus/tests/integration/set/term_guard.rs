@@ -1,6 +1,6 @@
 //! Tests that Raft messages with forged terms or log positions cannot disrupt the replica set.
 
-use crate::fixture::RaftTestCluster;
+use super::fixture::RaftTestCluster;
 use quire_consensus::{Consensus, ConsensusKind, ELECTION_TICKS, LeaderClaim, Message};
 use quire_log::{Entry, EntryKind, HardState, LogIndex, LogStore, Term, Timestamp};
 

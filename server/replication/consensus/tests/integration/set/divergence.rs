@@ -1,6 +1,6 @@
 //! Tests for members with another history: after an undetected rollback, or as a standalone server.
 
-use crate::fixture::{RaftTestCluster, is_kind, members};
+use super::fixture::{RaftTestCluster, is_kind, members};
 use quire_consensus::ConsensusKind;
 use quire_log::LogStore;
 

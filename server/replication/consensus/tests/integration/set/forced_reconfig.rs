@@ -1,7 +1,7 @@
 //! Tests for forced reconfiguration.
 
-use crate::fixture::{RaftTestCluster, is_kind, members};
-use crate::resync::corrupt;
+use super::fixture::{RaftTestCluster, is_kind, members};
+use super::resync::corrupt;
 use quire_consensus::{Consensus, ConsensusKind, Membership, Message};
 use quire_log::{LogIndex, LogStore, Term};
 use std::collections::BTreeSet;

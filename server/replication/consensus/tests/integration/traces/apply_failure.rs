@@ -1,6 +1,6 @@
 //! Scenario: a member fails to apply a committed entry.
 
-use crate::cluster::{ThreeNodeCluster, follower, leader, outcome};
+use super::cluster::{ThreeNodeCluster, follower, leader, outcome};
 use quire_consensus::LostCause;
 use std::sync::atomic::Ordering;
 

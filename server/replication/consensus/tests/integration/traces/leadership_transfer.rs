@@ -1,6 +1,6 @@
 //! Scenario: a leadership transfer that times out.
 
-use crate::cluster::ThreeNodeCluster;
+use super::cluster::ThreeNodeCluster;
 use std::sync::atomic::Ordering;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests for log and apply failures during a commit.
 
-use crate::fixture::{ReplicaFixture, block_on, is_ready, open_log, wait_until, with_timeout};
+use super::fixture::{ReplicaFixture, block_on, is_ready, open_log, wait_until, with_timeout};
 use quire_consensus::{LostCause, ProposalLost, ReplicaOptions};
 use quire_log::{FileEffect, FileFault, LogIndex, LogStore, StateMachine, Timestamp};
 use std::io::ErrorKind;

@@ -1,6 +1,6 @@
 //! Tests for startup recovery.
 
-use crate::fixture::{EntryLedger, ReplicaFixture, open_log};
+use super::fixture::{EntryLedger, ReplicaFixture, open_log};
 use quire_consensus::{RecoveryError, Replica, ReplicaContext, ReplicaOptions};
 use quire_log::{Entry, EntryKind, LogStore, MemorySegments, StateMachine, Term, Timestamp};
 use std::sync::Arc;

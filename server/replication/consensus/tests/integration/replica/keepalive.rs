@@ -1,7 +1,7 @@
 //! Tests that members busy for longer than an election timeout do not trigger an election, unless
 //! they are stalled.
 
-use crate::fixture::{EntryLedger, block_on, open_log, wait_until, with_timeout};
+use super::fixture::{EntryLedger, block_on, open_log, wait_until, with_timeout};
 use parking_lot::{Condvar, Mutex};
 use quire_consensus::{
     Candidacy, ELECTION_TICKS, Membership, Message, NoObserver, Replica, ReplicaContext,

@@ -1,6 +1,6 @@
 //! Test fixture: three Raft members and the network between them.
 
-use crate::rules::TraceRules;
+use super::rules::TraceRules;
 use parking_lot::Mutex;
 use quire_consensus::{
     Candidacy, ELECTION_TICKS, LostCause, Member, Membership, Message, ProposalLost,

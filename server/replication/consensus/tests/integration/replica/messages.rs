@@ -1,6 +1,6 @@
 //! Tests for when, and on which thread, peer messages are processed.
 
-use crate::fixture::{EntryLedger, open_log, wait_until};
+use super::fixture::{EntryLedger, open_log, wait_until};
 use parking_lot::Mutex;
 use quire_consensus::{
     Consensus, ConsensusKind, Membership, Message, NoObserver, Replica, ReplicaContext,

@@ -1,7 +1,7 @@
 //! Scenario: a partitioned leader keeps accepting commands, and its log is overwritten when it
 //! rejoins.
 
-use crate::cluster::{ThreeNodeCluster, follower, leader, outcome};
+use super::cluster::{ThreeNodeCluster, follower, leader, outcome};
 use quire_consensus::LostCause;
 
 #[test]

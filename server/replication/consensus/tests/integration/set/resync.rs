@@ -1,6 +1,6 @@
 //! Tests for the replacement of corrupt data with a snapshot.
 
-use crate::fixture::RaftTestCluster;
+use super::fixture::RaftTestCluster;
 use quire_consensus::{LeaderClaim, Message};
 use quire_log::{LogIndex, Term};
 use std::cell::Cell;

@@ -1,6 +1,6 @@
 //! Tests for membership changes and quorums.
 
-use crate::fixture::{RaftTestCluster, members};
+use super::fixture::{RaftTestCluster, members};
 use quire_bson::{DocBuf, doc};
 use quire_consensus::{Candidacy, ELECTION_TICKS, LostCause, Message, Role, Transport};
 use quire_log::{LogStore as _, SegmentLog, Timestamp};

@@ -1,6 +1,6 @@
 //! Tests for shutdown with work in progress.
 
-use crate::fixture::{EntryLedger, ReplicaFixture, block_on, wait_until, with_timeout};
+use super::fixture::{EntryLedger, ReplicaFixture, block_on, wait_until, with_timeout};
 use quire_consensus::{LostCause, ProposalLost, ReplicaOptions};
 use quire_log::{FileFault, Timestamp};
 use std::io::ErrorKind;

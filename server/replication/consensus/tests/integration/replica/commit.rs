@@ -1,6 +1,6 @@
 //! Tests of commit order, group commit, commits on the proposer's own thread and queue limits.
 
-use crate::fixture::{ReplicaFixture, block_on, wait_until};
+use super::fixture::{ReplicaFixture, block_on, wait_until};
 use parking_lot::Mutex;
 use quire_consensus::{Candidacy, LostCause, Payload, ProposalLost, ReplicaOptions, Retention};
 use quire_log::{LogStore, Timestamp};
@@ -79,7 +79,7 @@ fn group_respects_size_limit() {
 fn idle_node_commits_inline() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
     let mut ticket = bench.propose(b"a").unwrap().commit();
-    assert!(crate::fixture::is_ready(&mut ticket));
+    assert!(super::fixture::is_ready(&mut ticket));
     assert_eq!(bench.replica.stats().inline_groups, 1);
     let own = std::thread::current().name().unwrap_or_default().to_owned();
     assert_eq!(bench.ledger.threads.lock().last(), Some(&own));

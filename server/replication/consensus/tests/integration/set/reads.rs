@@ -1,6 +1,6 @@
 //! Tests for linearizable reads.
 
-use crate::fixture::{RaftTestCluster, has_succeeded, is_kind};
+use super::fixture::{RaftTestCluster, has_succeeded, is_kind};
 use quire_consensus::{Consensus, ConsensusKind, Message};
 
 #[test]

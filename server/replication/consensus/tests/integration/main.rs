@@ -1,0 +1,5 @@
+//! Integration tests of the consensus layer, in one binary so that it is linked once.
+
+mod replica;
+mod set;
+mod traces;
