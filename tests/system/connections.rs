@@ -2,27 +2,15 @@
 
 use crate::FreshServer;
 use quire_bson::{Bson, Document, doc};
-use quire_harness::{Connection, Daemon, HANG_TIMEOUT, env_number};
+use quire_harness::{Connection, Daemon, env_number, eventually};
 use quire_protocol::{Compressor, MessageFlags};
 use rustix::process::{Resource, getrlimit, setrlimit};
-use std::time::Instant;
 
 /// Maximum server memory per idle connection.
 const IDLE_BYTES_MAX: u64 = 6 << 10;
 
 /// File descriptors reserved for other uses in this process.
 const OTHER_DESCRIPTORS: u64 = 200;
-
-pub(crate) fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + HANG_TIMEOUT;
-    loop {
-        match probe() {
-            Ok(value) => return value,
-            Err(last) => assert!(Instant::now() < deadline, "timed out waiting for {what}: {last}"),
-        }
-        std::thread::yield_now();
-    }
-}
 
 #[test]
 fn connections_over_max_conns_are_closed() {

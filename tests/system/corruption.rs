@@ -3,7 +3,7 @@
 
 use crate::directory;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_harness::{DaemonLaunch, Random, failure};
+use quire_harness::{DaemonLaunch, Random, copy_directory, failure};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -23,19 +23,6 @@ fn fill(data: &Path) {
     let documents: Vec<Document> = (0..DOCUMENTS).map(document).collect();
     daemon.connect().ok(DATABASE, doc! { "insert": "c", "documents": documents });
     assert_eq!(daemon.stop(), Some(0));
-}
-
-pub(crate) fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("made");
-    for entry in fs::read_dir(from).expect("readable") {
-        let path = entry.expect("readable").path();
-        let target = to.join(path.file_name().expect("a name"));
-        if path.is_dir() {
-            copy(&path, &target);
-        } else {
-            fs::copy(&path, &target).expect("copied");
-        }
-    }
 }
 
 fn largest_table(data: &Path) -> PathBuf {
@@ -107,7 +94,7 @@ fn corrupt_sst_is_reported_by_name() {
     let mut outcomes = Vec::new();
     for trial in 0..TRIALS {
         let damaged = directory();
-        copy(pristine.path(), damaged.path());
+        copy_directory(pristine.path(), damaged.path());
         // Spread the trials' bit flips over the whole SST file: data blocks first, then filters,
         // index and footer.
         let at = (length / TRIALS) * trial + random.below(length / TRIALS);
@@ -177,7 +164,7 @@ fn bit_flip_in_log_tail_is_reported() {
     let mut outcomes = Vec::new();
     for trial in 0..TRIALS {
         let damaged = directory();
-        copy(pristine.path(), damaged.path());
+        copy_directory(pristine.path(), damaged.path());
         // The first two trials corrupt the last append. The others corrupt older entries, moving
         // towards the start of the log.
         let from = (end - 1_000) >> (TRIALS.saturating_sub(trial + 2));

@@ -8,21 +8,12 @@ mod expensive_commands;
 use crate::FreshServer;
 use expensive_commands::{DATABASE, EXPENSIVE_COMMANDS, ExpensiveCommand, prepare};
 use quire_bson::{Document, doc};
-use quire_harness::{Connection, HANG_TIMEOUT, TestReplicaSet};
+use quire_harness::{Connection, TestReplicaSet, wait_until};
 use quire_protocol::MessageFlags;
 use std::thread;
-use std::time::Instant;
 
 fn processors() -> usize {
     thread::available_parallelism().map_or(2, usize::from).max(2)
-}
-
-fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + HANG_TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        thread::yield_now();
-    }
 }
 
 fn running(connection: &mut Connection) -> Vec<i32> {
@@ -59,7 +50,7 @@ fn cpu_bound_requests_yield_and_can_be_killed() {
         let name = expense.name;
         let mut busy: Vec<Connection> = (0..processors()).map(|_| fresh.daemon.connect()).collect();
         busy.iter_mut().for_each(|connection| begin(connection, expense));
-        eventually(&format!("{name}: all operations to start"), || {
+        wait_until(&format!("{name}: all operations to start"), || {
             running(&mut other).len() == busy.len()
         });
         serve_others(&fresh, &mut other);
@@ -67,7 +58,7 @@ fn cpu_bound_requests_yield_and_can_be_killed() {
         assert_eq!(operations.len(), busy.len(), "{name}: the operations should still be running");
         let left = busy.split_off(1);
         drop(left);
-        eventually(&format!("{name}: disconnected operations to end"), || {
+        wait_until(&format!("{name}: disconnected operations to end"), || {
             running(&mut other).len() == 1
         });
         for operation in running(&mut other) {
@@ -77,7 +68,7 @@ fn cpu_bound_requests_yield_and_can_be_killed() {
         let (code, message) =
             quire_harness::failure(&reply.body().to_document()).expect("a failure");
         assert_eq!(code, 11601, "{name}: {message}");
-        eventually(&format!("{name}: all operations to end"), || running(&mut other).is_empty());
+        wait_until(&format!("{name}: all operations to end"), || running(&mut other).is_empty());
     }
 }
 
@@ -107,7 +98,7 @@ fn cpu_bound_primary_stays_primary() {
     let before = term(&mut other);
     let mut busy: Vec<Connection> = (0..2 * processors()).map(|_| set.connect(primary)).collect();
     busy.iter_mut().for_each(|connection| begin(connection, &EXPENSIVE_COMMANDS[0]));
-    eventually("all operations to start", || running(&mut other).len() == busy.len());
+    wait_until("all operations to start", || running(&mut other).len() == busy.len());
     for n in 0..50 {
         let concern = doc! { "w": "majority" };
         other

@@ -3,22 +3,13 @@
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
-use quire_harness::{Connection, Daemon, HANG_TIMEOUT};
+use quire_harness::{Connection, Daemon, wait_until};
 use quire_protocol::MessageFlags;
 use std::fs;
-use std::time::Instant;
 
 /// The number of endless scripts to run at once, chosen to exceed the server's number of connection
 /// threads.
 const SPINNING: usize = 8;
-
-fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + HANG_TIMEOUT;
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::yield_now();
-    }
-}
 
 fn finds(connection: &mut Connection) -> usize {
     let reply = connection.ok("admin", doc! {"currentOp": 1, "command.find": "c"});
@@ -55,8 +46,8 @@ fn endless_scripts_yield_and_stop_on_disconnect() {
 
     // Neither condition implies the other. A script thread registers its operation after it starts,
     // and any thread that it spawns has the name "script" until that thread sets its own.
-    eventually("all scripts to be listed", || finds(&mut other) == SPINNING);
-    eventually("one thread for each script", || threads(&fresh.daemon) == SPINNING);
+    wait_until("all scripts to be listed", || finds(&mut other) == SPINNING);
+    wait_until("one thread for each script", || threads(&fresh.daemon) == SPINNING);
 
     for n in 10..20 {
         other.ok("db", doc! {"insert": "c", "documents": [{"_id": n}]});
@@ -66,8 +57,8 @@ fn endless_scripts_yield_and_stop_on_disconnect() {
     assert_eq!(finds(&mut other), SPINNING);
 
     drop(spinning);
-    eventually("all scripts to end", || finds(&mut other) == 0);
-    eventually("the script threads to exit", || threads(&fresh.daemon) == 0);
+    wait_until("all scripts to end", || finds(&mut other) == 0);
+    wait_until("the script threads to exit", || threads(&fresh.daemon) == 0);
 }
 
 #[test]
@@ -116,7 +107,7 @@ fn shutdown_interrupts_scripts() {
     let mut spinning = fresh.daemon.connect();
     let find = doc! {"find": "c", "filter": {"$where": "while (true) {}"}};
     spinning.send("db", find, MessageFlags::NONE, None).expect("a request");
-    eventually("the script to start", || finds(&mut other) == 1);
+    wait_until("the script to start", || finds(&mut other) == 1);
     assert_eq!(fresh.daemon.stop(), Some(0));
 }
 

@@ -1,11 +1,10 @@
 //! Security settings: startup validation, file permissions, key files, the first user and init
 //! scripts.
 
-use crate::connections::eventually;
 use crate::operators::key_file_auth::key_file;
 use crate::{FreshServer, directory, listing};
 use quire_bson::doc;
-use quire_harness::{Daemon, DaemonLaunch, TestLogin};
+use quire_harness::{Daemon, DaemonLaunch, TestLogin, eventually};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

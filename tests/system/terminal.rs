@@ -6,14 +6,12 @@ use std::process::{Command, Stdio};
 /// Returns the output of a server until it is ready, and stops it with Ctrl-C.
 fn startup_output(flags: &str) -> String {
     let data = tempfile::tempdir().expect("a directory");
-    let binary =
-        std::env::var_os("QUIRE_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_quired").into());
     let command =
         format!("exec timeout --foreground 60 \"$SERVER\" --port 0 --dbpath \"$DATA\" {flags}");
     let mut script = Command::new("script")
         .args(["--quiet", "--command", command.as_str(), "/dev/null"])
         .env("SHELL", "/bin/sh")
-        .env("SERVER", binary)
+        .env("SERVER", quire_harness::binary())
         .env("DATA", data.path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

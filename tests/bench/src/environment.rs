@@ -6,15 +6,14 @@
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::replica_set::Members;
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{compared_launches, settle, start_replica_set, with_tls};
 use crate::stream::Store;
 use crate::target::{BenchTarget, TargetProtocol};
 use crate::workloads::BenchWorkload;
 use crate::zipf::Zipf;
 use quire_bson::doc;
-use quire_harness::{TestCertificates, TestResult};
+use quire_harness::{DaemonLaunch, TestCertificates, TestReplicaSet, TestResult};
 use std::sync::Arc;
 
 pub(crate) struct BenchEnvironment<'a> {
@@ -22,7 +21,7 @@ pub(crate) struct BenchEnvironment<'a> {
     zipf: Arc<Zipf>,
     /// The server builds or configurations to measure, by name. The first is the one under test;
     /// the others are compared with it.
-    launches: Vec<(&'static str, ServerLaunch)>,
+    launches: Vec<(&'static str, DaemonLaunch)>,
     /// Servers for workloads on a preloaded dataset, one for each build or configuration that is
     /// measured.
     filled: Vec<Subject>,
@@ -42,7 +41,7 @@ struct Subject {
 
 enum Server {
     One(ServerInstance),
-    Set(Members),
+    Set(TestReplicaSet),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,7 +70,7 @@ impl<'a> BenchEnvironment<'a> {
         BenchEnvironment {
             options,
             zipf: Arc::new(Zipf::new(options.records)),
-            launches: ServerLaunch::all(options),
+            launches: compared_launches(options),
             filled: Vec::new(),
             growing: Vec::new(),
             sets: Vec::new(),
@@ -136,7 +135,7 @@ impl<'a> BenchEnvironment<'a> {
         &self,
         deployment: Deployment,
         name: &str,
-        launch: &ServerLaunch,
+        launch: &DaemonLaunch,
         members: usize,
     ) -> TestResult<Subject> {
         let parent = &self.options.directory;
@@ -147,11 +146,9 @@ impl<'a> BenchEnvironment<'a> {
             Deployment::Growing => {
                 Server::One(ServerInstance::start(launch, parent, &format!("{name}-grows"))?)
             }
-            Deployment::Set => {
-                Server::Set(Members::start(launch, parent, &format!("{name}-member"), members)?)
-            }
+            Deployment::Set => Server::Set(start_replica_set(launch, parent, members)),
             Deployment::Encrypted => {
-                let launch = launch.with_tls(&self.certificates);
+                let launch = with_tls(launch.clone(), &self.certificates);
                 Server::One(ServerInstance::start(&launch, parent, &format!("{name}-tls"))?)
             }
         };
@@ -171,7 +168,10 @@ impl Subject {
     fn target(&self) -> TestResult<BenchTarget> {
         let (address, processes) = match &self.server {
             Server::One(quired) => (quired.address, vec![quired.process_id()]),
-            Server::Set(members) => (members.primary()?, members.process_ids()),
+            Server::Set(set) => {
+                let processes = (0..set.count()).map(|slot| set.daemon(slot).process_id());
+                (set.member(set.primary()).address(), processes.collect())
+            }
         };
         Ok(BenchTarget {
             address,

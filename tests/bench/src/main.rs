@@ -27,7 +27,6 @@ mod process;
 mod report;
 mod run;
 mod scenarios;
-mod scratch;
 mod servers;
 mod stats;
 mod stream;
@@ -37,6 +36,8 @@ mod workloads;
 mod zipf;
 
 use arguments::BenchInvocation;
+use options::BenchOptions;
+use quire_harness::{TestResult, remove_abandoned_directories, scratch_directory};
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -46,7 +47,7 @@ fn main() -> ExitCode {
             BenchInvocation::Help => {
                 Ok(writeln!(std::io::stdout().lock(), "{}", arguments::help())?)
             }
-            BenchInvocation::Run(options) => run::run(&options),
+            BenchInvocation::Run(options) => run_in_scratch_directory(*options),
         });
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -55,4 +56,12 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Runs the benchmarks with all data in one directory. If the run is killed, the next one removes it.
+fn run_in_scratch_directory(options: BenchOptions) -> TestResult<()> {
+    let scratch = scratch_directory(&options.directory, "bench")?;
+    remove_abandoned_directories(&options.directory, "bench")?;
+
+    run::run(&BenchOptions { directory: scratch.path().to_owned(), ..options })
 }

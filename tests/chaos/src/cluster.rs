@@ -5,12 +5,12 @@
 
 use crate::backup::ClusterBackup;
 use crate::member::{ClusterMember, MemberCommandResult, MemberHello};
-use crate::node::{ChaosNode, NodeLaunch};
+use crate::node::ChaosNode;
 use crate::proxy::{self, NodeProcesses, ProxyLinks};
 use crate::security::ClusterSecurity;
 use mongodb::bson::doc;
-use quire_harness::{TestFailure, TestResult, free_port};
-use std::path::{Path, PathBuf};
+use quire_harness::{DaemonLaunch, TestFailure, TestResult, free_port};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 mod data_loss;
@@ -58,28 +58,34 @@ impl Cluster {
         security: Option<ClusterSecurity>,
         backup: Option<ClusterBackup>,
     ) -> TestResult<Cluster> {
-        let flags = ["--replSet", SET, "--bind_ip", "127.0.0.1", "--nounixsocket"];
-        let parameters = parameters.iter().flat_map(|parameter| ["--setParameter", parameter]);
-        let flags = flags.into_iter().chain(parameters).map(str::to_owned);
-        let flags = flags.chain(backup.iter().flat_map(ClusterBackup::server_flags));
-        let flags = flags.chain(security.iter().flat_map(ClusterSecurity::server_flags)).collect();
-        let launch = NodeLaunch { binary: PathBuf::from(binary), flags };
-        let own_ports = free_ports(size);
+        let mut launch = DaemonLaunch::of(binary).with(&["--replSet", SET]);
+        for parameter in parameters {
+            launch = launch.with(&["--setParameter", parameter]);
+        }
+        if let Some(backup) = &backup {
+            launch = launch.with(&Vec::from_iter(backup.server_flags()));
+        }
+        if let Some(security) = &security {
+            launch = launch.with(&security.server_flags());
+        }
+
+        let nodes: Vec<ChaosNode> = (0..size)
+            .map(|index| ChaosNode::new(&launch, &directory.join(format!("node{index}"))))
+            .collect();
+        let own_ports: Vec<u16> = nodes.iter().map(|node| node.server.address().port()).collect();
+
         let links = ProxyLinks::healthy(size);
         let processes = NodeProcesses::default();
         let public_ports = match network {
             Network::Direct => own_ports.clone(),
-            Network::Proxied => free_ports(size),
+            Network::Proxied => (0..size).map(|_| free_port()).collect(),
         };
         if network == Network::Proxied {
             for (node, (own, public)) in own_ports.iter().zip(&public_ports).enumerate() {
                 proxy::serve(node, *own, *public, links.clone(), processes.clone()).await?;
             }
         }
-        let mut nodes = Vec::new();
-        for (index, port) in own_ports.iter().enumerate() {
-            nodes.push(ChaosNode::new(&launch, *port, directory, &format!("node{index}"))?);
-        }
+
         let members = own_ports.iter().map(|port| ClusterMember::at(*port, security.as_ref()));
         let members = members.collect::<TestResult<_>>()?;
         let mut cluster = Cluster {
@@ -94,7 +100,8 @@ impl Cluster {
             victims: Vec::new(),
             is_reconfigured: false,
         };
-        cluster.start_all().await?;
+
+        cluster.start_all()?;
         cluster.initiate().await?;
         let primary = cluster.wait_until_healthy().await?;
         if cluster.security.is_some() {
@@ -116,21 +123,28 @@ impl Cluster {
         &self.public_ports
     }
 
-    pub(crate) async fn start_node(&mut self, node: usize) -> TestResult<()> {
+    /// Starts a node unless it is running. Blocks only the calling thread: the proxies and workloads
+    /// run on the runtime's worker threads.
+    pub(crate) fn start_node(&mut self, node: usize) -> TestResult<()> {
+        let server = &mut self.nodes[node].server;
+        if server.is_started() {
+            return Ok(());
+        }
+
         // Register the process at once, so that partitions also apply to its first connections.
-        self.nodes[node].start(|process| self.processes.set(node, Some(process))).await
+        server.start_with(|process| self.processes.set(node, Some(process)))
     }
 
-    pub(crate) async fn start_all(&mut self) -> TestResult<()> {
+    pub(crate) fn start_all(&mut self) -> TestResult<()> {
         for node in 0..self.nodes.len() {
-            self.start_node(node).await?;
+            self.start_node(node)?;
         }
         Ok(())
     }
 
-    pub(crate) fn kill(&mut self, node: usize) -> TestResult<()> {
+    pub(crate) fn kill(&mut self, node: usize) {
         self.processes.set(node, None);
-        self.nodes[node].kill()
+        self.nodes[node].server.kill();
     }
 
     /// Returns all nodes except `node`.
@@ -145,10 +159,10 @@ impl Cluster {
     /// Heals all injected faults.
     pub(crate) async fn heal(&mut self) -> TestResult<()> {
         self.links.heal();
-        for node in &self.nodes {
-            node.resume()?;
+        for node in &mut self.nodes {
+            node.server.resume();
         }
-        self.start_all().await?;
+        self.start_all()?;
         self.set_backup_reachable(true)?;
         self.heal_disks().await?;
         self.restore_members().await
@@ -237,19 +251,15 @@ impl Cluster {
     }
 
     /// Describes the nodes that exited unexpectedly.
-    pub(crate) fn unexpected_exits(&mut self) -> TestResult<Vec<String>> {
+    pub(crate) fn unexpected_exits(&mut self) -> Vec<String> {
         let mut found = Vec::new();
         for node in &mut self.nodes {
-            if let Some(status) = node.try_exit_status()? {
+            if let Some(status) = node.server.unexpected_exit() {
                 found.push(format!("{} exited unexpectedly: {status}", node.name()));
             }
         }
-        Ok(found)
+        found
     }
-}
-
-fn free_ports(count: usize) -> Vec<u16> {
-    (0..count).map(|_| free_port()).collect()
 }
 
 fn newest_primary(hellos: &[Option<MemberHello>]) -> Option<usize> {

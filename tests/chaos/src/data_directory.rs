@@ -1,4 +1,4 @@
-//! File operations on the data directory of a stopped or paused node: copies and log damage.
+//! Damages the log in the data directory of a stopped node.
 
 use quire_harness::{Random, TestFailure, TestResult};
 use std::fs;
@@ -15,42 +15,6 @@ pub(crate) enum LogDamage {
     FlipBit,
     RemoveSegments,
     RemoveAcknowledgementFile,
-}
-
-/// Creates an empty directory, deleting any previous contents.
-pub(crate) fn empty(directory: &Path) -> TestResult<()> {
-    if directory.exists() {
-        fs::remove_dir_all(directory)?;
-    }
-    Ok(fs::create_dir(directory)?)
-}
-
-/// Replaces `target` with a recursive copy of `source`. Every file is newly created.
-pub(crate) fn copy(source: &Path, target: &Path) -> TestResult<()> {
-    empty(target)?;
-
-    for entry in fs::read_dir(source)? {
-        let entry = entry?;
-        let destination = target.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy(&entry.path(), &destination)?;
-        } else {
-            fs::copy(entry.path(), destination)?;
-        }
-    }
-    Ok(())
-}
-
-/// Replaces a data directory with a saved copy, in a way that the server can detect.
-pub(crate) fn restore(saved: &Path, data: &Path) -> TestResult<()> {
-    copy(saved, data)?;
-
-    // Without creation times, the server detects a copy only if this file is missing.
-    let acknowledgement = data.join(ACKNOWLEDGEMENT_FILE);
-    if fs::metadata(&acknowledgement)?.created().is_err() {
-        fs::remove_file(acknowledgement)?;
-    }
-    Ok(())
 }
 
 pub(crate) fn damage_log(data: &Path, damage: LogDamage, random: &mut Random) -> TestResult<()> {

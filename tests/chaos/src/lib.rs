@@ -19,7 +19,6 @@ mod member;
 mod nemesis;
 mod node;
 mod proxy;
-mod scratch;
 mod security;
 mod workload;
 

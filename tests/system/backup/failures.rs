@@ -3,11 +3,10 @@
 use super::destination::{
     State, TestDestination, assert_fails, succeeded, wait_for_state, wait_for_status,
 };
-use super::history::copy_directory;
 use crate::listing;
 use quire_bson::{Binary, BinarySubtype, doc};
 use quire_harness::{
-    Connection, DaemonLaunch, Random, S3Server, SmallDisk, get, not_tested_without,
+    Connection, DaemonLaunch, Random, S3Server, SmallDisk, copy_directory, get, not_tested_without,
 };
 
 fn insert_megabytes(client: &mut Connection, count: u64) {

@@ -3,7 +3,9 @@
 use super::destination::{State, TestDestination, succeeded, wait_for_state};
 use super::workload::{KINDS, write, write_every_kind};
 use quire_bson::{Timestamp, doc};
-use quire_harness::{Connection, DaemonLaunch, Random, TestLogin, env_number, test_file};
+use quire_harness::{
+    Connection, DaemonLaunch, Random, TestLogin, copy_directory, env_number, test_file,
+};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -148,9 +150,4 @@ fn create_fixture(path: &Path) {
 
 fn database_hash(client: &mut Connection) -> String {
     client.ok("shop", doc! { "dbHash": 1 }).get_str("md5").expect("a hash").to_owned()
-}
-
-pub(super) fn copy_directory(from: &Path, to: &Path) {
-    let status = std::process::Command::new("cp").arg("-R").args([from, to]).status();
-    assert!(status.expect("cp runs").success());
 }

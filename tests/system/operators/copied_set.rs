@@ -5,10 +5,9 @@ use super::restored_member::{
     ELECTION_WINDOW, add_member, assert_nothing_lost, holds_within, is_primary, replicate_barrier,
     restore, save_copy, wait_until_joined,
 };
-use crate::corruption::copy;
 use crate::directory;
 use quire_bson::{Document, doc};
-use quire_harness::{TestLogin, TestReplicaSet, failure, members_of};
+use quire_harness::{TestLogin, TestReplicaSet, copy_directory, failure, members_of};
 use std::fs;
 use tempfile::TempDir;
 
@@ -16,9 +15,9 @@ use tempfile::TempDir;
 fn move_data(set: &mut TestReplicaSet, slot: usize) {
     let moved = directory();
     set.kill(slot);
-    copy(set.data(slot), moved.path());
+    copy_directory(set.data(slot), moved.path());
     set.wipe(slot);
-    copy(moved.path(), set.data(slot));
+    copy_directory(moved.path(), set.data(slot));
 }
 
 fn start_with_consent(set: &mut TestReplicaSet, slot: usize) {

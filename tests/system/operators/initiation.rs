@@ -1,13 +1,23 @@
 //! Replica set initiation, including the setup and failover example from PyMongo's guide.
 
 use quire_bson::{Document, doc};
-use quire_harness::{TestReplicaSet, free_port};
+use quire_harness::{ReservedPort, TestReplicaSet, free_port};
+
+/// Reserves a client port, and the port 1000 above it on which `--rest` listens.
+fn reserve_with_rest_port(rest_ports: &mut Vec<ReservedPort>) -> ReservedPort {
+    loop {
+        let port = ReservedPort::any();
+        if let Some(Ok(rest_port)) = port.number().checked_add(1000).map(ReservedPort::at) {
+            rest_ports.push(rest_port);
+            return port;
+        }
+    }
+}
 
 /// Starts three processes with seed lists in `--replSet`, as in PyMongo's guide.
-fn start_with_seed_lists() -> TestReplicaSet {
-    let ports = [free_port(), free_port(), free_port()];
+fn start_with_seed_lists(ports: [ReservedPort; 3]) -> TestReplicaSet {
     let mut set = TestReplicaSet::uninitiated(0, &[]);
-    let [first, second, third] = ports.map(|port| format!("127.0.0.1:{port}"));
+    let [first, second, third] = ports.each_ref().map(ReservedPort::address);
     let named = [format!("foo/{second},{third}"), format!("foo/{first}"), format!("foo/{first}")];
     for (port, named) in ports.into_iter().zip(&named) {
         set.add_launched(port, &["--replSet", named, "--rest"]);
@@ -17,7 +27,10 @@ fn start_with_seed_lists() -> TestReplicaSet {
 
 #[test]
 fn initiate_without_config_uses_seed_list() {
-    let mut set = start_with_seed_lists();
+    let mut rest_ports = Vec::new();
+    let ports = std::array::from_fn(|_| reserve_with_rest_port(&mut rest_ports));
+    let mut set = start_with_seed_lists(ports);
+
     let mut first = set.connect(0);
     first.fails("test", doc! { "insert": "test", "documents": [{ "_id": 1 }] });
 
@@ -75,7 +88,7 @@ fn only_initiating_node_may_have_data() {
     let mut set = TestReplicaSet::uninitiated(0, &[]);
     // Start without `--replSet`, so that each node can get its own data.
     for _ in 0..2 {
-        set.add_launched(free_port(), &[]);
+        set.add_launched(ReservedPort::any(), &[]);
     }
     for slot in 0..2 {
         set.insert(slot, 0..7, 1);

@@ -1,8 +1,7 @@
 //! A member whose disk lost acknowledged entries recovers, and the replica set loses no data.
 
-use crate::corruption::copy;
 use quire_bson::{Bson, Document, doc};
-use quire_harness::{TestReplicaSet, not_tested_without};
+use quire_harness::{TestReplicaSet, copy_directory, not_tested_without};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -147,7 +146,7 @@ fn restored_backup_cannot_elect_stale_primary() {
     assert_eq!(set.stop(older).code, Some(0));
     let place = tempfile::tempdir().expect("a directory");
     let backup = place.path().join("copy");
-    copy(set.data(older), &backup);
+    copy_directory(set.data(older), &backup);
     if fs::metadata(backup.join("log.acknowledged")).expect("a note").created().is_err() {
         return not_tested_without("birth-times", "the file system does not report creation times");
     }
@@ -158,7 +157,7 @@ fn restored_backup_cannot_elect_stale_primary() {
     set.kill(older);
     set.kill(primary);
     set.wipe(older);
-    copy(&backup, set.data(older));
+    copy_directory(&backup, set.data(older));
     set.start(older);
     set.start(behind);
     assert_no_primary(&set, &[older, behind], "an older copy");

@@ -2,7 +2,7 @@
 //! set.
 
 use quire_bson::doc;
-use quire_harness::{Connection, TestReplicaSet, failure, free_port};
+use quire_harness::{Connection, ReservedPort, TestReplicaSet, failure, free_port};
 use quire_protocol::MessageFlags;
 use std::time::{Duration, Instant};
 
@@ -116,7 +116,7 @@ fn single_member_is_reelected_after_restart() {
 #[test]
 fn standalone_converts_to_replica_set() {
     let mut set = TestReplicaSet::uninitiated(0, &[]);
-    set.add_launched(free_port(), &[]);
+    set.add_launched(ReservedPort::any(), &[]);
     set.insert(0, 0..100, 1);
     assert_eq!(set.stop(0).code, Some(0));
     let data = set.data(0).to_owned();

@@ -2,7 +2,6 @@
 //! the replica set loses no acknowledged write.
 
 use super::key_file_auth::key_file;
-use crate::corruption::copy;
 use crate::directory;
 use quire_bson::{Bson, Document, doc};
 use quire_harness::{DaemonLaunch, TestLogin, TestReplicaSet, failure, members_of};
@@ -21,24 +20,14 @@ const SETTLING_TIME: Duration = Duration::from_secs(1);
 /// Returns a crash-consistent copy of a running member's data directory.
 pub(super) fn save_copy(set: &mut TestReplicaSet, slot: usize) -> TempDir {
     let saved = directory();
-    set.pause(slot);
-    copy(set.data(slot), saved.path());
-    set.resume(slot);
+    set.member_mut(slot).save_copy(saved.path());
     saved
 }
 
 /// Kills a member, and restarts it from a copy.
 pub(super) fn restore(set: &mut TestReplicaSet, slot: usize, saved: &TempDir) {
     set.kill(slot);
-    set.wipe(slot);
-    copy(saved.path(), set.data(slot));
-
-    // Without creation times, the server detects a copy only if this file is missing.
-    let acknowledgement = set.data(slot).join("log.acknowledged");
-    if fs::metadata(&acknowledgement).expect("the file was copied").created().is_err() {
-        fs::remove_file(acknowledgement).expect("the file is removed");
-    }
-
+    set.member(slot).restore_copy(saved.path());
     set.start(slot);
 }
 

@@ -1,7 +1,7 @@
 //! Automatic replica set initiation with `--replSetInitiate`.
 
 use quire_bson::Document;
-use quire_harness::{DaemonLaunch, SET_NAME, TestReplicaSet, free_port, members_of};
+use quire_harness::{DaemonLaunch, ReservedPort, SET_NAME, TestReplicaSet, free_port, members_of};
 
 /// Ids of the log messages for a successful and a postponed initiation.
 const INITIATED: i64 = 7_200_050;
@@ -13,8 +13,8 @@ fn set_id(config: &Document) -> String {
 }
 
 fn start_auto_initiated() -> TestReplicaSet {
-    let ports = [free_port(), free_port(), free_port()];
-    let hosts = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
+    let ports = [ReservedPort::any(), ReservedPort::any(), ReservedPort::any()];
+    let hosts = ports.each_ref().map(|port| port.address().to_string()).join(",");
     let mut set = TestReplicaSet::uninitiated(0, &[]);
     for port in ports {
         set.add_launched(port, &["--replSet", SET_NAME, "--replSetInitiate", &hosts]);

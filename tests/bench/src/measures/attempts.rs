@@ -7,8 +7,8 @@ use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle, with_tls};
 use quire_harness::{Connection, TestCertificates, TestResult};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +30,7 @@ pub(super) static CONNECTION_ATTEMPTS: Measure = Measure {
 
 fn connection_attempts(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let certificates = TestCertificates::default();
-    let launch = ServerLaunch::new(&options.quired).with_tls(&certificates);
+    let launch = with_tls(quiet_launch(&options.quired), &certificates);
     let quired = ServerInstance::start(&launch, &options.directory, "attempts")?;
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
     settle(&[quired.process_id()])?;

@@ -9,13 +9,12 @@ use crate::histogram::Histogram;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::{peak_memory_mib, usage};
-use crate::scratch::ScratchDirectory;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle};
 use crate::stats::median;
 use crate::workloads;
 use quire_bson::doc;
-use quire_harness::{TestFailure, TestResult};
+use quire_harness::{DaemonLaunch, TestFailure, TestResult, scratch_directory};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -31,13 +30,15 @@ pub(super) static BACKUP: Measure = Measure {
     run: |options| Ok(overhead(options)?.into_iter().chain(restore(options)?).collect()),
 };
 
-fn launch(options: &BenchOptions, binary: &Path) -> ServerLaunch {
-    ServerLaunch::new(binary).with(&["--wiredTigerCacheSizeGB", &options.cache_gib.to_string()])
+fn launch(options: &BenchOptions, binary: &Path) -> DaemonLaunch {
+    quiet_launch(binary).with(&["--wiredTigerCacheSizeGB", &options.cache_gib.to_string()])
 }
 
 fn start_quired(options: &BenchOptions, destination: Option<&Path>) -> TestResult<ServerInstance> {
     let mut launch = launch(options, &options.quired);
-    launch.arguments.extend(destination.map(|it| format!("--backupUrl={}", it.display())));
+    if let Some(directory) = destination {
+        launch = launch.with(&[Path::new("--backupUrl"), directory]);
+    }
     let server = ServerInstance::start(&launch, &options.directory, "source")?;
     if destination.is_some() {
         BenchClient::connect(server.address)?.command("admin", doc! { "quireBackup": 1 })?;
@@ -75,7 +76,7 @@ fn insert_round(
     options: &BenchOptions,
     mut lags: Option<&mut Histogram>,
 ) -> TestResult<InsertRound> {
-    let destination = ScratchDirectory::new(&options.directory, "backup")?;
+    let destination = scratch_directory(&options.directory, "backup")?;
     let server = start_quired(options, lags.is_some().then(|| destination.path()))?;
     let (mut client, process) = (BenchClient::connect(server.address)?, server.process_id());
     let plan = LoadPlan {
@@ -115,7 +116,7 @@ fn insert_round(
 }
 
 fn restore(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let destination = ScratchDirectory::new(&options.directory, "backup")?;
+    let destination = scratch_directory(&options.directory, "backup")?;
     let mut server = start_quired(options, Some(destination.path()))?;
     let mut client = load_orders(options, &server)?;
     let take_base = |client: &mut BenchClient| -> TestResult<f64> {
@@ -127,9 +128,9 @@ fn restore(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         doc! { "q": { "_id": { "$lt": 100 } }, "u": { "$set": { "seen": true } }, "multi": true };
     client.command(DATABASE, doc! { "update": Dataset::Business.name(), "updates": [update] })?;
     let second = take_base(&mut client)? - first;
-    server.stop()?;
+    server.process.stop();
     let seconds = median_of_rounds(options, || {
-        let data = ScratchDirectory::new(&options.directory, "restored")?;
+        let data = scratch_directory(&options.directory, "restored")?;
         let mut quired = Command::new(&options.quired);
         timed(quired.arg("restore").arg(destination.path()).arg("--dbpath").arg(data.path()))
     })?;
@@ -157,7 +158,7 @@ fn load_orders(options: &BenchOptions, server: &ServerInstance) -> TestResult<Be
 
 /// Uses the `mongodump` and `mongorestore` beside `mongod`, or else those on the `PATH`.
 fn mongorestore_seconds(options: &BenchOptions, mongod: &Path) -> TestResult<f64> {
-    let dump = ScratchDirectory::new(&options.directory, "dump")?;
+    let dump = scratch_directory(&options.directory, "dump")?;
     let start = || ServerInstance::start(&launch(options, mongod), &options.directory, "mongod");
     let run = |name: &str, server: &ServerInstance, flag: &str| {
         settle(&[server.process_id()])?;

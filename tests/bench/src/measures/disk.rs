@@ -4,8 +4,8 @@ use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle};
 use quire_bson::doc;
 use quire_harness::TestResult;
 use std::fs;
@@ -31,15 +31,15 @@ fn disk_per_document(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
 }
 
 fn stored(options: &BenchOptions, dataset: Dataset) -> TestResult<f64> {
-    let launch = ServerLaunch::new(&options.quired);
+    let launch = quiet_launch(&options.quired);
     let mut quired = ServerInstance::start(&launch, &options.directory, "stored")?;
     let mut client = BenchClient::connect(quired.address)?;
     client.load(dataset, options.records)?;
     client.command("admin", doc! { "fsync": 1 })?;
     settle(&[quired.process_id()])?;
     // A clean shutdown flushes the memtables.
-    quired.stop()?;
-    Ok(directory_size(&quired.data().join("data"))? as f64 / options.records as f64)
+    quired.process.stop();
+    Ok(directory_size(&quired.process.data().join("data"))? as f64 / options.records as f64)
 }
 
 pub(super) fn directory_size(directory: &Path) -> TestResult<u64> {

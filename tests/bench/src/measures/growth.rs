@@ -5,8 +5,8 @@ use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle};
 use crate::target::BenchTarget;
 use crate::workloads;
 use quire_harness::{TestFailure, TestResult};
@@ -60,7 +60,7 @@ struct LoadedServer {
 impl LoadedServer {
     fn load(options: &BenchOptions, records: u64) -> TestResult<LoadedServer> {
         let cache = options.cache_gib.to_string();
-        let launch = ServerLaunch::new(&options.quired).with(&["--wiredTigerCacheSizeGB", &cache]);
+        let launch = quiet_launch(&options.quired).with(&["--wiredTigerCacheSizeGB", &cache]);
         let quired =
             ServerInstance::start(&launch, &options.directory, &format!("grown-{records}"))?;
         let mut client = BenchClient::connect(quired.address)?;

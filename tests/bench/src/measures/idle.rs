@@ -6,8 +6,8 @@ use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle};
 use crate::target::BenchTarget;
 use crate::workloads;
 use quire_bson::doc;
@@ -32,8 +32,7 @@ pub(super) static IDLE_CONNECTIONS: Measure = Measure {
 
 fn idle_connections(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     allow_descriptors(u64::from(IDLE) + 1000)?;
-    let quired =
-        ServerInstance::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
+    let quired = ServerInstance::start(&quiet_launch(&options.quired), &options.directory, "idle")?;
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
     settle(&[quired.process_id()])?;
     let target = quired.target(RECORDS);

@@ -7,7 +7,8 @@ use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use crate::target::BenchTarget;
 use quire_bson::doc;
 use quire_harness::{TestFailure, TestResult};
@@ -99,8 +100,7 @@ pub(super) fn start(
     options: &BenchOptions,
     name: &str,
 ) -> TestResult<(ServerInstance, BenchTarget)> {
-    let quired =
-        ServerInstance::start(&ServerLaunch::new(&options.quired), &options.directory, name)?;
+    let quired = ServerInstance::start(&quiet_launch(&options.quired), &options.directory, name)?;
     let target = quired.target(RECORDS);
     Ok((quired, target))
 }

@@ -7,7 +7,8 @@ use crate::dataset::Dataset;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use quire_bson::doc;
 use quire_harness::{Random, TestFailure, TestResult};
 use std::time::{Duration, Instant};
@@ -60,7 +61,7 @@ fn sustain(
     step: impl Fn(&mut BenchClient, &mut Random) -> TestResult<()> + Sync,
 ) -> TestResult<Vec<MeasuredValue>> {
     let cache = ["--wiredTigerCacheSizeGB", &options.cache_gib.to_string()];
-    let launch = ServerLaunch::new(&options.quired).with(&cache);
+    let launch = quiet_launch(&options.quired).with(&cache);
     let server = ServerInstance::start(&launch, &options.directory, "sustained")?;
     prepare(&mut BenchClient::connect(server.address)?)?;
     let (started, interval) = (Instant::now(), options.window.as_secs_f64() / INTERVALS as f64);

@@ -6,7 +6,8 @@ use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use crate::workloads;
 use quire_harness::{TestFailure, TestResult};
 use std::time::Duration;
@@ -26,8 +27,7 @@ pub(super) static IDLE_NODE: Measure = Measure {
 };
 
 fn idle_node(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let quired =
-        ServerInstance::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
+    let quired = ServerInstance::start(&quiet_launch(&options.quired), &options.directory, "idle")?;
     std::thread::sleep(Duration::from_secs(2));
     let rss = usage(quired.process_id())?.rss_bytes as f64;
     Ok(vec![MeasuredValue::new("resident", rss / 1e6, "MB")])
@@ -41,7 +41,7 @@ pub(super) static NODE_UNDER_LOAD: Measure = Measure {
 };
 
 fn node_under_load(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let launch = ServerLaunch::new(&options.quired);
+    let launch = quiet_launch(&options.quired);
     let launch = launch.with(&["--wiredTigerCacheSizeGB", &SETTING_GIB.to_string()]);
     let quired = ServerInstance::start(&launch, &options.directory, "loaded")?;
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;

@@ -5,8 +5,8 @@ use super::{Measure, MeasuredValue};
 use crate::business;
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle};
 use quire_bson::{DocBuf, Document, as_exact_i64, doc};
 use quire_harness::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
@@ -34,10 +34,11 @@ pub(super) static NAMED_SNAPSHOT_TIMES: Measure = Measure {
 };
 
 fn named_snapshot_times(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let launch = ServerLaunch::new(&options.quired);
+    let launch = quiet_launch(&options.quired);
     let mut values = Vec::new();
     for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
-        let quired = ServerInstance::start(&launch.with(flags), &options.directory, "states")?;
+        let quired =
+            ServerInstance::start(&launch.clone().with(flags), &options.directory, "states")?;
         let mut client = BenchClient::connect(quired.address)?;
         load(&mut client, options.records)?;
         settle(&[quired.process_id()])?;

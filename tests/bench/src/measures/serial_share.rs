@@ -6,7 +6,8 @@ use crate::client::BenchClient;
 use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use crate::workloads;
 use quire_bson::doc;
 use quire_harness::{TestFailure, TestResult};
@@ -22,7 +23,7 @@ fn serial_share(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let mut values = Vec::new();
     for name in ["insert", "insert-indexed", "update-inc"] {
         let workload = workloads::by_name(name).ok_or_else(|| TestFailure::new(name))?;
-        let launch = ServerLaunch::new(&options.quired);
+        let launch = quiet_launch(&options.quired);
         let server = ServerInstance::start(&launch, &options.directory, "serial")?;
         let mut client = BenchClient::connect(server.address)?;
         workload.datasets().try_for_each(|dataset| client.load(dataset, options.records))?;

@@ -4,7 +4,8 @@ use super::start::median_millis;
 use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use quire_bson::{Document, doc};
 use quire_harness::{TestFailure, TestResult};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -31,7 +32,7 @@ pub(super) static SLOW_DISK: Measure = Measure {
 
 fn slow_disk(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let arguments = ["--setParameter", "enableTestCommands=1"];
-    let launch = ServerLaunch::new(&options.quired).with(&arguments);
+    let launch = quiet_launch(&options.quired).with(&arguments);
     let mut quired = ServerInstance::start(&launch, &options.directory, "slow-disk")?;
     let mut client = BenchClient::connect(quired.address)?;
     let padding = "x".repeat(DOCUMENT_BYTES);
@@ -44,7 +45,7 @@ fn slow_disk(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let mut values = Vec::new();
     for delay in [2, 20] {
         // A restart empties the cache.
-        quired.stop()?;
+        quired.process.stop();
         quired.restart()?;
         values.extend(with_delay(&quired, delay)?);
     }

@@ -4,7 +4,8 @@ use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_harness::TestResult;
 use std::time::{Duration, Instant};
@@ -36,26 +37,26 @@ fn start_time(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
 }
 
 fn starts(options: &BenchOptions, records: u64) -> TestResult<(f64, f64)> {
-    let launch = ServerLaunch::new(&options.quired);
+    let launch = quiet_launch(&options.quired);
     let mut quired = ServerInstance::start(&launch, &options.directory, "starts")?;
     BenchClient::connect(quired.address)?.load(Dataset::Business, records)?;
     // The first restart replays the log entries left by the load.
-    quired.kill();
+    quired.process.kill();
     let mut killed = vec![quired.restart()?];
     for _ in 1..STARTS {
-        quired.kill();
+        quired.process.kill();
         killed.push(quired.restart()?);
     }
     let mut clean = Vec::new();
     for _ in 0..STARTS {
-        quired.stop()?;
+        quired.process.stop();
         clean.push(quired.restart()?);
     }
     Ok((median_millis(clean), median_millis(killed)))
 }
 
 fn first_commit(options: &BenchOptions) -> TestResult<f64> {
-    let launch = ServerLaunch::new(&options.quired);
+    let launch = quiet_launch(&options.quired);
     let mut taken = Vec::new();
     for _ in 0..STARTS {
         let begun = Instant::now();

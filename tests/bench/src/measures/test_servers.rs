@@ -7,9 +7,10 @@ use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::process;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use quire_bson::{Document, doc};
-use quire_harness::{SET_NAME, TestFailure, TestResult};
+use quire_harness::{DaemonLaunch, SET_NAME, TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 const STARTS: usize = 11;
@@ -30,7 +31,7 @@ pub(super) static TEST_SERVERS: Measure = Measure {
 };
 
 fn test_servers(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let launch = ServerLaunch::new(&options.quired).with(&FOR_TESTS);
+    let launch = quiet_launch(&options.quired).with(&FOR_TESTS);
     let (mut alone, mut sets) = (Vec::new(), Vec::new());
     for _ in 0..STARTS {
         let begun = Instant::now();
@@ -48,7 +49,7 @@ fn test_servers(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
 }
 
 fn start_many(
-    launch: &ServerLaunch,
+    launch: &DaemonLaunch,
     options: &BenchOptions,
     name: &str,
     count: usize,
@@ -67,8 +68,8 @@ fn start_many(
     })
 }
 
-fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Duration> {
-    let launch = launch.with(&["--replSet", SET_NAME]);
+fn start_set(launch: &DaemonLaunch, options: &BenchOptions) -> TestResult<Duration> {
+    let launch = launch.clone().with(&["--replSet", SET_NAME]);
     let begun = Instant::now();
     let members = start_many(&launch, options, "set", MEMBERS)?;
     let Some(first) = members.first() else {
@@ -97,7 +98,7 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
     Ok(begun.elapsed())
 }
 
-fn memory_of_many(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<u64> {
+fn memory_of_many(launch: &DaemonLaunch, options: &BenchOptions) -> TestResult<u64> {
     let servers = start_many(launch, options, "many", MANY)?;
     std::thread::sleep(SETTLE_TIME);
     servers.iter().map(|server| process::proportional_memory(server.process_id())).sum()

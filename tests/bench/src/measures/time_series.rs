@@ -6,8 +6,8 @@ use super::{Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{quiet_launch, settle};
 use quire_bson::{DateTime, Document, ObjectId, doc};
 use quire_harness::TestResult;
 
@@ -43,7 +43,7 @@ fn disk_per_measurement(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>
 }
 
 fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {
-    let launch = ServerLaunch::new(&options.quired);
+    let launch = quiet_launch(&options.quired);
     let mut quired = ServerInstance::start(&launch, &options.directory, "measured")?;
     let mut client = BenchClient::connect(quired.address)?;
     if kind == StorageKind::TimeSeries {
@@ -60,8 +60,8 @@ fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {
     }
     client.command("admin", doc! { "fsync": 1 })?;
     settle(&[quired.process_id()])?;
-    quired.stop()?;
-    directory_size(&quired.data().join("data"))
+    quired.process.stop();
+    directory_size(&quired.process.data().join("data"))
 }
 
 fn measurement(second: u32) -> Document {

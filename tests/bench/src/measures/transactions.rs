@@ -6,7 +6,8 @@ use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
-use crate::servers::instance::{ServerInstance, ServerLaunch};
+use crate::servers::instance::ServerInstance;
+use crate::servers::quiet_launch;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_harness::TestResult;
 
@@ -25,7 +26,7 @@ pub(super) static IDLE_TRANSACTIONS: Measure = Measure {
 };
 
 fn idle_transactions(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-    let launch = ServerLaunch::new(&options.quired)
+    let launch = quiet_launch(&options.quired)
         .with(&["--setParameter", "transactionLifetimeLimitSeconds=3600"]);
     let quired = ServerInstance::start(&launch, &options.directory, "idle-transactions")?;
     let target = quired.target(RECORDS);

@@ -13,8 +13,8 @@ use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::process::peak_memory_mib;
 use crate::report::{self, SummaryGroup, SummaryRow};
-use crate::servers::instance::{ServerInstance, ServerLaunch};
-use crate::servers::settle;
+use crate::servers::instance::ServerInstance;
+use crate::servers::{compared_launches, settle};
 use crate::stats::median;
 use data::{Draw, ScenarioData};
 use quire_bson::{Document, doc};
@@ -108,7 +108,7 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<Vec<SummaryRow>> {
         return Ok(rows);
     }
     let mut servers = Vec::new();
-    for (name, launch) in ServerLaunch::all(options) {
+    for (name, launch) in compared_launches(options) {
         let instance = ServerInstance::start(&launch, &options.directory, name)?;
         let client = BenchClient::connect(instance.address)?;
         servers.push(ScenarioServer { name, instance, client });

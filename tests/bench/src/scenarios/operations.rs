@@ -118,7 +118,7 @@ pub(super) fn all() -> Vec<Scenario> {
             })
         }),
         Scenario::operation("restart-and-scan", Orders, |server, _| {
-            server.instance.stop()?;
+            server.instance.process.stop();
             server.instance.restart()?;
             server.client = BenchClient::connect(server.instance.address)?;
             server.client.count_results(doc! { "count": "orders", "query": { "status": "paid" } })

@@ -11,17 +11,16 @@ pub use report::ChaosReport;
 
 use crate::backup::ClusterBackup;
 use crate::cluster::{Cluster, Network};
-use crate::scratch::Scratch;
 use crate::security::ClusterSecurity;
 use crate::workload::{
     Clients, DATABASE, RunningWorkload, SharedRunState, TRUNCATING_WORKLOADS, WORKLOADS,
     WorkloadResult, WorkloadSpec, replica_set_client,
 };
-use quire_harness::Random;
+use quire_harness::{Random, scratch_directory};
 use quire_harness::{TestFailure, TestResult};
 use rounds::FaultRounds;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -58,7 +57,11 @@ impl Chaos {
         }
 
         log_progress(&format!("seed {}, {} members, {:?}", self.seed, self.members, self.time));
-        let mut scratch = Scratch::new(&self.directory, "quire-chaos")?;
+
+        // Keep the data and logs unless the run passes.
+        let mut scratch = scratch_directory(&self.directory, "chaos")?;
+        scratch.disable_cleanup(true);
+
         let mut random = Random::new(self.seed);
         let network = Network::Proxied;
         let (parameters, workloads) = match self.truncates_log {
@@ -77,13 +80,14 @@ impl Chaos {
             backup,
         )
         .await;
-        let mut cluster = cluster.map_err(TestFailure::during(artifacts_message(&scratch)))?;
+        let mut cluster =
+            cluster.map_err(TestFailure::during(artifacts_message(scratch.path())))?;
         let saved = save_initial_copies(&mut cluster).await;
-        saved.map_err(TestFailure::during(artifacts_message(&scratch)))?;
+        saved.map_err(TestFailure::during(artifacts_message(scratch.path())))?;
 
         let shared = SharedRunState::new();
         let running = start_workloads(&cluster, workloads, &shared, &mut random).await;
-        let running = running.map_err(TestFailure::during(artifacts_message(&scratch)))?;
+        let running = running.map_err(TestFailure::during(artifacts_message(scratch.path())))?;
         let mut report = ChaosReport::new(self.seed, workloads);
         let disturbed =
             FaultRounds::new(&mut cluster, &shared, &mut report, random, self.time).run().await;
@@ -96,11 +100,11 @@ impl Chaos {
             }
             (Err(failure), _) | (_, Err(failure)) => Err(failure),
         };
-        judged.map_err(TestFailure::during(artifacts_message(&scratch)))?;
+        judged.map_err(TestFailure::during(artifacts_message(scratch.path())))?;
 
         report.findings.extend(cluster.discarded_histories());
         if report.findings.is_empty() {
-            scratch.mark_passed();
+            scratch.disable_cleanup(false);
         } else {
             report.retained_directory = Some(scratch.path().to_owned());
         }
@@ -111,8 +115,8 @@ impl Chaos {
 /// Waits until all members are voters, and saves a first copy of each data directory.
 async fn save_initial_copies(cluster: &mut Cluster) -> TestResult<()> {
     cluster.wait_until_all_vote().await?;
-    for node in &cluster.nodes {
-        node.save_copy()?;
+    for node in &mut cluster.nodes {
+        node.save_copy();
     }
 
     // Pausing the primary may have caused an election.
@@ -120,8 +124,8 @@ async fn save_initial_copies(cluster: &mut Cluster) -> TestResult<()> {
     Ok(())
 }
 
-fn artifacts_message(scratch: &Scratch) -> String {
-    format!("data and logs are in {}", scratch.path().display())
+fn artifacts_message(directory: &Path) -> String {
+    format!("data and logs are in {}", directory.display())
 }
 
 fn log_progress(line: &str) {

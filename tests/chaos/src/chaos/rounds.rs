@@ -72,7 +72,7 @@ impl<'a> FaultRounds<'a> {
 
             // Refresh one copy per round, so that restored copies vary in age.
             let node = self.random.below(self.cluster.nodes.len());
-            self.cluster.nodes[node].save_copy()?;
+            self.cluster.nodes[node].save_copy();
 
             let rest = self.random.between(Duration::from_millis(200), self.hold_max() / 2);
             tokio::time::sleep(rest).await;
@@ -150,7 +150,7 @@ impl<'a> FaultRounds<'a> {
 
     /// Heals all faults, and waits until writes resume and all members are voters.
     async fn recover(&mut self, kind: FaultKind, begun: Instant) -> TestResult<()> {
-        self.report.findings.extend(self.cluster.unexpected_exits()?);
+        self.report.findings.extend(self.cluster.unexpected_exits());
         self.cluster.heal().await?;
 
         let healed = begun.elapsed().as_secs_f64();

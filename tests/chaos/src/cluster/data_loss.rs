@@ -47,19 +47,21 @@ impl Cluster {
             victim = (victim + 1) % self.nodes.len();
         }
         self.victims.push(victim);
-        self.kill(victim)?;
+        self.kill(victim);
         self.nodes[victim].expect_data_loss();
 
         let node = &self.nodes[victim];
         match loss {
-            DataLoss::EmptyDirectory => data_directory::empty(node.data())?,
-            DataLoss::RestoreOwnCopy => data_directory::restore(&node.saved_copy(), node.data())?,
+            DataLoss::EmptyDirectory => node.server.wipe(),
+            DataLoss::RestoreOwnCopy => node.server.restore_copy(&node.saved_copy()),
             DataLoss::RestorePeerCopy => {
                 let peers = self.others(victim);
                 let peer = peers[random.below(peers.len())];
-                data_directory::restore(&self.nodes[peer].saved_copy(), node.data())?;
+                node.server.restore_copy(&self.nodes[peer].saved_copy());
             }
-            DataLoss::Log(damage) => data_directory::damage_log(node.data(), damage, random)?,
+            DataLoss::Log(damage) => {
+                data_directory::damage_log(node.server.data(), damage, random)?
+            }
         }
         Ok(victim)
     }

@@ -9,12 +9,11 @@ mod writer;
 pub use stats::FailoverStats;
 
 use crate::cluster::{Cluster, Network};
-use crate::scratch::Scratch;
 use mongodb::bson::doc;
-use quire_harness::{TestFailure, TestResult};
+use quire_harness::{TestFailure, TestResult, scratch_directory};
 use stats::OutageSamples;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use writer::FailoverWriter;
 
@@ -35,20 +34,22 @@ const OUTAGE_MAX: Duration = Duration::from_secs(60);
 impl Failover {
     /// Runs the measurements. Missed goals are reported in the statistics, not as an error.
     pub async fn run(&self) -> TestResult<FailoverStats> {
-        let mut scratch = Scratch::new(&self.directory, "quire-failover")?;
-        let measured = self.measure(&scratch).await;
+        // Keep the data and logs unless the run passes.
+        let mut scratch = scratch_directory(&self.directory, "failover")?;
+        scratch.disable_cleanup(true);
+
+        let measured = self.measure(scratch.path()).await;
         if measured.as_ref().is_ok_and(|stats| stats.missed().is_empty()) {
-            scratch.mark_passed();
+            scratch.disable_cleanup(false);
         } else {
             log_line(&format!("data and logs are kept in {}", scratch.path().display()));
         }
         measured
     }
 
-    async fn measure(&self, scratch: &Scratch) -> TestResult<FailoverStats> {
+    async fn measure(&self, directory: &Path) -> TestResult<FailoverStats> {
         let mut cluster =
-            Cluster::start(&self.quired, scratch.path(), 3, Network::Direct, &[], None, None)
-                .await?;
+            Cluster::start(&self.quired, directory, 3, Network::Direct, &[], None, None).await?;
         let writer = FailoverWriter::start(cluster.public_ports())?;
         let (mut first_writes, mut crash_gaps) =
             (OutageSamples::default(), OutageSamples::default());
@@ -90,10 +91,10 @@ async fn crash(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult<(Du
     let primary = cluster.wait_until_healthy().await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let killed = Instant::now();
-    cluster.kill(primary)?;
+    cluster.kill(primary);
     let first = writer.first_after(killed, OUTAGE_MAX).await?;
     let gap = writer.gap_around(killed, OUTAGE_MAX).await?;
-    cluster.start_node(primary).await?;
+    cluster.start_node(primary)?;
     Ok((first, gap))
 }
 
@@ -114,12 +115,14 @@ async fn terminate(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult
     let primary = cluster.wait_until_healthy().await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let requested = Instant::now();
-    cluster.nodes[primary].terminate()?;
+    cluster.nodes[primary].server.begin_shutdown();
     let gap = writer.gap_around(requested, OUTAGE_MAX).await?;
-    let status = cluster.nodes[primary].wait_for_exit().await?;
-    if !status.success() {
-        return Err(TestFailure::new(format!("the primary exited with {status} after SIGTERM")));
+    let code = cluster.nodes[primary].server.wait_for_exit().code;
+    if code != Some(0) {
+        return Err(TestFailure::new(format!(
+            "the primary exited with code {code:?} after SIGTERM"
+        )));
     }
-    cluster.start_node(primary).await?;
+    cluster.start_node(primary)?;
     Ok(gap)
 }

@@ -28,28 +28,28 @@ pub(crate) async fn inject(
 
     let links = cluster.links().clone();
     match fault {
-        ChaosFault::Kill(target) => cluster.kill(node_of(target))?,
+        ChaosFault::Kill(target) => cluster.kill(node_of(target)),
         ChaosFault::LoseData(target, loss) => {
             let victim = cluster.lose_data(node_of(target), loss, random)?;
             if random.chance(80) {
-                cluster.start_node(victim).await?;
+                cluster.start_node(victim)?;
             }
             return Ok(format!("{fault:?} (primary {primary}, victim {victim})"));
         }
         ChaosFault::KillMajority => {
             for node in majority {
-                cluster.kill(*node)?;
+                cluster.kill(*node);
             }
         }
         ChaosFault::KillAll => {
             for node in 0..cluster.nodes.len() {
-                cluster.kill(node)?;
+                cluster.kill(node);
             }
         }
-        ChaosFault::Pause(target) => cluster.nodes[node_of(target)].pause()?,
+        ChaosFault::Pause(target) => cluster.nodes[node_of(target)].server.pause(),
         ChaosFault::PauseMajority => {
             for node in majority {
-                cluster.nodes[*node].pause()?;
+                cluster.nodes[*node].server.pause();
             }
         }
         ChaosFault::IsolateMinority => isolate(cluster, &primary_first[..cluster.minority()]),
@@ -93,8 +93,7 @@ pub(crate) async fn inject(
         ChaosFault::Prefer => drop(cluster.prefer_member(secondary).await),
         ChaosFault::Terminate(target) => {
             // Clients keep running during the shutdown. `Cluster::heal` restarts the node.
-            cluster.nodes[node_of(target)].terminate()?;
-            cluster.nodes[node_of(target)].wait_for_exit().await?;
+            cluster.nodes[node_of(target)].server.stop();
         }
     }
     Ok(format!("{fault:?} (primary {primary}, secondary {secondary})"))

@@ -2,12 +2,13 @@
 //!
 //! Dropping a [`Daemon`] kills its process.
 
-use crate::HANG_TIMEOUT;
 use crate::connection::Connection;
 use crate::log::Log;
+use crate::{HANG_TIMEOUT, TestFailure, TestResult, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::ffi::{OsStr, OsString};
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
@@ -29,8 +30,10 @@ pub fn binary() -> PathBuf {
 /// Builder for a server's command line and environment.
 #[derive(Clone, Debug)]
 pub struct DaemonLaunch {
+    program: PathBuf,
     args: Vec<OsString>,
     variables: Vec<(OsString, OsString)>,
+    log_file: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -41,13 +44,36 @@ pub struct FinishedProcess {
 }
 
 impl DaemonLaunch {
-    pub fn bare<W: AsRef<OsStr>>(args: &[W]) -> DaemonLaunch {
-        DaemonLaunch { args: args.iter().map(Into::into).collect(), variables: Vec::new() }
+    /// Runs any build of `quired`, or `mongod`, without arguments.
+    pub fn of(program: &Path) -> DaemonLaunch {
+        DaemonLaunch {
+            program: program.to_owned(),
+            args: Vec::new(),
+            variables: Vec::new(),
+            log_file: None,
+        }
     }
 
+    /// Runs the server under test with only these arguments.
+    pub fn bare<W: AsRef<OsStr>>(args: &[W]) -> DaemonLaunch {
+        DaemonLaunch::of(&binary()).with(args)
+    }
+
+    /// Runs the server under test on a data directory, and on a port that it selects.
     pub fn on(data: &Path) -> DaemonLaunch {
-        DaemonLaunch::bare(&["--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket", "--dbpath"])
-            .with(&[data])
+        DaemonLaunch::of(&binary()).serving(0, data)
+    }
+
+    pub(crate) fn serving(self, port: u16, data: &Path) -> DaemonLaunch {
+        self.with(&["--port", &port.to_string(), "--bind_ip", "127.0.0.1", "--nounixsocket"])
+            .with(&[Path::new("--dbpath"), data])
+    }
+
+    /// Also appends the output of every process to a file.
+    #[must_use]
+    pub fn logging_to(mut self, file: &Path) -> DaemonLaunch {
+        self.log_file = Some(file.to_owned());
+        self
     }
 
     #[must_use]
@@ -68,7 +94,7 @@ impl DaemonLaunch {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(binary());
+        let mut command = Command::new(&self.program);
         command
             .args(&self.args)
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
@@ -78,12 +104,20 @@ impl DaemonLaunch {
         command
     }
 
-    fn spawn(&self) -> Daemon {
+    pub(crate) fn spawn(&self) -> TestResult<Daemon> {
+        let append = |path| File::options().create(true).append(true).open(path);
+        let stdout_file = self.log_file.as_ref().map(append).transpose()?;
+        let stderr_file = self.log_file.as_ref().map(append).transpose()?;
+
         let spawned_at = Instant::now();
-        let mut child = self.command().spawn().expect("the binary runs");
-        let log = Log::follow(child.stdout.take().expect("stdout is piped"));
-        let errors = Log::follow(child.stderr.take().expect("stderr is piped"));
-        Daemon { child, log, errors, port: 0, spawned_at, started_in: Duration::ZERO }
+        let mut child = self
+            .command()
+            .spawn()
+            .map_err(TestFailure::during(format!("starting {}", self.program.display())))?;
+
+        let log = Log::follow(child.stdout.take().expect("stdout is piped"), stdout_file);
+        let errors = Log::follow(child.stderr.take().expect("stderr is piped"), stderr_file);
+        Ok(Daemon { child, log, errors, port: 0, spawned_at, started_in: Duration::ZERO })
     }
 
     /// Starts a server and waits until it accepts connections.
@@ -98,24 +132,16 @@ impl DaemonLaunch {
 
     /// Starts a server. Returns `Err` if it exits before accepting connections.
     pub fn try_start(&self) -> Result<Daemon, FinishedProcess> {
-        let mut daemon = self.spawn();
-        match daemon.log.wait_for(WAITING_FOR_CONNECTIONS, 0) {
-            Some(line) => {
-                let port = line.pointer("/attr/port").and_then(Value::as_u64);
-                daemon.port =
-                    port.and_then(|port| port.try_into().ok()).expect("the log line has a port");
-                daemon.started_in = daemon.spawned_at.elapsed();
-                Ok(daemon)
-            }
-            None => Err(daemon.finish()),
-        }
+        self.spawn().expect("the binary runs").wait_until_listening()
     }
 
+    /// Runs the process until it exits.
     pub fn finish(&self) -> FinishedProcess {
-        self.spawn().finish()
+        self.spawn().expect("the binary runs").finish()
     }
 }
 
+/// A server process and its captured output.
 pub struct Daemon {
     child: Child,
     log: Log,
@@ -126,6 +152,18 @@ pub struct Daemon {
 }
 
 impl Daemon {
+    /// Waits until the server accepts connections. Returns `Err` if it exits instead.
+    pub(crate) fn wait_until_listening(mut self) -> Result<Daemon, FinishedProcess> {
+        let Some(line) = self.log.wait_for(WAITING_FOR_CONNECTIONS, 0) else {
+            return Err(self.finish());
+        };
+
+        let port = line.pointer("/attr/port").and_then(Value::as_u64);
+        self.port = port.and_then(|port| port.try_into().ok()).expect("the log line has a port");
+        self.started_in = self.spawned_at.elapsed();
+        Ok(self)
+    }
+
     pub fn port(&self) -> u16 {
         self.port
     }
@@ -166,13 +204,12 @@ impl Daemon {
         let tasks = format!("/proc/{}/task", self.child.id());
         let is_stopped = |task: std::fs::DirEntry| {
             let stat = std::fs::read_to_string(task.path().join("stat")).unwrap_or_default();
-            stat.rsplit(") ").next().is_some_and(|state| state.starts_with('T'))
+            // A process that has crashed is a zombie, and never stops.
+            stat.rsplit(") ").next().is_some_and(|state| state.starts_with(['T', 'Z']))
         };
-        let deadline = Instant::now() + HANG_TIMEOUT;
-        while !std::fs::read_dir(&tasks).expect("the process exists").flatten().all(is_stopped) {
-            assert!(Instant::now() < deadline, "the process did not stop");
-            std::thread::sleep(Duration::from_millis(1));
-        }
+        wait_until("the process to stop", || {
+            std::fs::read_dir(&tasks).expect("the process exists").flatten().all(is_stopped)
+        });
     }
 
     /// Sends `SIGTERM` and returns the exit code.
@@ -182,8 +219,8 @@ impl Daemon {
     }
 
     /// Sends `SIGKILL` and waits for the process to exit.
-    pub fn kill(self) {
-        self.signal(Signal::KILL);
+    pub fn kill(mut self) {
+        self.child.kill().expect("the process can be killed");
         self.finish();
     }
 
@@ -236,8 +273,13 @@ impl Daemon {
         kibibytes.expect("a memory size") * 1024
     }
 
+    /// Returns the exit status if the process has exited. Does not wait.
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("the child process exists")
+    }
+
     pub fn is_running(&mut self) -> bool {
-        self.child.try_wait().is_ok_and(|status| status.is_none())
+        self.exit_status().is_none()
     }
 
     /// Asserts that the server is running, responds to `ping` and has not logged a panic.

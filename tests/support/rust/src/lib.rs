@@ -1,18 +1,26 @@
-//! Harness for black-box system tests: server processes, raw connections and small disks.
+//! The harness for server processes, shared by the system tests, the chaos tests and the benchmarks.
 //!
-//! It starts the release binary and talks to it as a client. Failures panic with context, including
-//! the end of the server's log.
+//! - [`Daemon`] is one process, started from a [`DaemonLaunch`].
+//! - [`RestartableServer`] keeps a port and a data directory across successive processes.
+//! - [`TestReplicaSet`] forms a replica set of such servers.
+//!
+//! The harness talks to a server only as a client. It keeps no global state, so tests can run as
+//! threads or as processes. Failures panic with context, including the end of the server's log.
 
 mod certificates;
 mod connection;
 mod daemon;
+mod directories;
 mod failure;
 mod http;
 mod log;
 mod login;
+mod polling;
+mod ports;
 mod random;
 mod replica_set;
 mod s3_server;
+mod server;
 mod small_disk;
 mod tls_settings;
 mod transport;
@@ -21,13 +29,17 @@ mod without;
 pub use certificates::TestCertificates;
 pub use connection::{Connection, failure, message};
 pub use daemon::{Daemon, DaemonLaunch, FinishedProcess, binary};
+pub use directories::{copy_directory, remove_abandoned_directories, scratch_directory};
 pub use failure::{TestFailure, TestResult};
 pub use http::{TestHttpResponse, get};
 pub use log::Log;
 pub use login::TestLogin;
+pub use polling::{eventually, wait_until};
+pub use ports::{ReservedPort, free_port};
 pub use random::Random;
-pub use replica_set::{SET_NAME, TestReplicaSet, free_port, members_of};
+pub use replica_set::{SET_NAME, TestReplicaSet, members_of};
 pub use s3_server::S3Server;
+pub use server::RestartableServer;
 pub use small_disk::SmallDisk;
 pub use tls_settings::tls_settings;
 pub use without::not_tested_without;

@@ -2,7 +2,8 @@
 
 use crate::HANG_TIMEOUT;
 use serde_json::Value;
-use std::io::{BufRead, BufReader, Read};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -27,14 +28,18 @@ struct State {
 }
 
 impl Log {
-    /// Captures a stream on a background thread.
-    pub(crate) fn follow(stream: impl Read + Send + 'static) -> Log {
+    /// Captures a stream on a background thread, and appends its lines to `file` as well.
+    pub(crate) fn follow(stream: impl Read + Send + 'static, mut file: Option<File>) -> Log {
         let log = Log::default();
         let writer = log.clone();
         std::thread::spawn(move || {
             let mut reader = BufReader::new(stream);
             let mut line = Vec::new();
             while reader.read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
+                if let Some(file) = &mut file {
+                    file.write_all(&line).expect("the log file is writable");
+                }
+
                 let text = String::from_utf8_lossy(&line).trim_end().to_owned();
                 writer.state().lines.push(text);
                 writer.shared.changed.notify_all();

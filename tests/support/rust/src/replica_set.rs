@@ -5,15 +5,13 @@
 
 mod metrics;
 
-use crate::HANG_TIMEOUT;
 use crate::connection::{Connection, failure};
 use crate::daemon::{Daemon, DaemonLaunch, FinishedProcess};
 use crate::login::TestLogin;
+use crate::{HANG_TIMEOUT, ReservedPort, RestartableServer, binary, eventually, scratch_directory};
 use quire_bson::{Document, doc};
-use rustix::process::Signal;
 use rustls::ClientConfig;
-use std::net::{Ipv4Addr, TcpListener};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -22,35 +20,27 @@ const ELECTION_TIMEOUT_MILLIS: i32 = 3_000;
 
 pub const SET_NAME: &str = "rs0";
 
-/// Test server ports. These and the HTTP ports (1000 higher) avoid common services and the
-/// ephemeral range.
-const PORTS: std::ops::Range<u16> = 20_000..31_700;
-
-struct MemberProcess {
-    port: u16,
-    data: PathBuf,
-    launch: DaemonLaunch,
-    /// Extra arguments for the next start.
-    extra_args: Vec<String>,
-    daemon: Option<Daemon>,
-    is_paused: bool,
-}
-
 /// A set of server processes that form, or will form, one replica set.
 pub struct TestReplicaSet {
-    members: Vec<MemberProcess>,
+    members: Vec<RestartableServer>,
     tls: Option<Arc<ClientConfig>>,
     login: Option<TestLogin>,
-    environment: Vec<(&'static str, String)>,
-    _directory: TempDir,
+    /// The program, arguments and environment that new members have in common.
+    launch: DaemonLaunch,
+    /// Declared last, so that it is removed after the members are killed.
+    directory: TempDir,
 }
 
 impl TestReplicaSet {
+    /// Creates a set without members. They will run `launch`, with their data under `parent`.
+    pub fn empty(launch: DaemonLaunch, parent: &Path) -> TestReplicaSet {
+        let directory = scratch_directory(parent, "set").expect("a temporary directory");
+        TestReplicaSet { members: Vec::new(), tls: None, login: None, launch, directory }
+    }
+
+    /// Starts `count` processes of the server under test with `--replSet`.
     pub fn uninitiated(count: usize, args: &[&str]) -> TestReplicaSet {
-        let directory = TempDir::with_prefix("quire-set-").expect("a temporary directory");
-        let (tls, login, environment) = (None, None, Vec::new());
-        let mut set =
-            TestReplicaSet { members: Vec::new(), tls, login, environment, _directory: directory };
+        let mut set = TestReplicaSet::empty(DaemonLaunch::of(&binary()), &std::env::temp_dir());
         for _ in 0..count {
             set.add_started(args);
         }
@@ -95,34 +85,26 @@ impl TestReplicaSet {
     /// Starts another process with `--replSet`, without adding it to the configuration.
     pub fn add_started(&mut self, args: &[&str]) -> usize {
         let args: Vec<&str> = [&["--replSet", SET_NAME], args].concat();
-        self.add_launched(free_port(), &args)
+        self.add_launched(ReservedPort::any(), &args)
     }
 
-    pub fn add_launched(&mut self, port: u16, args: &[&str]) -> usize {
+    /// Starts another process with only the given arguments, and returns its slot.
+    pub fn add_launched(&mut self, port: ReservedPort, args: &[&str]) -> usize {
         let slot = self.members.len();
-        let data = self._directory.path().join(format!("node{slot}"));
-        std::fs::create_dir_all(&data).expect("a directory for a member");
-        let launch = DaemonLaunch::bare(&[
-            "--bind_ip",
-            "127.0.0.1",
-            "--nounixsocket",
-            "--port",
-            &port.to_string(),
-        ])
-        .with(&[Path::new("--dbpath"), &data])
-        .with(args)
-        .variables(&self.environment);
-        let daemon = Some(launch.start());
-        let extra_args = Vec::new();
-        self.members.push(MemberProcess {
-            port,
-            data,
-            launch,
-            extra_args,
-            daemon,
-            is_paused: false,
-        });
+        let data = self.directory.path().join(format!("node{slot}"));
+        let launch = self.launch.clone().with(args);
+
+        self.members.push(RestartableServer::new(&launch, port, data));
+        self.start(slot);
         slot
+    }
+
+    pub fn member(&self, slot: usize) -> &RestartableServer {
+        &self.members[slot]
+    }
+
+    pub fn member_mut(&mut self, slot: usize) -> &mut RestartableServer {
+        &mut self.members[slot]
     }
 
     pub fn count(&self) -> usize {
@@ -130,7 +112,7 @@ impl TestReplicaSet {
     }
 
     pub fn host(&self, slot: usize) -> String {
-        format!("127.0.0.1:{}", self.members[slot].port)
+        self.members[slot].address().to_string()
     }
 
     pub fn hosts(&self) -> Vec<String> {
@@ -138,29 +120,26 @@ impl TestReplicaSet {
     }
 
     pub fn data(&self, slot: usize) -> &Path {
-        &self.members[slot].data
+        self.members[slot].data()
     }
 
     pub fn launch(&self, slot: usize) -> DaemonLaunch {
-        self.members[slot].launch.clone()
+        self.members[slot].launch()
     }
 
     pub fn daemon(&self, slot: usize) -> &Daemon {
-        self.members[slot].daemon.as_ref().expect("the member is running")
+        self.members[slot].daemon()
     }
 
     pub fn connect(&self, slot: usize) -> Connection {
-        let deadline = Instant::now() + HANG_TIMEOUT;
-        let opened = Connection::open_with(self.members[slot].port, self.tls.as_ref());
+        let opened = Connection::open_with(self.members[slot].address().port(), self.tls.as_ref());
         let mut connection = opened.expect("the server accepts");
-        while let Some(Err(rejection)) = self.login.map(|login| connection.log_in(login)) {
-            // A new user may not have replicated to this secondary yet.
-            assert!(
-                Instant::now() < deadline,
-                "failed to authenticate to {}: {rejection:?}",
-                self.host(slot)
-            );
-            std::thread::sleep(Duration::from_millis(100));
+
+        // A new user may not have replicated to this secondary yet.
+        if let Some(login) = self.login {
+            eventually(&format!("a login to {}", self.host(slot)), || {
+                connection.log_in(login).map_err(|rejection| format!("{rejection:?}"))
+            });
         }
         connection
     }
@@ -172,7 +151,7 @@ impl TestReplicaSet {
 
     /// Sets environment variables for the members that are added later.
     pub fn set_environment(&mut self, environment: Vec<(&'static str, String)>) {
-        self.environment = environment;
+        self.launch = self.launch.clone().variables(&environment);
     }
 
     /// Uses TLS for all later connections.
@@ -182,7 +161,7 @@ impl TestReplicaSet {
 
     /// Replaces a member's extra arguments, effective from its next start.
     pub fn set_extra_args(&mut self, slot: usize, args: &[String]) {
-        self.members[slot].extra_args = args.to_vec();
+        self.members[slot].set_extra_args(args);
     }
 
     pub fn admin(&self, slot: usize, command: Document) -> Document {
@@ -190,43 +169,33 @@ impl TestReplicaSet {
     }
 
     pub fn running(&self) -> Vec<usize> {
-        let is_running = |slot: &MemberProcess| slot.daemon.is_some() && !slot.is_paused;
+        let is_running = |member: &RestartableServer| member.is_started() && !member.is_paused();
         (0..self.count()).filter(|slot| is_running(&self.members[*slot])).collect()
     }
 
     pub fn kill(&mut self, slot: usize) {
-        if let Some(daemon) = self.members[slot].daemon.take() {
-            daemon.kill();
-        }
+        self.members[slot].kill();
     }
 
     /// Shuts a member down cleanly.
     pub fn stop(&mut self, slot: usize) -> FinishedProcess {
-        let daemon = self.members[slot].daemon.take().expect("the member is running");
-        daemon.signal(Signal::TERM);
-        daemon.finish()
+        self.members[slot].stop()
     }
 
     pub fn start(&mut self, slot: usize) {
-        let slot = &mut self.members[slot];
-        assert!(slot.daemon.is_none(), "the member is already running");
-        slot.daemon = Some(slot.launch.clone().with(&slot.extra_args).start());
+        self.members[slot].start().unwrap_or_else(|failure| panic!("{failure}"));
     }
 
     pub fn wipe(&mut self, slot: usize) {
-        assert!(self.members[slot].daemon.is_none(), "the member is still running");
-        std::fs::remove_dir_all(self.data(slot)).expect("the data directory is removed");
-        std::fs::create_dir(self.data(slot)).expect("an empty directory");
+        self.members[slot].wipe();
     }
 
     pub fn pause(&mut self, slot: usize) {
-        self.daemon(slot).pause();
-        self.members[slot].is_paused = true;
+        self.members[slot].pause();
     }
 
     pub fn resume(&mut self, slot: usize) {
-        self.daemon(slot).signal(Signal::CONT);
-        self.members[slot].is_paused = false;
+        self.members[slot].resume();
     }
 
     pub fn hello(&self, slot: usize) -> Document {
@@ -316,6 +285,11 @@ impl TestReplicaSet {
         self.wait_until("all members count all configured voters", |set| {
             set.running().into_iter().all(|slot| {
                 let status = ask(set, slot, "replSetGetStatus");
+                if failure(&status).is_none() && !status.contains_key("quire") {
+                    // The member is a `mongod`, whose initial members vote from the start.
+                    return true;
+                }
+
                 let voters = status.get_document("quire").and_then(|own| own.get_array("voters"));
                 let counted = voters.map(Vec::len).ok();
                 counted.is_some()
@@ -362,22 +336,4 @@ impl TestReplicaSet {
 pub fn members_of(config: &Document) -> Vec<Document> {
     let members = config.get_array("members").expect("members");
     members.iter().map(|member| member.as_document().expect("a member").clone()).collect()
-}
-
-/// Returns an unused port that no other test in this process has been given.
-pub fn free_port() -> u16 {
-    use std::sync::atomic::{AtomicU16, Ordering};
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let span = PORTS.end - PORTS.start;
-    // Start the port search at a process-specific offset, to avoid colliding with other test
-    // processes.
-    let first = u16::try_from(std::process::id() * 97 % u32::from(span)).unwrap_or(0);
-    for _ in 0..span {
-        let slot = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % span;
-        let port = PORTS.start + slot;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
-        }
-    }
-    panic!("no free port")
 }

@@ -1,26 +1,25 @@
 //! A real S3 server (SeaweedFS) on the loopback interface.
 
-use crate::{HANG_TIMEOUT, free_port, not_tested_without, test_file};
+use crate::{eventually, free_port, not_tested_without, test_file};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::Write;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::LazyLock;
-use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Earlier versions do not enforce conditional writes.
-const PACKAGE: &str = "seaweedfs=4.18";
-
-static PROGRAM: LazyLock<Result<PathBuf, String>> = LazyLock::new(|| {
-    let mut install = Command::new(test_file("conda"));
-    let output = install.args(["seaweedfs", PACKAGE]).output().map_err(|it| it.to_string())?;
-    match output.status.success() {
-        true => Ok(PathBuf::from(String::from_utf8_lossy(&output.stdout).trim()).join("weed")),
-        false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+/// Returns the path of the installed SeaweedFS, or how to install it. Never downloads anything.
+fn installed_program() -> Result<PathBuf, String> {
+    let output = Command::new(test_file("../deploy/tool"))
+        .args(["--installed", "seaweedfs"])
+        .output()
+        .map_err(|error| format!("cannot run deploy/tool: {error}"))?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).trim().to_owned());
     }
-});
+
+    Ok(PathBuf::from(String::from_utf8_lossy(&output.stdout).trim()).join("weed"))
+}
 
 pub struct S3Server {
     process: Child,
@@ -33,9 +32,11 @@ impl S3Server {
     pub const KEY_ID: &str = "TESTACCESSKEYID";
     pub const SECRET: &str = "testsecretaccesskey";
 
-    /// Starts a server with one empty bucket. Returns `None` if SeaweedFS cannot be installed.
+    /// Starts a server with one empty bucket. Returns `None` if SeaweedFS is not installed.
     pub fn start() -> Option<S3Server> {
-        let program = PROGRAM.as_ref().map_err(|why| not_tested_without("seaweedfs", why)).ok()?;
+        let program =
+            installed_program().map_err(|why| not_tested_without("seaweedfs", why)).ok()?;
+
         let directory = TempDir::with_prefix("quire-s3-").expect("a temporary directory");
         let identities = serde_json::json!({ "identities": [{
             "name": "test",
@@ -43,8 +44,9 @@ impl S3Server {
             "actions": ["Admin", "Read", "Write", "List"],
         }] });
         std::fs::write(directory.path().join("s3.json"), identities.to_string()).expect("a file");
+
         let log = std::fs::File::create(directory.path().join("log")).expect("a file");
-        let mut server = Command::new(program);
+        let mut server = Command::new(&program);
         let flags = "-logtostderr server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -s3 -s3.config=s3.json \
                      -s3.port.iceberg=0 -master.telemetry=false -master.peers=none -volume.max=100 \
                      -volume.minFreeSpace=0 -master.volumeSizeLimitMB=100 \
@@ -61,15 +63,15 @@ impl S3Server {
                 .arg(format!("-{service}.port.grpc={grpc}"));
             (http, grpc)
         });
+
         let server = S3Server { process: server.spawn().expect("weed runs"), port, directory };
-        let started = Instant::now();
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
+        eventually("SeaweedFS to start", || {
             let log = || std::fs::read_to_string(server.directory.path().join("log"));
-            assert!(started.elapsed() < HANG_TIMEOUT, "SeaweedFS did not start: {:?}", log());
-            std::thread::sleep(Duration::from_millis(100));
-        }
+            TcpStream::connect(("127.0.0.1", port)).map_err(|error| format!("{error}: {:?}", log()))
+        });
+
         let flag = |name, (http, grpc): (u16, u16)| format!("-{name}=127.0.0.1:{http}.{grpc}");
-        let mut shell = Command::new(program);
+        let mut shell = Command::new(&program);
         shell.args(["-logtostderr", "shell", &flag("master", master), &flag("filer", filer)]);
         shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut shell = shell.spawn().expect("weed runs");
