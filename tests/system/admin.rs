@@ -2,7 +2,7 @@
 
 use crate::FreshServer;
 use quire_bson::doc;
-use quire_harness::{Daemon, DaemonLaunch, get};
+use quire_harness::{Daemon, DaemonLaunch, free_port, get};
 use std::net::SocketAddr;
 
 const SERVING_ADMIN: i64 = 7_100_041;
@@ -41,8 +41,11 @@ fn health_and_readiness_are_served_on_loopback() {
 
 #[test]
 fn check_health_flag_probes_server() {
-    let fresh = FreshServer::with(&["--httpPort", "0"]);
-    let port = address(&fresh).port().to_string();
+    // Reserve the port, so that no other server answers on it after this one has stopped.
+    let port = free_port().to_string();
+    let fresh = FreshServer::with(&["--httpPort", &port]);
+    fresh.daemon.logged(SERVING_ADMIN);
+
     let check =
         DaemonLaunch::bare(&["--checkHealth", "--httpPort", &port, "--httpBindIp", "0.0.0.0"]);
     let finished = check.finish();

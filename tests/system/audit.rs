@@ -81,7 +81,8 @@ fn redact_client_log_data_hides_values() {
     let launch = DaemonLaunch::on(data.path()).with(&["--redactClientLogData", "--slowms", "0"]);
     let daemon = launch.start();
     let mut connection = daemon.connect();
-    connection.ok("test", doc! { "insert": "c", "documents": [{ "card": "4111" }] });
+    // The space keeps the value from matching a port or a process id in the log.
+    connection.ok("test", doc! { "insert": "c", "documents": [{ "card": "4111 1111" }] });
     connection.ok("admin", doc! { "setParameter": 1, "redactClientLogData": false });
     connection.ok("test", doc! { "insert": "c", "documents": [{ "card": "4222" }] });
     let says = |text: &str| daemon.log().lines().iter().any(|line| line.contains(text));
@@ -90,5 +91,5 @@ fn redact_client_log_data_hides_values() {
         assert!(Instant::now() < deadline, "{}", daemon.log().tail());
         std::thread::sleep(Duration::from_millis(5));
     }
-    assert!(says("\"card\":\"###\"") && !says("4111"), "{}", daemon.log().tail());
+    assert!(says("\"card\":\"###\"") && !says("4111 1111"), "{}", daemon.log().tail());
 }

@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::doc;
-use quire_harness::{Connection, DaemonLaunch, HANG_TIMEOUT};
+use quire_harness::{Connection, DaemonLaunch, HANG_TIMEOUT, wait_until};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 use serde_json::Value;
@@ -84,7 +84,8 @@ impl Drop for ForkedServer {
 fn lines(path: &Path) -> Vec<Value> {
     let text = fs::read_to_string(path).expect("a log file");
     let parse = |line: &str| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}"));
-    text.lines().map(parse).collect()
+    // A running server may be in the middle of writing the last line.
+    text.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(parse).collect()
 }
 
 #[test]
@@ -127,11 +128,7 @@ fn sigusr1_rotates_log_without_losing_lines() {
     server.connect().ok("admin", doc! { "ping": 1 });
     kill_process(server.process, Signal::USR1).expect("it runs");
     // Rotation is complete once both the renamed file and the new file exist.
-    let deadline = std::time::Instant::now() + HANG_TIMEOUT;
-    while files.logs().len() < 2 || !server.log.exists() {
-        assert!(std::time::Instant::now() < deadline, "no rotation: {:?}", files.logs());
-        std::thread::yield_now();
-    }
+    wait_until("the rotation", || files.logs().len() >= 2 && server.log.exists());
     server.connect().ok("admin", doc! { "ping": 1 });
     server.end();
     let logs = files.logs();

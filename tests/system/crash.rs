@@ -82,15 +82,15 @@ fn write_and_kill(
     switched: &mut ToggledIndex,
 ) -> usize {
     let (acknowledge, acknowledged) = mpsc::channel();
-    let port = daemon.port();
     std::thread::scope(|scope| {
+        // Connect on this thread: the kill can come before a writer is first scheduled.
         for ledger in ledgers.iter_mut() {
             let acknowledge = acknowledge.clone();
-            scope.spawn(move || {
-                CrashWriter::new(Connection::open(port), ledger).write_until_killed(&acknowledge);
-            });
+            let writer = CrashWriter::new(daemon.connect(), ledger);
+            scope.spawn(move || writer.write_until_killed(&acknowledge));
         }
-        scope.spawn(|| toggle_index_until_killed(Connection::open(port), switched));
+        let connection = daemon.connect();
+        scope.spawn(|| toggle_index_until_killed(connection, switched));
         drop(acknowledge);
         let early = acknowledged.iter().take(wanted).count();
         assert_eq!(early, wanted, "the writers stopped before the kill");

@@ -2,7 +2,7 @@
 
 use crate::FreshServer;
 use quire_bson::{Document, doc};
-use quire_harness::failure;
+use quire_harness::{failure, wait_until};
 use quire_protocol::MessageFlags;
 use std::time::{Duration, Instant};
 
@@ -106,13 +106,9 @@ fn block_connection_ends_on_disconnect() {
         let commands = running.iter().filter_map(|operation| operation.as_document());
         commands.filter(|o| o.get_str("ns").is_ok_and(|ns| ns == "test.c")).count()
     };
-    while finds(&fresh) == 0 {
-        std::thread::yield_now();
-    }
+    wait_until("the find to block", || finds(&fresh) > 0);
     drop(blocked);
-    while finds(&fresh) > 0 {
-        std::thread::yield_now();
-    }
+    wait_until("the find to end", || finds(&fresh) == 0);
 }
 
 #[test]

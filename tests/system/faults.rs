@@ -6,7 +6,12 @@ use quire_harness::{Connection, DaemonLaunch, TestReplicaSet, failure};
 use quire_protocol::MessageFlags;
 use std::time::{Duration, Instant};
 
-const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
+/// Without periodic no-ops, only a test's own writes advance the log.
+const ARGS: [&str; 3] = [
+    "--httpPort=0",
+    "--setParameter=enableTestCommands=1",
+    "--setParameter=writePeriodicNoops=false",
+];
 
 fn started() -> (TestReplicaSet, usize) {
     let set = TestReplicaSet::started_with(3, &ARGS, |_| ());
@@ -235,8 +240,11 @@ fn step_down_interrupts_write_concern_wait() {
     let mut client = set.connect(primary);
     let mut waiting = insert(1);
     waiting.insert("writeConcern", doc! { "w": "majority", "wtimeout": 100_000 });
+    let before = set.metric(primary, "quire_log_last_index");
     client.send("test", waiting, MessageFlags::NONE, None).expect("sent");
-    std::thread::sleep(Duration::from_millis(300));
+    set.wait_until("the write is in the log", |set| {
+        set.metric(primary, "quire_log_last_index") > before
+    });
     let mut admin_client = set.connect(primary);
     let order = doc! { "replSetStepDown": 60, "force": true };
     admin_client.send("admin", order, MessageFlags::NONE, None).expect("sent");

@@ -1,7 +1,7 @@
 //! Startup tests: command-line handling, exit codes and one-line error messages.
 
 use crate::{FreshServer, directory, listing};
-use quire_harness::{DaemonLaunch, FinishedProcess, SmallDisk, not_tested_without};
+use quire_harness::{DaemonLaunch, FinishedProcess, SmallDisk, free_port, not_tested_without};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -224,14 +224,19 @@ fn unix_socket_is_created_replaced_and_removed() {
     let mode = std::fs::metadata(&path).expect("the socket").permissions().mode();
     assert_eq!(mode & 0o777, 0o700);
     std::os::unix::net::UnixStream::connect(&path).expect("it accepts");
-    let port = daemon.port().to_string();
-    daemon.kill();
-    assert!(path.exists(), "a crash leaves it behind");
+    assert_eq!(daemon.stop(), Some(0));
+
+    // A restart needs the same port, which must stay reserved while the server is down.
+    let port = free_port().to_string();
+    let path = sockets.path().join(format!("mongodb-{port}.sock"));
     let launch =
         DaemonLaunch::bare(&["--bind_ip", "127.0.0.1", "--port", &port, "--unixSocketPrefix"])
             .with(&[sockets.path()])
             .with(&["--dbpath"])
             .with(&[data.path()]);
+    launch.start().kill();
+    assert!(path.exists(), "a crash leaves it behind");
+
     let daemon = launch.start();
     std::os::unix::net::UnixStream::connect(&path).expect("it accepts again");
     assert_eq!(daemon.stop(), Some(0));

@@ -2,7 +2,7 @@
 
 use crate::FreshServer;
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, doc};
-use quire_harness::{Connection, failure};
+use quire_harness::{Connection, eventually, failure};
 use quire_protocol::{MessageFlags, MsgRequest};
 
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
@@ -204,8 +204,15 @@ fn unread_replies_do_not_starve_other_clients() {
     eprintln!("{answered} of {CLIENTS} slow readers got results");
     assert!(answered > 0);
     assert_bounded_growth(&mut fresh, before, "a hundred unread replies");
-    let status = other.ok("admin", doc! { "serverStatus": 1 });
-    let memory = status.get_document("requestMemory").expect("a section");
-    let replies = memory.get_document("replies").expect("figures");
-    assert_eq!(replies.get_i64("bytes").expect("a byte count"), 0, "{memory}");
+
+    // The server releases a reply after sending it, so the client can be first.
+    eventually("the replies to be released", || {
+        let status = other.ok("admin", doc! { "serverStatus": 1 });
+        let memory = status.get_document("requestMemory").expect("a section");
+        let replies = memory.get_document("replies").expect("figures");
+        match replies.get_i64("bytes").expect("a byte count") {
+            0 => Ok(()),
+            _ => Err(memory.to_string()),
+        }
+    });
 }

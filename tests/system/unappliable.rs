@@ -63,7 +63,9 @@ fn discard(data: &Path, first: LogIndex) -> quire_harness::FinishedProcess {
 
 #[test]
 fn diverged_member_resynchronises() {
-    let mut set = TestReplicaSet::started(3);
+    // A periodic no-op could take the index of the forged entry.
+    let mut set =
+        TestReplicaSet::started_with(3, &["--setParameter=writePeriodicNoops=false"], |_| ());
     let primary = set.wait_until_healthy();
     set.wait_until_all_vote();
     let mut insert = insert_large();

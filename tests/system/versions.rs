@@ -2,9 +2,9 @@
 
 use crate::FreshServer;
 use quire_bson::{DocBuf, Document, doc};
-use quire_harness::{Connection, TestReplicaSet, failure};
+use quire_harness::{Connection, TestReplicaSet, failure, wait_until};
 use quire_protocol::{HEADER_BYTES, Header, MessageFlags, MsgRequest, OpCode};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 fn emulating(version: &str) -> FreshServer {
     FreshServer::with(&["--emulateVersion", version, "--setParameter", "enableTestCommands=1"])
@@ -144,18 +144,14 @@ fn disconnect_does_not_interrupt_before_4_2() {
     };
     let mut leaving = fresh.daemon.connect();
     let sleep = doc! { "sleep": 1, "millis": 3000, "lock": "none" };
+    let sent = Instant::now();
     leaving.send("admin", sleep, MessageFlags::NONE, None).expect("taken");
-    while sleeps() == 0 {
-        std::thread::yield_now();
-    }
+    wait_until("the operation to start", || sleeps() == 1);
     drop(leaving);
-    // An old emulated version keeps the operation running after a disconnect. Newer versions would
-    // stop it during this sleep.
-    std::thread::sleep(Duration::from_millis(300));
-    assert_eq!(sleeps(), 1);
-    while sleeps() > 0 {
-        std::thread::sleep(Duration::from_millis(20));
-    }
+
+    // Newer versions would stop the operation at once.
+    wait_until("the operation to end", || sleeps() == 0);
+    assert!(sent.elapsed() >= Duration::from_millis(2900), "ended after {:?}", sent.elapsed());
 }
 
 #[test]
@@ -167,6 +163,7 @@ fn step_down_closes_connections_before_4_2() {
         let leads = |set: &TestReplicaSet| (0..3).find(|slot| set.state(*slot) == "PRIMARY");
         let old = set.wait_for("a primary", leads);
         let mut client = set.connect(old);
+        client.ok("admin", doc! { "ping": 1 });
         let other = (old + 1) % 3;
         set.wait_for_state(other, "SECONDARY");
         // Depose the primary by making another member win an election.
@@ -176,10 +173,14 @@ fn step_down_closes_connections_before_4_2() {
         set.admin(other, point);
         set.wait_for_state(other, "PRIMARY");
         set.admin(other, doc! { "configureFailPoint": "quireElection", "mode": "off" });
-        set.wait_for_state(old, "SECONDARY");
-        match version {
-            "4.0" => assert_eq!(client.read_to_end(), b""),
-            _ => _ = client.ok("admin", doc! { "ping": 1 }),
+
+        if version == "4.0" {
+            // Wait for the close first, because it would also break a connection that polls the state.
+            assert_eq!(client.read_to_end(), b"");
+            set.wait_for_state(old, "SECONDARY");
+        } else {
+            set.wait_for_state(old, "SECONDARY");
+            client.ok("admin", doc! { "ping": 1 });
         }
     }
 }

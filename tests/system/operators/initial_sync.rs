@@ -1,12 +1,11 @@
 //! Tests of initial sync by Raft snapshot: progress reporting and interrupted transfers.
 //!
-//! Log retention is short, so a new member needs a snapshot. Tests pause that member before a
-//! crash, to check in its server log that the transfer is unfinished.
+//! Log retention is short, so a new member needs a snapshot. A fail point slows the transfer down
+//! until the test has observed or interrupted it.
 
 use super::write_load::while_writing;
 use quire_bson::{Document, doc};
 use quire_harness::{TestReplicaSet, members_of};
-use std::time::Duration;
 
 const DOCUMENTS: i32 = 400;
 const FILLER_BYTES: usize = 100_000;
@@ -15,10 +14,15 @@ const FILLER_BYTES: usize = 100_000;
 const SNAPSHOT_STARTED: i64 = 7_200_010;
 const SNAPSHOT_COMPLETE: i64 = 7_200_014;
 
-const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
+/// Member states.
+const SECONDARY: i32 = 2;
+const STARTUP2: i32 = 5;
+
+const ARGS: [&str; 2] =
+    ["--setParameter=quireLogRetainEntries=5", "--setParameter=enableTestCommands=1"];
 
 fn filled(count: usize) -> TestReplicaSet {
-    let set = TestReplicaSet::started_with(count, &SHORT_LOG, |_| ());
+    let set = TestReplicaSet::started_with(count, &ARGS, |_| ());
     let primary = set.wait_until_healthy();
     let mut connection = set.connect(primary);
     let filler = "x".repeat(FILLER_BYTES);
@@ -34,9 +38,21 @@ fn filled(count: usize) -> TestReplicaSet {
     set
 }
 
+/// Turns the delay of the snapshot chunks that a member sends on or off.
+fn set_chunk_delay(set: &TestReplicaSet, sender: usize, mode: &str) {
+    let data = doc! { "action": "delay", "delayMS": 300, "direction": "out", "kinds": ["copy"] };
+    set.admin(
+        sender,
+        doc! { "configureFailPoint": "quirePeerTraffic", "mode": mode, "data": data },
+    );
+}
+
+/// Adds a non-voting member, to which the primary sends a snapshot slowly.
 fn add(set: &mut TestReplicaSet) -> usize {
     let primary = set.primary();
-    let new = set.add_started(&SHORT_LOG);
+    set_chunk_delay(set, primary, "alwaysOn");
+
+    let new = set.add_started(&ARGS);
     let host = set.host(new);
     let reply = set.reconfigure(primary, |config| {
         let mut members = members_of(config);
@@ -54,13 +70,14 @@ fn has_logged(set: &TestReplicaSet, slot: usize, id: i64) -> bool {
 
 fn bytes_copied(set: &TestReplicaSet, slot: usize) -> Option<i64> {
     let status = set.connect(slot).reply("admin", doc! { "replSetGetStatus": 1 });
-    status.get_document("initialSyncStatus").ok()?.get_i64("approxTotalBytesCopied").ok()
+    let progress = status.get_document("initialSyncStatus").ok()?;
+    assert!(matches!(status.get_i32("myState"), Ok(STARTUP2 | SECONDARY)), "{status}");
+    progress.get_i64("approxTotalBytesCopied").ok()
 }
 
 fn pause_during_snapshot(set: &mut TestReplicaSet, receiver: usize) {
     set.daemon(receiver).logged(SNAPSHOT_STARTED);
-    // Wait long enough for some snapshot chunks to arrive, but not all.
-    std::thread::sleep(Duration::from_millis(20));
+    set.wait_until("some chunks have arrived", |set| bytes_copied(set, receiver) > Some(0));
     set.pause(receiver);
     assert!(
         !has_logged(set, receiver, SNAPSHOT_COMPLETE),
@@ -75,22 +92,21 @@ fn initial_sync_reports_progress_under_writes() {
     let mut shown: Vec<i64> = Vec::new();
     let written = while_writing(&mut set, DOCUMENTS, |set| {
         new = add(set);
+        set.wait_until("the reported progress increases", |set| {
+            shown.extend(bytes_copied(set, new));
+            shown.dedup();
+            shown.iter().filter(|bytes| **bytes > 0).count() >= 2
+        });
+
+        set_chunk_delay(set, 0, "off");
         set.wait_until("the snapshot transfer completes", |set| {
-            let state = set.state(new);
-            if let Some(bytes) = bytes_copied(set, new) {
-                assert!(["STARTUP2", "SECONDARY"].contains(&state.as_str()), "{state}");
-                shown.push(bytes);
-            }
+            shown.extend(bytes_copied(set, new));
             has_logged(set, new, SNAPSHOT_COMPLETE)
         });
         set.wait_for_state(new, "SECONDARY");
     });
     assert!(shown.is_sorted(), "{shown:?}");
-    shown.dedup();
-    assert!(
-        shown.iter().filter(|bytes| **bytes > 0).count() >= 2,
-        "progress did not increase: {shown:?}"
-    );
+
     assert!(written > DOCUMENTS);
     set.wait_for_count(new, written);
     set.wait_until_equal();
@@ -107,6 +123,7 @@ fn initial_sync_restarts_after_receiver_crash() {
             set.kill(new);
             set.start(new);
         }
+        set_chunk_delay(set, 0, "off");
         set.wait_for_state(new, "SECONDARY");
     });
     set.daemon(new).logged(SNAPSHOT_COMPLETE);

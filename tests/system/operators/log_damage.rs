@@ -170,8 +170,6 @@ fn restored_backup_cannot_elect_stale_primary() {
     }
 }
 
-/// After all data directories are copied, every member suspects a restore from backup. No data was
-/// lost, so a primary must still be elected.
 #[test]
 fn lost_log_prevents_automatic_initiation() {
     let mut set = TestReplicaSet::started(1);

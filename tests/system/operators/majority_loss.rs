@@ -28,11 +28,11 @@ fn isolated_primary_steps_down_and_fails_writes() {
     let primary = set.wait_until_healthy();
     set.insert(primary, 0..10, 3);
     let others = set.secondaries();
+    let mut monitor = monitor_topology(&set, primary);
     for other in &others {
         set.pause(*other);
     }
     let begun = Instant::now();
-    let mut monitor = monitor_topology(&set, primary);
     let mut writer = set.connect(primary);
     let subtype = quire_bson::BinarySubtype::Uuid;
     let session = quire_bson::Binary { subtype, bytes: vec![7; 16] };

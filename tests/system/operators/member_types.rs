@@ -215,16 +215,16 @@ fn arbiter_votes_but_never_leads() {
 #[test]
 fn delayed_member_applies_writes_late() {
     let set = TestReplicaSet::started_with(3, &[], |config| {
-        with_member(config, 2, doc! { "priority": 0, "hidden": true, "secondaryDelaySecs": 3 });
+        with_member(config, 2, doc! { "priority": 0, "hidden": true, "secondaryDelaySecs": 8 });
     });
     let primary = set.wait_until_healthy();
     let begun = Instant::now();
     set.insert(primary, 0..1, 2);
-    assert!(begun.elapsed() < Duration::from_secs(3), "the delay must not affect other members");
+    assert!(begun.elapsed() < Duration::from_secs(7), "the delay must not affect other members");
     assert_ne!(set.count_on(2), 1);
     set.wait_for_count(2, 1);
     assert!(
-        begun.elapsed() >= Duration::from_secs(2),
+        begun.elapsed() >= Duration::from_secs(7),
         "the write appeared after {:?}",
         begun.elapsed()
     );

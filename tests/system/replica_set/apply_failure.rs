@@ -3,12 +3,8 @@
 
 use quire_bson::{Document, doc};
 use quire_harness::TestReplicaSet;
-use std::time::{Duration, Instant};
 
 const STATE_CHANGED: i32 = 11602;
-
-/// Entry counts are reliable only within this time: an idle primary logs a no-op after ten seconds.
-const IDLE: Duration = Duration::from_secs(8);
 
 fn insert(id: i32) -> Document {
     doc! { "insert": "kept", "documents": [{ "_id": id }] }
@@ -21,7 +17,12 @@ fn set_fail_apply(set: &TestReplicaSet, slot: usize, mode: &str) {
 /// Starts a replica set whose election timeout is long enough to inspect a failing primary before
 /// it transfers leadership.
 fn set_with_long_timeout() -> TestReplicaSet {
-    let args = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
+    // Periodic no-ops would change the number of entries.
+    let args = [
+        "--httpPort=0",
+        "--setParameter=enableTestCommands=1",
+        "--setParameter=writePeriodicNoops=false",
+    ];
     TestReplicaSet::started_with(3, &args, |config| {
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     })
@@ -37,7 +38,6 @@ fn apply_failure_is_reported_and_retried_once() {
     let before = set.wait_until_quiescent();
     let term = set.metric(leader, "quire_replica_set_term");
 
-    let begun = Instant::now();
     set_fail_apply(&set, leader, "alwaysOn");
     let (code, message) = set.connect(leader).fails("test", insert(2));
     assert_eq!(code, STATE_CHANGED, "{message}");
@@ -54,9 +54,7 @@ fn apply_failure_is_reported_and_retried_once() {
     set_fail_apply(&set, leader, "off");
     set.wait_for_count(leader, 2);
     let after = set.wait_until_quiescent();
-    if begun.elapsed() < IDLE {
-        assert_eq!(after, before + 1, "a second entry was written");
-    }
+    assert_eq!(after, before + 1, "a second entry was written");
     assert_eq!(set.primary(), leader);
     assert_eq!(set.metric(leader, "quire_replica_set_term"), term);
     set.wait_until_equal();

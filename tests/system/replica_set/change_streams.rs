@@ -48,6 +48,7 @@ fn change_stream_resumes_after_failover() {
     set.start(primary);
     set.wait_until_healthy();
     for member in 0..3 {
+        set.wait_for_count(member, 12);
         let mut resume_token = early.clone();
         let seen_ids = watch(&mut set.connect(member), &mut resume_token);
         assert_eq!(seen_ids, Vec::from_iter(0..12), "member {member}");

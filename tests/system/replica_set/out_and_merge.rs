@@ -1,9 +1,8 @@
 //! `$out` and `$merge` in a replica set: forwarding from a secondary, and failover during `$out`.
 
 use quire_bson::{Document, doc};
-use quire_harness::{HANG_TIMEOUT, TestReplicaSet, failure};
+use quire_harness::{TestReplicaSet, failure};
 use std::thread::JoinHandle;
-use std::time::Instant;
 
 const ARGS: [&str; 2] = ["--setParameter", "enableTestCommands=1"];
 
@@ -76,16 +75,14 @@ fn endless() -> Document {
 /// Sends an endless `$out` pipeline to a secondary and waits until its temporary collection exists
 /// on all members.
 fn start_forwarded_out(set: &TestReplicaSet, primary: usize) -> JoinHandle<Document> {
-    let slots = 0..set.count();
-    let secondary = slots.clone().find(|slot| *slot != primary).expect("a secondary");
+    let secondary = (0..set.count()).find(|slot| *slot != primary).expect("a secondary");
     let mut client = set.connect(secondary);
     let mut command = aggregate(&[endless(), doc! { "$out": "target" }]);
     command.insert("$readPreference", doc! { "mode": "secondary" });
     let waiting = std::thread::spawn(move || client.reply("test", command));
-    let begun = Instant::now();
-    while !slots.clone().all(|slot| has_temporary(set, slot)) {
-        assert!(begun.elapsed() < HANG_TIMEOUT, "timed out waiting for the temporary collection");
-    }
+    set.wait_until("all members have the temporary collection", |set| {
+        (0..set.count()).all(|slot| has_temporary(set, slot))
+    });
     waiting
 }
 
@@ -156,10 +153,9 @@ fn new_primary_drops_orphaned_temporary_collection() {
     let waiting = std::thread::spawn(move || {
         let _ = client.command("test", aggregate(&[endless(), doc! { "$out": "source" }]));
     });
-    let begun = Instant::now();
-    while !(0..3).all(|slot| has_temporary(&set, slot)) {
-        assert!(begun.elapsed() < HANG_TIMEOUT, "timed out waiting for the temporary collection");
-    }
+    set.wait_until("all members have the temporary collection", |set| {
+        (0..set.count()).all(|slot| has_temporary(set, slot))
+    });
     set.kill(primary);
     waiting.join().expect("the client thread finishes");
     let next = set.primary();

@@ -1,5 +1,6 @@
 //! Retryable writes: no statement executes twice, across failovers, restarts and initial sync.
 
+use crate::operators::write_load::StopWriterGuard;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_harness::{Connection, HANG_TIMEOUT, TestReplicaSet, failure, members_of};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -175,6 +176,7 @@ fn retried_writes_apply_once_across_failovers() {
             number
         };
         let counting: Vec<_> = (0..clients).map(|n| scope.spawn(move || count(n))).collect();
+        let stop_guard = StopWriterGuard(&stop);
         for _ in 0..3 {
             let primary = set.wait_until_healthy();
             std::thread::sleep(Duration::from_millis(300));
@@ -183,7 +185,7 @@ fn retried_writes_apply_once_across_failovers() {
             set.start(primary);
         }
         set.wait_until_healthy();
-        stop.store(true, Ordering::Release);
+        drop(stop_guard);
         let ended =
             counting.into_iter().map(|client| client.join().expect("the client thread finishes"));
         ended.collect::<Vec<i64>>()
