@@ -129,7 +129,7 @@ class Job:
                 self.environment = dict(environment)
                 self.suite.recipe(self)
         finally:
-            if self.results.failed:
+            if self.results.failed and not INTERRUPTED.is_set():
                 self.announce(f"the files of the failed run are kept in {scratch}")
             else:
                 shutil.rmtree(scratch, ignore_errors=True)

@@ -31,8 +31,7 @@ def test_write_is_retried_on_new_primary(members: ReplicaSet) -> None:
         assert things.insert_one({"_id": 1}).acknowledged
         assert client.primary is not None
         old = client.primary
-        (old_member,) = (member for member in members.members if member.port == old[1])
-        direct = old_member.client(directConnection=True)
+        direct = members.member_at(*old).client(directConnection=True)
         configure(direct, HANG, "alwaysOn")
         hanging = threading.Thread(target=step_down, args=[stepping])
         try:

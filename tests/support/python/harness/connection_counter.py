@@ -33,8 +33,8 @@ class ConnectionCounter:
         database.create_collection("step-down", write_concern=majority)
         self.things: Collection[Document] = self.client["step-down"]["step-down"]
         assert self.client.primary is not None
-        host, port = self.client.primary
-        self.second = members.direct(host, port, serverMonitoringMode="poll")
+        primary = members.member_at(*self.client.primary)
+        self.second = primary.client(directConnection=True, serverMonitoringMode="poll")
         self.second.admin.command("ping")
 
     def total_created(self) -> int:

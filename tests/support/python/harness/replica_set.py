@@ -136,6 +136,9 @@ class ReplicaSet:
 
     # State and membership
 
+    def member_at(self, host: str, port: int) -> Server:
+        return next(member for member in self.members if member.address == f"{host}:{port}")
+
     def hello(self, server: Server) -> Document:
         return self.direct(server).admin.command("hello")
 
@@ -143,7 +146,8 @@ class ReplicaSet:
         """Waits until all members reply and one is primary, and returns that one."""
 
         def primaries() -> list[Server]:
-            return [member for member in self.members if self.hello(member)["isWritablePrimary"]]
+            # A server that emulates MongoDB 4.0 has no `hello`.
+            return [member for member in self.members if self.direct(member).admin.command("isMaster")["ismaster"]]
 
         return eventually(primaries, "a primary")[0]
 
