@@ -30,7 +30,6 @@ mod subcommands;
 mod suggestion;
 mod support;
 mod table;
-mod test_server;
 mod text;
 mod tls;
 mod tools;
@@ -47,17 +46,14 @@ pub use secret::SecretText;
 pub use setting::{Alias, FlagSpelling, FlagValue, Setting, SettingKind, Support};
 pub use settings::{
     AccessMode, CompressorName, ConsoleSettings, LogDestination, LogRotation, Net, Oplog, Process,
-    ProfileMode, ProfilingSettings, RecordingSetting, Security, Settings, Storage, StorageEngine,
-    SystemLog, UnixSockets,
+    ProfileMode, ProfilingSettings, Security, Settings, Storage, StorageEngine, SystemLog,
+    UnixSockets,
 };
 pub use support::Warning;
 pub use table::{LOG_COMPONENTS, SETTINGS};
-pub use test_server::TestServer;
 pub use text::{markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
-pub use tools::{
-    BackupAction, MatrixSetting, MigrateSetting, ReplayDestination, RestoreSetting, Tool,
-};
+pub use tools::{BackupAction, MigrateSetting, RestoreSetting, Tool};
 
 /// A JSON value, as reported by `getCmdLineOpts`.
 pub use serde_json::Value as Tree;

@@ -36,7 +36,6 @@ pub struct Settings {
     pub first_start: FirstStart,
     /// The MongoDB version to emulate. The server validates it.
     pub emulate_version: String,
-    pub recording: Option<RecordingSetting>,
     pub replica_set: Option<ReplicaSetSetting>,
     /// How the server presents itself when it has no replica set.
     pub single_node: SingleNodeMode,
@@ -53,13 +52,6 @@ pub struct Settings {
     pub argv: Vec<String>,
     /// The explicitly set options, as reported by `getCmdLineOpts`.
     pub parsed: Tree,
-}
-
-/// Settings for recording client requests and replies.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordingSetting {
-    pub directory: PathBuf,
-    pub bytes_max: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -298,7 +290,6 @@ impl Settings {
             audit: AuditSettings::read(&all)?,
             backup: BackupSettings::read(&all, &parsed)?,
             emulate_version: all.text("compatibility.emulateVersion")?,
-            recording: recording(&all)?,
             single_node: single_node(&all, replica_set.is_some())?,
             replica_set,
             parameters: all.parameters()?,
@@ -539,12 +530,6 @@ fn single_node(all: &SettingFields<'_>, is_member: bool) -> Result<SingleNodeMod
             InvalidConfig::new(format!("Bad value for {key} (--advertise): '{text}': {why}"))
         }),
     }
-}
-
-fn recording(all: &SettingFields<'_>) -> Result<Option<RecordingSetting>, InvalidConfig> {
-    let Some(directory) = all.path("recording.path")? else { return Ok(None) };
-    let megabytes: u32 = all.number("recording.sizeMB")?;
-    Ok(Some(RecordingSetting { directory, bytes_max: u64::from(megabytes) << 20 }))
 }
 
 fn oplog(all: &SettingFields<'_>) -> Result<Oplog, InvalidConfig> {

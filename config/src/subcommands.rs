@@ -123,39 +123,6 @@ pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
         example: "--from mongodb://mongo1 --to mongodb://quire1",
     },
     Subcommand {
-        name: "replay",
-        arguments: "RECORDING... [options]",
-        summary: "Replay recorded requests and report replies that differ.",
-        flags: &[
-            ("against", "HOST:PORT", "Server to replay against. [default: a temporary server]"),
-            (
-                "emulateVersion",
-                "VERSION",
-                "Version of the temporary server. [default: as recorded]",
-            ),
-        ],
-        example: "recording.bson --against localhost:27018",
-    },
-    Subcommand {
-        name: "lint",
-        arguments: "RECORDING... [options]",
-        summary: "Find recorded requests that depend on the MongoDB version.",
-        flags: &[("versions", "LIST", "Comma-separated MongoDB versions. [default: all]")],
-        example: "recording.bson --versions 7.0,9.0",
-    },
-    Subcommand {
-        name: "matrix",
-        arguments: "[options] -- COMMAND...",
-        summary: "Run a test suite against several emulated MongoDB versions.",
-        flags: &[
-            ("versions", "LIST", "MongoDB versions; the first is the baseline. [default: all]"),
-            ("atOnce", "", "Test all versions concurrently; conflicts with --port."),
-            ("port", "N", "Port of each server. [default: a free port]"),
-            ("record", "PATH", "Directory in which to keep recordings and output."),
-        ],
-        example: "--versions 8.0,9.0 -- npm test",
-    },
-    Subcommand {
         name: "completions",
         arguments: "bash|zsh|fish",
         summary: "Print a shell completion script.",

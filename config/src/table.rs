@@ -459,17 +459,6 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("emulateVersion")])
     .default("8.0"),
-    // ---- recording
-    Setting::new(
-        "recording.path",
-        Path,
-        "Directory in which to record client requests and replies, for quired replay and quired \
-         lint. Requires test commands to be enabled.",
-    )
-    .flags(&[takes("record")]),
-    Setting::new("recording.sizeMB", POSITIVE, "Maximum size of a recording, in MB.")
-        .flags(&[takes("recordSizeMB")])
-        .default("1024"),
     // ---- storage.bucket
     Setting::new(
         "storage.bucket.url",

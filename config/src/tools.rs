@@ -1,11 +1,10 @@
-//! Argument parsing for the subcommands, which work with backups, migrations and request recordings.
+//! Argument parsing for the subcommands, which work with backups and migrations.
 
 use std::path::PathBuf;
 
 use crate::backup::BackupLocation;
 use crate::error::InvalidConfig;
 use crate::launch::Launch;
-use crate::replica_set::SeedAddress;
 use crate::secret::SecretText;
 use crate::subcommands::{self, SUBCOMMANDS};
 use crate::{help, suggestion};
@@ -36,43 +35,6 @@ pub struct RestoreSetting {
 pub enum Tool {
     Backup(BackupLocation, BackupAction),
     Migrate(MigrateSetting),
-    /// Replays recorded requests against a server and reports the replies that differ.
-    Replay {
-        recordings: Vec<PathBuf>,
-        against: ReplayDestination,
-    },
-    /// Reports the recorded requests that other MongoDB versions (by default, all) answer
-    /// differently.
-    Lint {
-        recordings: Vec<PathBuf>,
-        versions: Vec<String>,
-    },
-    /// Runs a test suite against each emulated version and reports the requests whose replies
-    /// differ.
-    Matrix(MatrixSetting),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplayDestination {
-    /// Replay against Quire itself, emulating the given MongoDB version or, by default, the version
-    /// in the recording.
-    ThisProgram { version: Option<String> },
-    /// Replay against a running server at `host:port`.
-    Server(String),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MatrixSetting {
-    /// The MongoDB versions to test; empty means all. The first is the baseline.
-    pub versions: Vec<String>,
-    /// Run the test suite against all versions concurrently.
-    pub concurrent: bool,
-    /// The port of each server; 0 picks a free port.
-    pub port: u16,
-    /// The directory in which to keep recordings and output, if any.
-    pub directory: Option<PathBuf>,
-    /// The test command and its arguments.
-    pub command: Vec<String>,
 }
 
 /// The action, switches and lists have the same names in the `quireMigrate` command.
@@ -101,9 +63,6 @@ pub(crate) fn read(args: &[String]) -> Result<Option<Launch>, InvalidConfig> {
         "restore" => restore(args).map(Launch::Tool),
         "backup" => backup(args).map(Launch::Tool),
         "migrate" => migrate(args).map(Launch::Tool),
-        "replay" => replay(args).map(Launch::Tool),
-        "lint" => lint(args).map(Launch::Tool),
-        "matrix" => matrix(args).map(Launch::Tool),
         "completions" => completions(args).map(Launch::Print),
         "man" if args.is_empty() => Ok(Launch::Print(help::man_page::render())),
         _ => Err(InvalidConfig::command_line(format!("'{name}' takes no arguments"))),
@@ -200,60 +159,6 @@ fn missing(name: &str) -> InvalidConfig {
     InvalidConfig::command_line(format!("the option '--{name}' is required"))
 }
 
-fn replay(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, "replay")?;
-    let against = match (parsed.take("against"), parsed.take("emulateVersion")) {
-        (Some(_), Some(_)) => {
-            return Err(InvalidConfig::command_line(
-                "'--against' conflicts with '--emulateVersion'",
-            ));
-        }
-        (Some(text), None) => {
-            let address = SeedAddress::parse(&text)
-                .map_err(|why| InvalidConfig::new(format!("Bad value for --against: {why}")))?;
-            ReplayDestination::Server(address.to_string())
-        }
-        (None, version) => ReplayDestination::ThisProgram { version },
-    };
-    Ok(Tool::Replay { recordings: parsed.recordings()?, against })
-}
-
-fn lint(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, "lint")?;
-    Ok(Tool::Lint { versions: parsed.versions(), recordings: parsed.recordings()? })
-}
-
-fn matrix(args: &[String]) -> Result<Tool, InvalidConfig> {
-    let mut parsed = ToolArguments::read(args, "matrix")?;
-    if let Some(word) = parsed.positional.first() {
-        return Err(InvalidConfig::command_line(format!(
-            "unexpected argument '{word}': put the test command after --"
-        )));
-    }
-    if parsed.command.is_empty() {
-        return Err(InvalidConfig::command_line(
-            "missing test command, as in: quired matrix -- npm test",
-        ));
-    }
-    let port: u16 = match parsed.take("port") {
-        None => 0,
-        Some(text) => text.parse().map_err(|_| {
-            InvalidConfig::new(format!("Bad value for --port: '{text}': expected a port"))
-        })?,
-    };
-    let concurrent = parsed.take("atOnce").is_some();
-    if concurrent && port != 0 {
-        return Err(InvalidConfig::command_line("'--atOnce' conflicts with '--port'"));
-    }
-    Ok(Tool::Matrix(MatrixSetting {
-        versions: parsed.versions(),
-        concurrent,
-        port,
-        directory: parsed.take("record").map(PathBuf::from),
-        command: parsed.command,
-    }))
-}
-
 #[derive(Default)]
 struct ToolArguments {
     positional: Vec<String>,
@@ -336,26 +241,6 @@ impl ToolArguments {
             )),
         }
     }
-
-    fn versions(&mut self) -> Vec<String> {
-        let text = self.take("versions").unwrap_or_default();
-        let args = text.split(',').map(str::trim).filter(|word| !word.is_empty());
-        args.map(str::to_owned).collect()
-    }
-
-    fn recordings(self) -> Result<Vec<PathBuf>, InvalidConfig> {
-        if let Some(word) = self.command.first() {
-            return Err(InvalidConfig::command_line(format!(
-                "unexpected argument '{word}' after --"
-            )));
-        }
-        if self.positional.is_empty() {
-            return Err(InvalidConfig::command_line(
-                "missing recording file: specify the path of a recording made with --record",
-            ));
-        }
-        Ok(self.positional.into_iter().map(PathBuf::from).collect())
-    }
 }
 
 fn next_argument<'a>(
@@ -371,7 +256,7 @@ fn next_argument<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::{MatrixSetting, ReplayDestination, Tool, read};
+    use super::read;
     use crate::launch::Launch;
 
     fn launch(line: &str) -> Result<Option<Launch>, String> {
@@ -379,85 +264,18 @@ mod tests {
         read(&args).map_err(|error| error.message)
     }
 
-    fn tool(line: &str) -> Tool {
-        match launch(line) {
-            Ok(Some(Launch::Tool(tool))) => tool,
-            other => panic!("{line}: {other:?}"),
-        }
-    }
-
-    #[test]
-    fn parses_replay_and_lint_arguments() {
-        let this = |version: Option<&str>| ReplayDestination::ThisProgram {
-            version: version.map(str::to_owned),
-        };
-        for (line, against) in [
-            ("replay a.bson b.bson", this(None)),
-            ("replay a.bson --emulateVersion 9.0 b.bson", this(Some("9.0"))),
-            (
-                "replay --against=db:27018 a.bson b.bson",
-                ReplayDestination::Server("db:27018".into()),
-            ),
-            (
-                "replay --against [::1] a.bson b.bson",
-                ReplayDestination::Server("[::1]:27017".into()),
-            ),
-        ] {
-            let recordings = vec!["a.bson".into(), "b.bson".into()];
-            assert_eq!(tool(line), Tool::Replay { recordings, against }, "{line}");
-        }
-        let versions = vec!["7.0".to_owned(), "9.0".to_owned()];
-        let lint = Tool::Lint { recordings: vec!["a".into()], versions };
-        assert_eq!(tool("lint a --versions 7.0,9.0,"), lint);
-    }
-
-    #[test]
-    fn matrix_passes_test_command_through() {
-        let matrix = |concurrent: bool, port: u16, directory: Option<&str>| {
-            Tool::Matrix(MatrixSetting {
-                versions: vec!["8.0".to_owned()],
-                concurrent,
-                port,
-                directory: directory.map(Into::into),
-                command: ["npm", "test", "--", "--port"].map(str::to_owned).to_vec(),
-            })
-        };
-        for (flags, expected) in [
-            ("--atOnce", matrix(true, 0, None)),
-            ("--port 27017 --record kept", matrix(false, 27017, Some("kept"))),
-        ] {
-            let line = format!("matrix {flags} --versions 8.0 -- npm test -- --port");
-            assert_eq!(tool(&line), expected, "{line}");
-        }
-    }
-
     #[test]
     fn invalid_subcommand_arguments_are_rejected() {
         for (line, fragment) in [
-            (
-                "replay",
-                "missing recording file: specify the path of a recording made with --record",
-            ),
-            (
-                "lint --versions 9.0",
-                "missing recording file: specify the path of a recording made with --record",
-            ),
-            ("lint a -- b", "unexpected argument 'b' after --"),
-            ("lint a --port 1", "unrecognised option '--port'"),
-            ("lint a --versions", "the required argument for option '--versions' is missing"),
-            ("lint a --versions 1 --versions 2", "more than once"),
-            ("replay a --against b --emulateVersion 9.0", "conflicts"),
-            ("replay a --against db:", "expected a port"),
+            ("restore a --port 1", "unrecognised option '--port'"),
+            ("restore a --to", "the required argument for option '--to' is missing"),
+            ("restore a --to 1 --to 2", "more than once"),
+            ("restore a --stateHash=1", "unrecognised option '--stateHash=1'"),
             ("restore a", "'--dbpath' is required"),
             ("restore --dbpath a", "expected one backup URL"),
             ("backup a", "expected list, verify or rekey"),
             ("backup list s3://id:secret@bucket", "without credentials"),
             ("backup rekey a", "'--newKeyFile' is required"),
-            ("matrix", "missing test command"),
-            ("matrix npm test", "put the test command after --"),
-            ("matrix --atOnce --port 1 -- a", "conflicts"),
-            ("matrix --atOnce=1 -- a", "unrecognised option '--atOnce=1'"),
-            ("matrix --port many -- a", "expected a port"),
         ] {
             let error = launch(line).expect_err(line);
             assert!(error.contains(fragment), "{line}: {error}");

@@ -19,7 +19,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-keys"]),
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
-    ("server", &["quire-memory", "quire-recordings", "quire-privileges", "quire-failpoints"]),
+    ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),
     ("server", &["quire-query", "quire-consensus", "quire-inverted-index", "quire-console"]),
     (
         "server",
@@ -43,7 +43,6 @@ const RESTRICTED_IMPORTERS: &[(&str, &[&str])] = &[
     ("quire-console", &["quired"]),
     ("quire-x509", &["quired"]),
     ("quire-javascript", &["quired"]),
-    ("quire-recordings", &["quired"]),
     ("quire-file-hook", &["quire-engine"]),
     ("quire-engine", &["quire-documents", "quire-backup", "quire-tiering", "quired"]),
 ];

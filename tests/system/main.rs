@@ -28,7 +28,6 @@ mod memory;
 mod oidc;
 mod operators;
 mod overload;
-mod recordings;
 mod repair;
 mod replica_set;
 mod rolling;

@@ -30,7 +30,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Security and auditing", &["security.", "auditLog."]),
     ("Logging and profiling", &["systemLog.", "operationProfiling."]),
     ("Process", &["processManagement."]),
-    ("Testing", &["compatibility.", "recording."]),
+    ("Testing", &["compatibility."]),
     (GENERAL, &[]),
     (COMPATIBILITY, &[]),
 ];

@@ -69,11 +69,11 @@ fn mistyped_names_get_a_suggestion() {
         ("--hlep", "--help"),
         ("restor a", "restore"),
         ("backup verfy a", "verify"),
-        ("lint a --version 8.0", "--versions"),
+        ("restore a --dbpth b", "--dbpath"),
     ] {
         assert!(output(line).contains(&format!("did you mean '{name}'?")), "{}", output(line));
     }
-    for line in ["--nonsense", "--quiet restore", "matrix --atOnce=1"] {
+    for line in ["--nonsense", "--quiet restore", "restore --stateHash=1"] {
         assert!(!output(line).contains("did you mean"), "{}", output(line));
     }
 }

@@ -182,10 +182,6 @@ fn flags_set_their_fields() {
         "0.25",
         "--profile",
         "2",
-        "--record",
-        "/r",
-        "--recordSizeMB",
-        "2",
     ]);
     assert_eq!(settings.log.verbosity, 3);
     assert!(settings.log.quiet);
@@ -210,8 +206,6 @@ fn flags_set_their_fields() {
     assert_eq!(settings.profiling.slow_operation_ms, -1);
     assert!((settings.profiling.sample_rate - 0.25).abs() < f64::EPSILON);
     assert_eq!(settings.profiling.mode, ProfileMode::All);
-    let recording = settings.recording.expect("one");
-    assert_eq!((recording.directory, recording.bytes_max), ("/r".into(), 2 << 20));
     assert_eq!(settings.warnings, []);
 }
 

@@ -4,6 +4,5 @@ pub(crate) mod connection;
 pub(crate) mod connections;
 pub(crate) mod intake;
 pub(crate) mod listener;
-pub(crate) mod recorder;
 pub(crate) mod reply_pace;
 pub(crate) mod traffic;

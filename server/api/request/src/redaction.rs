@@ -2,7 +2,6 @@
 //!
 //! A truncated command is still a valid document, so that tools can parse it.
 
-use memchr::memmem;
 use quire_bson::{Bson, Document, RawDoc, RawValue};
 
 /// Commands whose arguments are all redacted.
@@ -14,9 +13,6 @@ const COMMANDS_WITH_SECRETS: &[&str] =
 
 /// Fields that hold passwords or authentication payloads, redacted in any command.
 const SECRET_FIELDS: &[&str] = &["payload", "pwd", "sourceUri", "speculativeAuthenticate"];
-
-/// The SCRAM credential fields of a user document.
-const CREDENTIALS: &[&str] = &["serverKey", "storedKey"];
 
 /// The placeholder for a secret, as in MongoDB.
 const REDACTED: &str = "xxx";
@@ -37,12 +33,6 @@ pub fn has_secrets(body: RawDoc<'_>) -> bool {
     }
     let name = first.key();
     is_secret(name) || COMMANDS_WITH_SECRETS.iter().any(|known| known.eq_ignore_ascii_case(name))
-}
-
-/// Returns whether raw bytes, such as a query, a reply or a log entry, mention a SCRAM credential
-/// field.
-pub fn has_credentials(bytes: &[u8]) -> bool {
-    CREDENTIALS.iter().any(|field| memmem::find(bytes, field.as_bytes()).is_some())
 }
 
 fn is_secret(command: &str) -> bool {
@@ -146,10 +136,7 @@ fn truncate_text(text: &str, budget: &mut usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        COMMANDS_WITH_SECRETS, SECRET_COMMANDS, command, has_credentials, has_secrets,
-        without_values,
-    };
+    use super::{COMMANDS_WITH_SECRETS, SECRET_COMMANDS, command, has_secrets, without_values};
     use quire_bson::{DocBuf, Document, doc};
 
     fn redacted(body: Document, bytes_max: usize) -> Document {
@@ -184,16 +171,6 @@ mod tests {
         let body = doc! {"find": "c", "filter": {"a": {"$in": [1, "x"]}}, "limit": 1};
         let hidden = doc! {"find": "###", "filter": {"a": {"$in": ["###", "###"]}}, "limit": "###"};
         assert_eq!(without_values(&body), hidden);
-    }
-
-    #[test]
-    fn detects_nested_credentials() {
-        let has = |document: Document| has_credentials(DocBuf::from(&document).as_bytes());
-        assert!(has(doc! {"users": [{"credentials": {"SCRAM-SHA-256": {"storedKey": "k"}}}]}));
-        assert!(has(
-            doc! {"aggregate": "system.users", "pipeline": [{"$project": {"k": "$a.serverKey"}}]}
-        ));
-        assert!(!has(doc! {"find": "keys", "filter": {"stored": "key"}}));
     }
 
     #[test]

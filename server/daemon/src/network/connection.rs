@@ -8,7 +8,6 @@ mod pre_auth;
 use crate::cluster::peers::{self, PeerLinks};
 use crate::network::intake::{Intake, SHORT_BYTES};
 use crate::network::listener::Undecided;
-use crate::network::recorder::Recorder;
 use crate::network::reply_pace::{self, ReplyPace};
 use crate::network::traffic::Traffic;
 use crate::runtime::compute_threads::work_on;
@@ -103,7 +102,6 @@ pub(crate) struct ServedConnection<S> {
     /// `None` outside a replica set.
     links: Option<Arc<PeerLinks>>,
     script_threads: Arc<ScriptThreads>,
-    recorder: Option<Arc<Recorder>>,
     frames: FrameBuffer,
     intake: Intake,
     out: Vec<u8>,
@@ -124,7 +122,6 @@ impl<S: Socket> ServedConnection<S> {
         traffic: Arc<Traffic>,
         links: Option<Arc<PeerLinks>>,
         script_threads: Arc<ScriptThreads>,
-        recorder: Option<Arc<Recorder>>,
     ) -> ServedConnection<S> {
         let frames = FrameBuffer::new();
         let intake = Intake::new(&server.workspace().memory);
@@ -135,7 +132,6 @@ impl<S: Socket> ServedConnection<S> {
             traffic,
             links,
             script_threads,
-            recorder,
             frames,
             intake,
             out: Vec::new(),
@@ -443,9 +439,6 @@ impl<S: Socket> ServedConnection<S> {
         let mut reply_to = request.reply_to();
         loop {
             let response = self.run_once(request, shared).await?;
-            if let Some(recorder) = &self.recorder {
-                recorder.record(self.ends(), request, &response);
-            }
             let answer = match response {
                 Response::Answer(answer) => answer,
                 Response::HangUp => return Err(CloseReason::HungUp),

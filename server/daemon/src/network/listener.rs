@@ -8,7 +8,6 @@ use crate::cluster::peers::PeerLinks;
 use crate::logging::in_context;
 use crate::network::connection::{CloseReason, MEMBER_DETECTION_TIMEOUT, ServedConnection};
 use crate::network::connections::Connections;
-use crate::network::recorder::Recorder;
 use crate::network::traffic::Traffic;
 use crate::process::exit::FatalError;
 use crate::process::shutdown::Shutdown;
@@ -65,7 +64,6 @@ pub(crate) struct Acceptor {
     pub(crate) links: Option<Arc<PeerLinks>>,
     pub(crate) script_threads: Arc<ScriptThreads>,
     pub(crate) tls: Option<Arc<TlsContext>>,
-    pub(crate) recorder: Option<Arc<Recorder>>,
 }
 
 #[derive(Clone, Copy)]
@@ -356,8 +354,7 @@ impl Acceptor {
     {
         let (server, traffic) = (self.server.clone(), self.traffic.clone());
         let (links, script_threads) = (self.links.clone(), self.script_threads.clone());
-        let recorder = self.recorder.clone();
-        ServedConnection::new(stream, server, client, traffic, links, script_threads, recorder)
+        ServedConnection::new(stream, server, client, traffic, links, script_threads)
     }
 
     /// Detects TLS, performs the handshake if needed, and returns the connection.

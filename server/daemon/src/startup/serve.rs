@@ -15,7 +15,6 @@ use crate::monitoring::history;
 use crate::monitoring::metrics::Metrics;
 use crate::network::connections::Connections;
 use crate::network::listener::{Acceptor, Listeners};
-use crate::network::recorder::Recorder;
 use crate::network::traffic::Traffic;
 use crate::process::exit::FatalError;
 use crate::process::file_modes::{self, InheritedUmask};
@@ -40,7 +39,7 @@ use quire_compat::server_info::ServerInfo;
 use quire_config::exit::{ABRUPT, BAD_OPTIONS, NET_ERROR, UNCAUGHT};
 use quire_config::{AccessMode, ClusterAuth, Net, ProfileMode, Settings, Tree};
 use quire_consensus::{Retention, StartMode, establish_identity};
-use quire_execution::{Clock, FailPointStateMachine};
+use quire_execution::FailPointStateMachine;
 use quire_javascript::JavaScript;
 use quire_memory::MemoryBudget;
 use quire_privileges::MemberKeys;
@@ -139,7 +138,6 @@ async fn run(
     let tls = TlsContext::open(settings.net.tls.as_ref(), &parameters, cluster_auth)?;
     let listeners = Listeners::bind(&settings.net).await?;
     let admin = bind_admin(&settings.net, tls.clone(), http_runtime).await?;
-    let recorder = recorder(&settings, &parameters, emulated_version, listeners.port)?;
     let http_address = admin.as_ref().and_then(|admin| admin.local_addr().ok());
     let mut server_info = server_info(&settings, emulated_version, listeners.port, started);
     let member = (keys.as_ref(), tls.clone());
@@ -209,7 +207,6 @@ async fn run(
         links: replication.as_ref().map(|replication| replication.links.clone()),
         script_threads: Arc::new(ScriptThreads::new()),
         tls: tls.clone(),
-        recorder,
     };
     let acceptors = listeners.accept(&acceptor);
     if let Some(console) = &console {
@@ -233,17 +230,6 @@ async fn run(
     server.search().stop();
     drop(stores);
     Ok(())
-}
-
-fn recorder(
-    settings: &Settings,
-    parameters: &Parameters,
-    emulated_version: EmulatedVersion,
-    port: u16,
-) -> Result<Option<Arc<Recorder>>, FatalError> {
-    let Some(setting) = &settings.recording else { return Ok(None) };
-    let begins = (emulated_version, port, WallClock.now_millis());
-    Ok(Some(Arc::new(Recorder::begin(setting, parameters, begins)?)))
 }
 
 async fn bind_admin(
