@@ -6,23 +6,19 @@
 //! Each module depends only on those listed after it: `startup`, `tools`, `monitoring`, `network`,
 //! `cluster`, `storage`, `transport`, `runtime`, `logging`, `process`.
 
-mod cluster;
-mod logging;
-mod monitoring;
-mod network;
-mod process;
-mod runtime;
-mod startup;
-mod storage;
-mod tools;
-mod transport;
+mod backup;
+mod first_start;
+mod host;
+mod migration;
+mod replication;
+mod serve;
+mod single_node;
 
-use process::exit::{self, FatalError};
-use process::{GIT_REVISION, fork};
+use quire_cli::{check_health, shutdown_option};
 use quire_config::{Launch, ProcessInputs};
-use startup::serve;
+use quire_process::exit::{self, FatalError};
+use quire_process::{GIT_REVISION, fork};
 use std::process::ExitCode;
-use tools::{check_health, shutdown_option};
 
 /// Runs the program according to its command line.
 pub fn main() -> ExitCode {
@@ -48,7 +44,7 @@ fn run() -> Result<(), FatalError> {
             ));
             Ok(())
         }
-        Launch::Tool(tool) => tools::run(tool),
+        Launch::Tool(tool) => quire_cli::run(tool),
         Launch::Run(settings) if settings.process.shutdown => {
             shutdown_option::run(&settings.storage)
         }

@@ -1,0 +1,49 @@
+//! Connects the continuous backup to this server's settings, stores and clock.
+
+use quire_backup::{BackupOptions, BackupService, BackupSource, BackupTasks, Repository};
+use quire_config::BackupSettings;
+use quire_data_directory::stores::Stores;
+use quire_data_directory::{backup_repository, spill_files};
+use quire_execution::Clock;
+use quire_process::random;
+use quire_process::shutdown::Shutdown;
+use quire_process::wall_clock::WallClock;
+use quire_request::host::Host;
+use quire_threads::background_tasks;
+use std::sync::Arc;
+
+const MILLIS_PER_DAY: f64 = 86_400_000.0;
+
+/// Creates the backup service and its tasks, without starting them.
+pub(crate) fn create(
+    settings: &BackupSettings,
+    repository: Repository,
+    stores: &Stores,
+) -> BackupTasks {
+    let replica = stores.group.replica().clone();
+    let clock = || WallClock.now_millis();
+    let scratch = stores.directory.as_ref().map(|data| data.path().join(spill_files::DIRECTORY));
+    let source = BackupSource {
+        node: replica.view().node,
+        process: random::bits().max(1),
+        log: replica.log().clone(),
+        documents: stores.group.documents.clone(),
+        clock: Box::new(clock),
+        scratch: Box::new(move || backup_repository::scratch_store(scratch.as_deref())),
+    };
+
+    let retention_millis = (settings.keep_days * MILLIS_PER_DAY) as i64;
+    let options = BackupOptions { retention_millis, ..BackupOptions::default() };
+    let service = Arc::new(BackupService::new(repository, source, options));
+    BackupTasks { service, replica, hold_bytes_max: settings.hold_log_bytes, clock }
+}
+
+/// Starts the backup's tasks. Must be called before other members can connect.
+pub(crate) async fn start(tasks: &BackupTasks, host: Arc<dyn Host>, shutdown: &Arc<Shutdown>) {
+    tasks.enable_seeding().await;
+
+    let free_disk_bytes = move || host.disk().map(|disk| disk.free);
+    for task in tasks.loops(free_disk_bytes) {
+        background_tasks::spawn(shutdown, task);
+    }
+}

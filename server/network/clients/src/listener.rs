@@ -1,0 +1,542 @@
+//! Listening sockets and connection admission.
+//!
+//! The connection limit exempts the Unix socket, configured addresses, and replica set members
+//! (recognised by their first message). Sockets are bound before the data is opened, so a port
+//! conflict changes nothing on disk.
+
+use crate::connection::{CloseReason, MEMBER_DETECTION_TIMEOUT, ServedConnection};
+use crate::registry::Connections;
+use crate::script_threads::ScriptThreads;
+use crate::traffic::Traffic;
+use quire_compat::emulated_version::Behaviour;
+use quire_config::Net;
+use quire_config::exit::NET_ERROR;
+use quire_errors::Code;
+use quire_logging::in_context;
+use quire_peers::PeerLinks;
+use quire_process::exit::FatalError;
+use quire_process::shutdown::Shutdown;
+use quire_request::client::{Client, RemoteEnd};
+use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
+use quire_security::access_control::pre_auth_limits;
+use quire_server_state::Server;
+use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
+use quire_transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
+use std::fs::Permissions;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpSocket, UnixListener, lookup_host};
+use tokio::time::{Instant, timeout_at};
+
+/// The default listen backlog.
+const BACKLOG: u32 = 1024;
+
+/// Extra Unix socket connections allowed over the limit, so that an operator can always connect.
+/// The socket requires the permissions of the server's user.
+const RESERVED_FOR_OPERATORS: u64 = 16;
+
+/// Maximum number of excess connections kept open to see whether they come from replica set
+/// members.
+const UNDECIDED_MAX: u64 = 64;
+
+pub struct Listeners {
+    tcp: Vec<TcpListener>,
+    unix: Vec<(PathBuf, UnixListener)>,
+    pub port: u16,
+}
+
+/// The state shared by all accepted connections.
+#[derive(Clone)]
+pub struct Acceptor {
+    pub server: Arc<Server>,
+    pub traffic: Arc<Traffic>,
+    pub connections: Arc<Connections>,
+    pub shutdown: Arc<Shutdown>,
+    pub connections_max: u64,
+    pub quiet: bool,
+    pub links: Option<Arc<PeerLinks>>,
+    pub script_threads: Arc<ScriptThreads>,
+    pub tls: Option<Arc<TlsContext>>,
+}
+
+#[derive(Clone, Copy)]
+struct TcpEnds {
+    remote: SocketAddr,
+    /// The local address; `None` if the client has already disconnected.
+    reached: Option<SocketAddr>,
+}
+
+impl Listeners {
+    pub async fn bind(net: &Net) -> Result<Listeners, FatalError> {
+        let mut tcp = Vec::new();
+        let mut port = net.port;
+        for address in &net.addresses {
+            for resolved in resolve(address, port, net.ipv6).await? {
+                let listener = bind_tcp(resolved, net.listen_backlog.unwrap_or(BACKLOG))
+                    .map_err(|error| bind_error(&resolved.to_string(), &error))?;
+                // With port 0, the first bind chooses the port for all addresses.
+                port = listener.local_addr().map_or(port, |bound| bound.port());
+                tcp.push(listener);
+            }
+        }
+        let mut unix = Vec::new();
+        if let Some(sockets) = &net.unix_sockets {
+            let paths = std::iter::once(sockets.path(port)).chain(sockets.paths.iter().cloned());
+            for path in paths {
+                let listener = bind_unix(&path, sockets.permissions)
+                    .map_err(|error| bind_error(&path.display().to_string(), &error))?;
+                unix.push((path, listener));
+            }
+        }
+        Ok(Listeners { tcp, unix, port })
+    }
+
+    /// Returns the first bound address if the server listens only on loopback addresses.
+    pub fn loopback(&self) -> Option<SocketAddr> {
+        let bound = self.tcp.iter().map(|listener| listener.local_addr().ok());
+        let bound: Vec<SocketAddr> = bound.collect::<Option<_>>()?;
+        let is_local = bound.iter().all(|address| address.ip().is_loopback());
+        bound.first().copied().filter(|_| is_local)
+    }
+
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        self.tcp.iter().filter_map(|listener| Some(listener.local_addr().ok()?.ip())).collect()
+    }
+
+    /// Spawns the accept loops, which run until shutdown.
+    pub fn accept(self, acceptor: &Acceptor) -> Vec<tokio::task::JoinHandle<()>> {
+        let mut tasks = Vec::new();
+        for listener in self.tcp {
+            tracing::info!(
+                target: "NETWORK",
+                id = 23015,
+                ctx = "listener",
+                address = listener.local_addr().map_or_else(|_| String::new(), |a| a.to_string()),
+                "Listening on"
+            );
+            tasks.push(tokio::spawn(accept_tcp(listener, acceptor.clone())));
+        }
+        for (path, listener) in self.unix {
+            tracing::info!(
+                target: "NETWORK",
+                id = 23015,
+                ctx = "listener",
+                address = %path.display(),
+                "Listening on"
+            );
+            tasks.push(tokio::spawn(accept_unix(path, listener, acceptor.clone())));
+        }
+        tasks
+    }
+}
+
+async fn resolve(address: &str, port: u16, ipv6: bool) -> Result<Vec<SocketAddr>, FatalError> {
+    let resolved = lookup_host((address, port))
+        .await
+        .map_err(|error| bind_error(&format!("{address}:{port}"), &error))?;
+    let mut wanted: Vec<SocketAddr> = resolved.filter(|a| ipv6 || a.is_ipv4()).collect();
+    wanted.dedup();
+    if wanted.is_empty() {
+        let error = io::Error::new(io::ErrorKind::AddrNotAvailable, "no usable address");
+        return Err(bind_error(&format!("{address}:{port}"), &error));
+    }
+    Ok(wanted)
+}
+
+fn bind_tcp(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(backlog)
+}
+
+/// Binds a Unix socket, replacing a stale socket file that has no listener.
+fn bind_unix(path: &Path, permissions: u32) -> io::Result<UnixListener> {
+    if path.exists() && std::os::unix::net::UnixStream::connect(path).is_err() {
+        std::fs::remove_file(path)?;
+    }
+    let listener = UnixListener::bind(path)?;
+    std::fs::set_permissions(path, Permissions::from_mode(permissions))?;
+    Ok(listener)
+}
+
+fn bind_error(address: &str, error: &io::Error) -> FatalError {
+    let text = match error.kind() {
+        io::ErrorKind::AddrInUse => "Address already in use".to_owned(),
+        _ => error.to_string(),
+    };
+    tracing::error!(
+        target: "NETWORK",
+        id = 22856,
+        ctx = "initandlisten",
+        address,
+        error = text,
+        "Error setting up listener"
+    );
+    FatalError::new(
+        NET_ERROR,
+        format!("Failed to set up listener: SocketException: {text}: {address}"),
+    )
+}
+
+async fn accept_tcp(listener: TcpListener, acceptor: Acceptor) {
+    loop {
+        let accepted = tokio::select! {
+            () = acceptor.shutdown.accepting_stopped() => return,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((stream, remote)) => {
+                // Disable Nagle's algorithm, which would delay a small reply until the previous one
+                // is acknowledged.
+                let _ = stream.set_nodelay(true);
+                let ends = TcpEnds { remote, reached: stream.local_addr().ok() };
+                acceptor.start(SharedSocket::from(stream), Some(ends));
+            }
+            Err(error) => on_accept_error(&error).await,
+        }
+    }
+}
+
+async fn accept_unix(path: PathBuf, listener: UnixListener, acceptor: Acceptor) {
+    loop {
+        let accepted = tokio::select! {
+            () = acceptor.shutdown.accepting_stopped() => break,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((stream, _)) => acceptor.start(SharedSocket::from(stream), None),
+            Err(error) => on_accept_error(&error).await,
+        }
+    }
+    let _ = std::fs::remove_file(path);
+}
+
+/// Logs an accept error and pauses. The likely cause is file descriptor exhaustion, so retrying
+/// immediately would busy-loop.
+async fn on_accept_error(error: &io::Error) {
+    tracing::warn!(
+        target: "NETWORK",
+        id = 23022,
+        ctx = "listener",
+        error = %error,
+        "Error accepting new connection"
+    );
+    tokio::time::sleep(Duration::from_millis(100)).await;
+}
+
+impl Acceptor {
+    /// Returns whether connection logging is suppressed. The `quiet` parameter can change at run
+    /// time.
+    fn is_quiet(&self) -> bool {
+        self.quiet || self.server.parameters().quiet()
+    }
+
+    fn start<R, W>(&self, stream: SharedSocket<R, W>, ends: Option<TcpEnds>)
+    where
+        R: AsyncRead + SocketHalf,
+        W: AsyncWrite + SocketHalf,
+        SharedSocket<R, W>: Socket,
+    {
+        let remote_end = stream.remote_end();
+        self.start_stream(stream, ends, remote_end);
+    }
+
+    /// Serves a client that connected through the HTTP port, which has already handled TLS. The
+    /// connection cannot become a member link.
+    pub fn start_tunnel<S: Socket>(
+        &self,
+        stream: S,
+        remote: SocketAddr,
+        reached: SocketAddr,
+        remote_end: Box<dyn RemoteEnd>,
+    ) {
+        let acceptor = Acceptor { links: None, tls: None, ..self.clone() };
+        acceptor.start_stream(stream, Some(TcpEnds { remote, reached: Some(reached) }), remote_end);
+    }
+
+    fn start_stream<S: Socket>(
+        &self,
+        stream: S,
+        ends: Option<TcpEnds>,
+        remote_end: Box<dyn RemoteEnd>,
+    ) {
+        let remote = ends.map(|ends| ends.remote);
+        let traffic = self.traffic.clone();
+        let current = traffic.current.fetch_add(1, Ordering::Relaxed) + 1;
+        let open = OpenConnection { traffic: traffic.clone() };
+        if current > self.connections_max && !self.may_exceed(current, remote) {
+            return self.start_over_limit(stream, remote, open, current - 1);
+        }
+        let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
+        let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
+        let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
+        if self.server.info().emulated_version.has(Behaviour::StopsForTheGone) {
+            client.watch_remote_end(remote_end);
+        }
+        if !self.is_quiet() {
+            tracing::info!(
+                target: "NETWORK",
+                id = 22943,
+                ctx = "listener",
+                remote = client.remote_text(),
+                connectionId = id,
+                connectionCount = current,
+                "Connection accepted"
+            );
+        }
+        let acceptor = self.clone();
+        let name: Arc<str> = client.name().into();
+        tokio::spawn(in_context(name, async move {
+            acceptor.serve(stream, client).await;
+            drop(open);
+        }));
+    }
+
+    /// Returns whether a connection is exempt from the connection limit.
+    fn may_exceed(&self, current: u64, remote: Option<SocketAddr>) -> bool {
+        match remote {
+            None => current <= self.connections_max.saturating_add(RESERVED_FOR_OPERATORS),
+            Some(remote) => self.server.parameters().connections_override().contains(remote.ip()),
+        }
+    }
+
+    /// Handles a connection over the limit: rejects it unless it is from another member.
+    fn start_over_limit<S>(
+        &self,
+        stream: S,
+        remote: Option<SocketAddr>,
+        open: OpenConnection,
+        count: u64,
+    ) where
+        S: Socket,
+    {
+        let acceptor = self.clone();
+        let reject = move || {
+            acceptor.traffic.rejected.fetch_add(1, Ordering::Relaxed);
+            tracing::info!(
+                target: "NETWORK",
+                id = 22942,
+                ctx = "listener",
+                connectionCount = count,
+                "Connection refused because there are too many open connections"
+            );
+        };
+        let Some(undecided) = self.undecided() else { return reject() };
+        let (acceptor, client) = (self.clone(), Arc::new(Client::new(0, remote)));
+        tokio::spawn(async move {
+            if !acceptor.serve_member(stream, &client, undecided).await {
+                reject();
+            }
+            drop(open);
+        });
+    }
+
+    /// Admits a connection over the limit while the server checks whether the client is a replica
+    /// set member. Returns `None` if too many checks are pending.
+    fn undecided(&self) -> Option<Undecided> {
+        self.links.as_ref()?;
+        let undecided = Undecided { traffic: self.traffic.clone() };
+        let others = self.traffic.undecided.fetch_add(1, Ordering::Relaxed);
+        (others < UNDECIDED_MAX).then_some(undecided)
+    }
+
+    fn connection<S>(&self, stream: S, client: Arc<Client>) -> ServedConnection<S>
+    where
+        S: Socket,
+    {
+        let (server, traffic) = (self.server.clone(), self.traffic.clone());
+        let (links, script_threads) = (self.links.clone(), self.script_threads.clone());
+        ServedConnection::new(stream, server, client, traffic, links, script_threads)
+    }
+
+    /// Detects TLS, performs the handshake if needed, and returns the connection.
+    async fn handshake<S: Socket>(
+        &self,
+        stream: S,
+        client: &Arc<Client>,
+    ) -> Result<ServedConnection<MaybeTlsStream<S>>, CloseReason> {
+        let Some(tls) = &self.tls else {
+            return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
+        };
+        // The handshake future is boxed to keep every connection's task small.
+        let caller = client.remote.map(|remote| remote.ip());
+        let handshaking = Box::pin(tls.accept(stream, caller));
+        let greeted = match pre_auth_limits(self.server.security(), client, false) {
+            None => handshaking.await,
+            Some(bounds) => match tokio::time::timeout(bounds.idle_timeout, handshaking).await {
+                Ok(greeted) => greeted,
+                Err(_) => return Err(CloseReason::IdleTimeout),
+            },
+        };
+        let greeted = greeted.map_err(|error| match error {
+            TlsAcceptError::Disconnected => CloseReason::PeerLeft,
+            other => CloseReason::NotEncrypted(other),
+        })?;
+        if let Some(tls_info) = greeted.tls {
+            client.note_tls(tls_info);
+        }
+        let mut connection = self.connection(greeted.stream, client.clone());
+        connection.begin_with(&greeted.first);
+        Ok(connection)
+    }
+
+    async fn admit<S: Socket>(&self, stream: S, client: &Arc<Client>) -> CloseReason {
+        match self.server.admit_connection(client.remote) {
+            ConnectionVerdict::Open => match self.handshake(stream, client).await {
+                Ok(connection) => connection.serve().await,
+                Err(ended) => ended,
+            },
+            // The future of a queued connection is boxed to keep every connection's task small.
+            ConnectionVerdict::Queued(queue_slot) => {
+                Box::pin(self.admit_queued(stream, client, queue_slot)).await
+            }
+            ConnectionVerdict::Rejected => {
+                Box::pin(self.reject(stream, client)).await;
+                CloseReason::PeerLeft
+            }
+        }
+    }
+
+    /// Performs the TLS handshake while a rate-limited connection is queued. The queue slot expires
+    /// even during the handshake, so that silent clients cannot fill the queue.
+    async fn admit_queued<S: Socket>(
+        &self,
+        stream: S,
+        client: &Arc<Client>,
+        queue_slot: QueuedConnection,
+    ) -> CloseReason {
+        let begins = Instant::now() + queue_slot.after;
+        let mut handshaking = pin!(self.handshake(stream, client));
+        match timeout_at(begins, handshaking.as_mut()).await {
+            Ok(Ok(connection)) => connection.serve_when_admitted(queue_slot, begins).await,
+            Ok(Err(ended)) => ended,
+            Err(_) => {
+                drop(queue_slot);
+                match handshaking.await {
+                    Ok(connection) => connection.serve().await,
+                    Err(ended) => ended,
+                }
+            }
+        }
+    }
+
+    /// Serves the connection and returns true if the peer is a replica set member.
+    async fn serve_member<S: Socket>(
+        &self,
+        stream: S,
+        client: &Arc<Client>,
+        undecided: Undecided,
+    ) -> bool {
+        match tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, self.handshake(stream, client)).await {
+            Ok(Ok(connection)) => connection.serve_member(undecided).await,
+            _ => false,
+        }
+    }
+
+    async fn serve<S: Socket>(&self, stream: S, client: Arc<Client>) {
+        let mut listed = self.connections.register(&client);
+        let ended = tokio::select! {
+            biased;
+            ended = self.admit(stream, &client) => ended,
+            () = listed.ended() => CloseReason::HungUp,
+        };
+        drop(listed);
+        match ended {
+            CloseReason::PeerLeft | CloseReason::HungUp => {}
+            CloseReason::ReadStalled => tracing::info!(
+                target: "NETWORK",
+                id = 7_100_240,
+                remote = client.remote_text(),
+                "Closing a connection because the server is low on memory and the client is not \
+                 reading its reply"
+            ),
+            CloseReason::IdleTimeout => tracing::debug!(
+                target: "NETWORK",
+                id = 7_100_241,
+                remote = client.remote_text(),
+                "Closing an idle unauthenticated connection"
+            ),
+            CloseReason::Failed(error) => tracing::debug!(
+                target: "NETWORK",
+                id = 22989,
+                error = %error,
+                remote = client.remote_text(),
+                "Error receiving request from client"
+            ),
+            CloseReason::ProtocolBroken(violation) => tracing::info!(
+                target: "NETWORK",
+                id = 22988,
+                error = %violation,
+                code = violation.code().number(),
+                remote = client.remote_text(),
+                "Closing a connection after a wire protocol violation"
+            ),
+            CloseReason::NotEncrypted(refusal) => tracing::info!(
+                target: "NETWORK",
+                id = 22988,
+                error = %refusal,
+                code = Code::SSLHandshakeFailed.number(),
+                remote = client.remote_text(),
+                "Error receiving request from client. Ending connection from remote"
+            ),
+        }
+        if !self.is_quiet() {
+            tracing::info!(
+                target: "NETWORK",
+                id = 22944,
+                remote = client.remote_text(),
+                connectionId = client.id,
+                "Connection ended"
+            );
+        }
+    }
+
+    /// Closes a connection that exceeds the connection rate limit, unless it is from another
+    /// member.
+    async fn reject<S>(&self, stream: S, client: &Arc<Client>)
+    where
+        S: Socket,
+    {
+        let is_member = match self.undecided() {
+            Some(undecided) => self.serve_member(stream, client, undecided).await,
+            None => false,
+        };
+        if !is_member {
+            tracing::debug!(
+                target: "NETWORK",
+                id = 7_100_047,
+                remote = client.remote_text(),
+                "Connection refused because the connection rate limit was exceeded"
+            );
+        }
+    }
+}
+
+/// Guard that counts an over-limit connection while the server checks whether it is from a member.
+pub(crate) struct Undecided {
+    traffic: Arc<Traffic>,
+}
+
+impl Drop for Undecided {
+    fn drop(&mut self) {
+        self.traffic.undecided.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+struct OpenConnection {
+    traffic: Arc<Traffic>,
+}
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        self.traffic.current.fetch_sub(1, Ordering::Relaxed);
+    }
+}

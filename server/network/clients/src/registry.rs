@@ -1,0 +1,90 @@
+//! The registry of open connections, which lets the server close them.
+//!
+//! A connection's task is cancelled at its next await point, as if the client had disconnected, and
+//! its current work is dropped.
+
+use parking_lot::Mutex;
+use quire_request::client::Client;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+#[derive(Debug, Default)]
+pub struct Connections {
+    open: Mutex<BTreeMap<i64, Open>>,
+}
+
+#[derive(Debug)]
+struct Open {
+    client: Arc<Client>,
+    end: oneshot::Sender<()>,
+}
+
+/// A guard that keeps a connection registered.
+pub(crate) struct ConnectionRegistration {
+    connections: Arc<Connections>,
+    id: i64,
+    end: oneshot::Receiver<()>,
+}
+
+impl Connections {
+    pub(crate) fn register(self: &Arc<Self>, client: &Arc<Client>) -> ConnectionRegistration {
+        let (sender, receiver) = oneshot::channel();
+        self.open.lock().insert(client.id, Open { client: client.clone(), end: sender });
+        ConnectionRegistration { connections: self.clone(), id: client.id, end: receiver }
+    }
+
+    pub fn clients(&self) -> Vec<Arc<Client>> {
+        self.open.lock().values().map(|open| open.client.clone()).collect()
+    }
+
+    /// Closes all client connections. Connections from other members stay open.
+    pub fn close_all(&self) {
+        let ended: Vec<Open> = {
+            let mut open = self.open.lock();
+            open.extract_if(.., |_, open| !open.client.is_internal())
+                .map(|(_, open)| open)
+                .collect()
+        };
+        for open in ended {
+            // Ignore a send error: it means that the connection is already closing.
+            let _ = open.end.send(());
+        }
+    }
+}
+
+impl ConnectionRegistration {
+    /// Completes when the connection must close.
+    pub(crate) async fn ended(&mut self) {
+        // The registry always sends before dropping the sender, so the signal cannot be lost.
+        let _ = (&mut self.end).await;
+    }
+}
+
+impl Drop for ConnectionRegistration {
+    fn drop(&mut self) {
+        self.connections.open.lock().remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Connections;
+    use quire_request::client::Client;
+    use std::sync::Arc;
+    use tokio::time::{Duration, timeout};
+
+    #[tokio::test]
+    async fn close_all_spares_member_connections() {
+        let connections = Arc::new(Connections::default());
+        let (client, member) = (Arc::new(Client::new(1, None)), Arc::new(Client::new(2, None)));
+        let (mut one, mut two) = (connections.register(&client), connections.register(&member));
+        member.note_internal();
+        connections.close_all();
+        one.ended().await;
+        let delay = Duration::from_millis(20);
+        assert!(timeout(delay, two.ended()).await.is_err());
+        drop((one, two));
+        assert!(connections.open.lock().is_empty());
+    }
+}

@@ -1,0 +1,92 @@
+//! A stream that is either plaintext or TLS, so that connections are served the same way in both
+//! cases.
+
+use super::handshake_socket::HandshakeSocket;
+use crate::socket::Socket;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::TlsStream;
+
+pub enum MaybeTlsStream<S> {
+    Plain(S),
+    /// A TLS stream. It is boxed because the TLS state is larger than everything else in an idle
+    /// connection.
+    Tls(Box<TlsStream<HandshakeSocket<S>>>),
+}
+
+impl<S> MaybeTlsStream<S> {
+    /// Wraps a stream whose handshake has completed, and removes the handshake read limit.
+    pub(super) fn established(
+        stream: impl Into<TlsStream<HandshakeSocket<S>>>,
+    ) -> MaybeTlsStream<S> {
+        let mut stream = stream.into();
+        stream.get_mut().0.remove_limit();
+        MaybeTlsStream::Tls(Box::new(stream))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for MaybeTlsStream<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_read(cx, buffer),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
+        }
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<S> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_write(cx, bytes),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
+        }
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_write_vectored(cx, parts),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_flush(cx),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_flush(cx),
+        }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
+            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+        }
+    }
+}
+
+impl<S: Socket> Socket for MaybeTlsStream<S> {
+    fn move_to_current_runtime(&mut self) -> io::Result<Box<dyn Send>> {
+        match self {
+            MaybeTlsStream::Plain(socket) => socket.move_to_current_runtime(),
+            MaybeTlsStream::Tls(stream) => stream.get_mut().0.move_to_current_runtime(),
+        }
+    }
+}

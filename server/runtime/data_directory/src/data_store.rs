@@ -1,0 +1,59 @@
+//! Opens the RocksDB instance that holds the data, on disk, in a bucket or in memory.
+
+use crate::tiering;
+use quire_config::BucketSettings;
+use quire_engine::{
+    DiskScheduler, Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOptions,
+};
+use quire_tiering::Tiering;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+type OpenStore = (Arc<dyn Engine>, Option<Arc<Tiering>>);
+
+const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
+
+/// Returns the options of the store in `directory`, or of an empty in-memory store.
+pub fn options(
+    directory: Option<&Path>,
+    cache_bytes: Option<u64>,
+    disk_scheduler: Option<Arc<dyn DiskScheduler>>,
+) -> Result<RocksOptions, EngineError> {
+    let root = directory.unwrap_or(Path::new("/quire"));
+    let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
+    // Tune these key spaces for point lookups: every write and many queries read a row or an entry
+    // of the `_id` index.
+    options.point_lookup_spaces = &["rows", "index"];
+    // Every write overwrites the same few keys in these key spaces: the applied log position,
+    // document counts and session records.
+    options.hot_key_spaces = &["meta", "sessions"];
+    options.short_key_spaces = &["rows"];
+    options.large_value_spaces = &["rows"];
+    if directory.is_none() {
+        options.memory_files = Some(MemoryFileSystem::new()?);
+    } else {
+        options.disk_scheduler = disk_scheduler;
+    }
+    if let Some(bytes) = cache_bytes {
+        options = options.with_memory(usize::try_from(bytes).unwrap_or(usize::MAX));
+    }
+    Ok(options)
+}
+
+/// Opens a store. It uses a bucket if one is configured, or still holds some of its data.
+pub fn open(options: RocksOptions, settings: Option<&BucketSettings>) -> io::Result<OpenStore> {
+    if options.memory_files.is_none() {
+        quire_tiering::finish_replacement(&options.path)?;
+        if let Some(tiering) = tiering::options(&options.path.with_file_name("."), settings)? {
+            let (url, uncached) = (
+                tiering.url.clone(),
+                RocksOptions { cache_bytes: 1, page_bytes: 0, ..options.clone() },
+            );
+            let options = if tiering.is_stress_test { uncached } else { options };
+            let failed = |error| io::Error::other(format!("cannot use the bucket {url}: {error}"));
+            return Tiering::open(tiering, options).map(|it| (it.0, Some(it.1))).map_err(failed);
+        }
+    }
+    Ok((Arc::new(RocksEngine::open(options).map_err(io::Error::other)?), None))
+}

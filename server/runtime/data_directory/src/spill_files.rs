@@ -1,0 +1,182 @@
+//! Spill files: temporary files for queries that exceed their memory, in a subdirectory of the data
+//! directory.
+//!
+//! A file is removed when its owner drops it, and files left by a crash are removed at startup.
+//! Files are not kept open, because idle cursors may own thousands. Spilling stops before the disk
+//! is full, to leave space for writes.
+
+use quire_errors::{Code, CommandError, Result};
+use quire_process::machine;
+use quire_query::spill::{SpillFile, SpillStore};
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub const DIRECTORY: &str = "_tmp";
+
+/// Queries stop spilling to disk when the free space falls below `RESERVE_BYTES` or a fifth of the
+/// disk, whichever is smaller.
+const RESERVE_BYTES: u64 = 1 << 30;
+const RESERVE_DIVISOR: u64 = 5;
+
+/// By default, spill files may use at most `1 / QUOTA_DIVISOR` of the disk.
+const QUOTA_DIVISOR: u64 = 4;
+
+#[derive(Debug)]
+pub struct SpillDirectory {
+    path: Arc<Path>,
+    /// The number used to name the next spill file.
+    next: AtomicU64,
+    quota: Arc<Quota>,
+}
+
+/// The limit on the total size of all spill files.
+#[derive(Debug)]
+struct Quota {
+    bytes_max: u64,
+    used: AtomicU64,
+}
+
+impl Quota {
+    fn take(&self, bytes: u64) -> Result<()> {
+        let fits = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.bytes_max);
+        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
+            Ok(_) => Ok(()),
+            Err(used) => Err(CommandError::new(
+                Code::OutOfDiskSpace,
+                format!(
+                    "temporary files of queries use {used} of {} bytes (memory.spillGB); close idle \
+                     cursors or raise the limit",
+                    self.bytes_max
+                ),
+            )),
+        }
+    }
+
+    fn release(&self, bytes: u64) {
+        self.used.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+impl SpillDirectory {
+    /// Creates an empty spill directory inside the data directory, removing any previous contents.
+    pub fn open(data: &Path, bytes_max: Option<u64>) -> io::Result<SpillDirectory> {
+        let path = data.join(DIRECTORY);
+        match fs::remove_dir_all(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            Ok(()) | Err(_) => DirBuilder::new().mode(0o700).create(&path)?,
+        }
+        let default = || machine::disk(&path).map_or(u64::MAX, |disk| disk.total / QUOTA_DIVISOR);
+        let quota = Quota { bytes_max: bytes_max.unwrap_or_else(default), used: AtomicU64::new(0) };
+        Ok(SpillDirectory { path: path.into(), next: AtomicU64::new(0), quota: Arc::new(quota) })
+    }
+}
+
+impl SpillStore for SpillDirectory {
+    fn create(&self) -> Result<Box<dyn SpillFile>> {
+        check_free_space(&self.path)?;
+        let name = self.next.fetch_add(1, Ordering::Relaxed).to_string();
+        let path = self.path.join(name);
+        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(failure)?;
+        let (directory, quota) = (self.path.clone(), self.quota.clone());
+        Ok(Box::new(NamedFile { directory, path, quota, bytes: 0 }))
+    }
+}
+
+struct NamedFile {
+    directory: Arc<Path>,
+    path: PathBuf,
+    quota: Arc<Quota>,
+    /// The bytes of this file that count towards the limit on the total size of spill files.
+    bytes: u64,
+}
+
+impl SpillFile for NamedFile {
+    fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        check_free_space(&self.directory)?;
+        self.quota.take(bytes.len() as u64)?;
+        self.bytes += bytes.len() as u64;
+        let file = OpenOptions::new().append(true).open(&self.path);
+        file.and_then(|mut file| file.write_all(bytes)).map_err(failure)
+    }
+
+    fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
+        let start = out.len();
+        out.resize(start.saturating_add(count), 0);
+        let buffer = out.get_mut(start..).unwrap_or_default();
+        File::open(&self.path).and_then(|file| file.read_exact_at(buffer, at)).map_err(failure)
+    }
+
+    /// Frees a range of a spill file by punching a hole. If the file system does not support that,
+    /// the range counts towards the spill limit until the file is removed.
+    #[cfg(target_os = "linux")]
+    fn release(&mut self, range: std::ops::Range<u64>) {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let bytes = range.end.saturating_sub(range.start).min(self.bytes);
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let file = OpenOptions::new().write(true).open(&self.path);
+        if file.is_ok_and(|file| fallocate(&file, flags, range.start, bytes).is_ok()) {
+            self.bytes -= bytes;
+            self.quota.release(bytes);
+        }
+    }
+}
+
+impl Drop for NamedFile {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path);
+        self.quota.release(self.bytes);
+    }
+}
+
+fn check_free_space(directory: &Path) -> Result<()> {
+    match machine::disk(directory) {
+        Some(space) if space.free < RESERVE_BYTES.min(space.total / RESERVE_DIVISOR) => {
+            Err(no_space())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn no_space() -> CommandError {
+    CommandError::new(
+        Code::OutOfDiskSpace,
+        "the query ran out of memory, and there is not enough free disk space to spill to",
+    )
+}
+
+fn failure(error: io::Error) -> CommandError {
+    match error.kind() {
+        ErrorKind::StorageFull => no_space(),
+        _ => CommandError::internal(format!("I/O error on a temporary query file: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DIRECTORY, SpillDirectory};
+    use quire_query::spill::SpillStore;
+    use std::fs;
+
+    #[test]
+    fn files_are_removed_on_drop_and_restart() {
+        let data = tempfile::tempdir().unwrap();
+        let names = || fs::read_dir(data.path().join(DIRECTORY)).unwrap().count();
+        let directory = SpillDirectory::open(data.path(), None).unwrap();
+        let mut file = directory.create().unwrap();
+        file.append(b"01234").unwrap();
+        file.append(b"56789").unwrap();
+        let mut read = b"x".to_vec();
+        file.read(3, 4, &mut read).unwrap();
+        assert_eq!(read, b"x3456");
+        assert!(file.read(8, 3, &mut read).is_err(), "beyond the end");
+        drop(directory.create().unwrap());
+        assert_eq!(names(), 1);
+        std::mem::forget(file);
+        SpillDirectory::open(data.path(), None).unwrap();
+        assert_eq!(names(), 0);
+    }
+}

@@ -1,0 +1,17 @@
+//! Process-level facilities: exit codes, signals, forking, the clock, randomness and facts about the host.
+
+pub mod exit;
+pub mod file_modes;
+pub mod fork;
+pub mod machine;
+pub mod random;
+pub mod request_memory;
+pub mod shutdown;
+pub mod system_metrics;
+pub mod wall_clock;
+
+/// The Git commit of a release build, set by `deploy/build`.
+pub const GIT_REVISION: &str = match option_env!("QUIRE_REVISION") {
+    Some(revision) if !revision.is_empty() => revision,
+    _ => "unknown",
+};

@@ -1,0 +1,461 @@
+//! The thread pool for CPU-intensive requests.
+//!
+//! It keeps long computations from starving other connections on the same Tokio worker, and runs at
+//! most one computation per CPU. A running computation cannot change threads, so the Tokio worker
+//! moves to a new thread instead. The old thread joins this pool until the computation blocks or
+//! ends.
+//!
+//! A computation in the pool may borrow the CPUs that neither the pool nor a Tokio worker is using.
+//!
+//! While computations are running, a timer thread increments a tick counter every few milliseconds.
+//! Computations read that counter as a cheap clock.
+
+use quire_errors::Result;
+use quire_execution::wait::BoxedFuture;
+use quire_query::interruption::{CpuLease, advance_epoch};
+use quire_request::compute_pool::{ComputePermit, ComputePool};
+use std::cell::RefCell;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::mpsc::sync_channel;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::{Duration, Instant};
+use tokio::runtime::{Handle, RuntimeMetrics};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::block_in_place;
+
+/// The stack size of threads that run requests. Nested sub-pipelines, expressions and documents
+/// recurse, each to a bounded depth. Only stack pages that are touched use memory.
+pub const STACK_BYTES: usize = 32 << 20;
+
+/// Interval at which computations check for interruption.
+const TICK: Duration = Duration::from_millis(2);
+
+/// Number of timer ticks for which a computation may occupy a Tokio worker before moving to the
+/// compute pool. The move takes tens of microseconds.
+const TICKS_SERVING: u32 = 4;
+
+/// Number of ticks after which a computation yields the CPU to a waiting one. Computations that can
+/// suspend without blocking a thread yield sooner.
+const TICKS_PER_PERMIT: u32 = 20;
+
+const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
+
+/// The timer thread goes to sleep after this many ticks in which no computation ran.
+const TICKS_IDLE: u32 = 100;
+
+/// Maximum number of threads held by unfinished computations, including those waiting for a CPU.
+/// The Tokio runtime allows more blocking threads than this.
+const HELD_MAX: usize = 256;
+
+/// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
+const BYTES_SERVING_MAX: usize = 512 << 10;
+
+pub struct ComputeThreads {
+    cpu_permits: Arc<Semaphore>,
+    thread_slots: Arc<Semaphore>,
+    /// Number of computations waiting for a CPU, whether or not they block a thread while they
+    /// wait.
+    queued: Arc<AtomicUsize>,
+    ticker: Ticker,
+}
+
+struct Queued(Arc<AtomicUsize>);
+
+impl Queued {
+    fn among(queued: &Arc<AtomicUsize>) -> Queued {
+        queued.fetch_add(1, Ordering::Relaxed);
+        Queued(queued.clone())
+    }
+}
+
+impl Drop for Queued {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+#[derive(Default)]
+struct Computation {
+    /// The timer tick at which the computation started or was last granted a CPU.
+    since: u32,
+    /// The timer ticks spent waiting for the disk since `since`.
+    waited: u32,
+    /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
+    /// the compute pool.
+    cpu_permit: Option<ComputePermit>,
+    thread_slot: Option<OwnedSemaphorePermit>,
+}
+
+thread_local! {
+    static COMPUTATION: RefCell<Computation> =
+        const { RefCell::new(Computation { since: 0, waited: 0, cpu_permit: None, thread_slot: None }) };
+}
+
+impl ComputeThreads {
+    pub fn start() -> io::Result<ComputeThreads> {
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
+        Ok(ComputeThreads {
+            cpu_permits: Arc::new(Semaphore::new(cpus)),
+            thread_slots: Arc::new(Semaphore::new(HELD_MAX)),
+            queued: Arc::default(),
+            ticker: Ticker::start()?,
+        })
+    }
+
+    /// Tries to reserve a blocking thread for the current computation. Returns whether it has one.
+    fn holds_thread(&self) -> bool {
+        COMPUTATION.with_borrow_mut(|own| {
+            if own.thread_slot.is_none() {
+                own.thread_slot = self.thread_slots.clone().try_acquire_owned().ok();
+            }
+            own.thread_slot.is_some()
+        })
+    }
+
+    /// Blocks the current thread, which is no longer a Tokio worker, until the computation is
+    /// granted a CPU.
+    fn wait_for_permit(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
+        let cpu_permit = block_in_place(|| wait(self.permit(), check))?;
+        COMPUTATION.with_borrow_mut(|own| {
+            own.cpu_permit = Some(cpu_permit);
+            (own.since, own.waited) = (self.ticker.now(), 0);
+        });
+        Ok(())
+    }
+}
+
+/// A CPU permit that a helper thread holds until other work needs it.
+struct LentCpu {
+    permit: OwnedSemaphorePermit,
+    queued: Arc<AtomicUsize>,
+    runtime: RuntimeMetrics,
+}
+
+impl CpuLease for LentCpu {
+    fn is_recalled(&self) -> bool {
+        // Short requests run on Tokio workers without a permit. An even count means that the
+        // worker is awake.
+        let is_busy = |at: &usize| self.runtime.worker_park_unpark_count(*at).is_multiple_of(2);
+        let busy = (0..self.runtime.num_workers()).filter(is_busy).count();
+        self.queued.load(Ordering::Relaxed) > 0
+            || busy > self.permit.semaphore().available_permits()
+    }
+
+    fn thread(&self) -> thread::Builder {
+        thread::Builder::new().name("helper".to_owned()).stack_size(STACK_BYTES)
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+/// Blocks until the computation is granted a CPU, or until the interruption check fails.
+fn wait(
+    mut cpu_permit: BoxedFuture<'static, ComputePermit>,
+    check: &dyn Fn() -> Result<()>,
+) -> Result<ComputePermit> {
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut cx = Context::from_waker(&waker);
+    loop {
+        if let Poll::Ready(cpu_permit) = cpu_permit.as_mut().poll(&mut cx) {
+            return Ok(cpu_permit);
+        }
+        thread::park_timeout(INTERRUPT_CHECK_EVERY);
+        check()?;
+    }
+}
+
+impl ComputePool for ComputeThreads {
+    fn on_start(&self) {
+        self.ticker.keep_running();
+        COMPUTATION.with_borrow_mut(|own| (own.since, own.waited) = (self.ticker.now(), 0));
+    }
+
+    fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
+        self.ticker.keep_running();
+        let (since, has_permit) =
+            COMPUTATION.with_borrow(|own| (own.since, own.cpu_permit.is_some()));
+        // Read the elapsed time from the timer's tick counter, because many ticks may have passed
+        // since the computation last checked for interruption.
+        let ticks = self.ticker.now().wrapping_sub(since);
+        if has_permit {
+            let others_wait = self.queued.load(Ordering::Relaxed) > 0;
+            if ticks >= TICKS_PER_PERMIT && others_wait && self.holds_thread() {
+                let over = COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take());
+                drop(over);
+                self.wait_for_permit(check)?;
+            }
+            return Ok(true);
+        }
+        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < TICKS_SERVING {
+            return Ok(true);
+        }
+        if !self.holds_thread() {
+            return Ok(false);
+        }
+        leave_runtime();
+        self.wait_for_permit(check)?;
+        Ok(true)
+    }
+
+    fn blocked(&self) {
+        let was_in_pool = COMPUTATION
+            .with_borrow_mut(|own| own.cpu_permit.take().is_some() || own.thread_slot.is_some());
+        // If the limit on blocked threads is reached, do nothing: the request fails at its next
+        // interruption check.
+        if !self.holds_thread() {
+            return;
+        }
+        if !was_in_pool {
+            leave_runtime();
+        }
+        COMPUTATION.with_borrow_mut(|own| own.since = self.ticker.now());
+    }
+
+    fn on_end(&self) {
+        let _ = COMPUTATION.with_borrow_mut(std::mem::take);
+    }
+
+    fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
+        if COMPUTATION.with_borrow(|own| own.cpu_permit.is_none()) {
+            return None;
+        }
+        let cpu = LentCpu {
+            permit: self.cpu_permits.clone().try_acquire_owned().ok()?,
+            queued: self.queued.clone(),
+            runtime: Handle::try_current().ok()?.metrics(),
+        };
+        if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
+    }
+
+    fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
+        let (cpu_permits, queued) = (self.cpu_permits.clone(), Queued::among(&self.queued));
+        Box::pin(async move {
+            let cpu_permit = cpu_permits.acquire_owned().await;
+            drop(queued);
+            Box::new(cpu_permit) as ComputePermit
+        })
+    }
+
+    fn run(&self, cpu_permit: ComputePermit, compute: &mut dyn FnMut()) {
+        COMPUTATION.with_borrow_mut(|own| {
+            own.cpu_permit = Some(cpu_permit);
+            own.since = self.ticker.now();
+        });
+        block_in_place(compute);
+        self.on_end();
+    }
+}
+
+/// Moves this thread's Tokio worker to another thread, so that the computation does not delay other
+/// connections.
+fn leave_runtime() {
+    // Wait until another thread has taken over this Tokio worker, as proved by a queued task
+    // running. Otherwise `block_in_place` would return the worker to this thread.
+    let (is_served, served) = sync_channel(1);
+    tokio::spawn(async move { is_served.send(()) });
+    block_in_place(|| {
+        let _ = served.recv();
+    });
+}
+
+/// Releases the CPU permit of this thread's computation, if it has one, and runs `wait`. The
+/// computation acquires a new permit at a later interruption check.
+pub(crate) fn without_cpu(wait: impl FnOnce()) {
+    drop(COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take()));
+    let started = Instant::now();
+    wait();
+    // The wait does not count as computing, so a short request needs no permit after it.
+    let ticks = started.elapsed().div_duration_f32(TICK).round() as u32;
+    COMPUTATION.with_borrow_mut(|own| own.waited = own.waited.saturating_add(ticks));
+}
+
+/// Runs the closure, under `block_in_place` if its input is large, so that it does not delay other
+/// connections.
+pub fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
+    if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
+}
+
+/// A thread that periodically increments a tick counter, which long computations use as a cheap
+/// clock.
+struct Ticker {
+    state: Arc<TickerState>,
+    thread: Thread,
+}
+
+#[derive(Default)]
+struct TickerState {
+    /// Whether any computation has run since the last timer tick.
+    wanted: AtomicBool,
+    stopped: AtomicBool,
+    ticks: AtomicU32,
+}
+
+impl Ticker {
+    fn start() -> io::Result<Ticker> {
+        let state = Arc::new(TickerState::default());
+        let counted = state.clone();
+        let builder = thread::Builder::new().name("ticker".to_owned());
+        let thread = builder.spawn(move || counted.run())?.thread().clone();
+        Ok(Ticker { state, thread })
+    }
+
+    fn now(&self) -> u32 {
+        self.state.ticks.load(Ordering::Relaxed)
+    }
+
+    fn keep_running(&self) {
+        if !self.state.wanted.load(Ordering::SeqCst) {
+            self.state.wanted.store(true, Ordering::SeqCst);
+            if self.state.stopped.load(Ordering::SeqCst) {
+                self.thread.unpark();
+            }
+        }
+    }
+}
+
+impl TickerState {
+    fn run(&self) {
+        let mut idle = 0;
+        loop {
+            thread::sleep(TICK);
+            self.ticks.fetch_add(1, Ordering::Relaxed);
+            advance_epoch();
+            idle = if self.wanted.swap(false, Ordering::SeqCst) { 0 } else { idle + 1 };
+            if idle >= TICKS_IDLE {
+                self.stopped.store(true, Ordering::SeqCst);
+                while !self.wanted.load(Ordering::SeqCst) {
+                    thread::park();
+                }
+                self.stopped.store(false, Ordering::SeqCst);
+                idle = 0;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ComputeThreads, HELD_MAX, TICKS_SERVING};
+    use quire_errors::Result;
+    use quire_query::interruption::{Supervisor, checkpoint, supervised};
+    use quire_request::compute_pool::ComputePool;
+    use std::cell::OnceCell;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+    use std::time::{Duration, Instant};
+    use tokio::sync::Semaphore;
+
+    const TIMEOUT: Duration = Duration::from_secs(120);
+
+    /// A `Supervisor` that never interrupts the computation.
+    struct Endless {
+        threads: Arc<ComputeThreads>,
+        ticks: AtomicUsize,
+        /// Number of computations that ran long enough to move to the compute pool.
+        had_turns: Arc<AtomicUsize>,
+    }
+
+    const TICKS: usize = 2 * TICKS_SERVING as usize;
+
+    impl Supervisor for Endless {
+        fn on_start(&self) -> Result<()> {
+            self.threads.on_start();
+            Ok(())
+        }
+
+        fn on_tick(&self) -> Result<()> {
+            assert!(self.threads.on_tick(&|| Ok(()))?);
+            if self.ticks.fetch_add(1, Ordering::Relaxed) == TICKS {
+                self.had_turns.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok(())
+        }
+
+        fn on_end(&self) {
+            self.threads.on_end();
+        }
+    }
+
+    fn compute(
+        threads: &Arc<ComputeThreads>,
+        had_turns: &Arc<AtomicUsize>,
+        is_over: impl Fn() -> bool,
+    ) {
+        let (threads, had_turns) = (threads.clone(), had_turns.clone());
+        let endless = Endless { threads, ticks: AtomicUsize::new(0), had_turns };
+        let began = Instant::now();
+        supervised(&mut Some(Arc::new(endless) as Arc<dyn Supervisor>), || {
+            while !is_over() {
+                assert!(began.elapsed() < TIMEOUT, "other tasks were starved");
+                checkpoint().unwrap();
+            }
+        });
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn long_computation_does_not_starve_runtime() {
+        let threads = Arc::new(ComputeThreads::start().unwrap());
+        let served = Arc::new(AtomicBool::new(false));
+        let is_served = served.clone();
+        let computing = tokio::spawn(async move {
+            compute(&threads, &Arc::default(), || is_served.load(Ordering::Relaxed));
+        });
+        let other = tokio::spawn(async move { served.store(true, Ordering::Relaxed) });
+        other.await.unwrap();
+        computing.await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn idle_cpu_is_lent_until_needed() {
+        let cpu_permits = Arc::new(Semaphore::new(2));
+        let threads = ComputeThreads { cpu_permits, ..ComputeThreads::start().unwrap() };
+        assert!(threads.idle_cpu().is_none(), "a short request gets no helper");
+        threads.run(threads.permit().await, &mut || {
+            let began = Instant::now();
+            let wait_until = |holds: &dyn Fn() -> bool| {
+                while !holds() {
+                    assert!(began.elapsed() < TIMEOUT);
+                    std::thread::yield_now();
+                }
+            };
+            let lent = OnceCell::new();
+            wait_until(&|| threads.idle_cpu().is_some_and(|cpu| lent.set(cpu).is_ok()));
+            let cpu = lent.get().unwrap();
+            assert!(threads.idle_cpu().is_none(), "both CPUs are in use");
+            let long_request = threads.permit();
+            assert!(cpu.is_recalled());
+            drop(long_request);
+            wait_until(&|| !cpu.is_recalled());
+            let (finish, finished) = std::sync::mpsc::channel::<()>();
+            let _short_request = tokio::spawn(async move { finished.recv() });
+            wait_until(&|| cpu.is_recalled());
+            drop(finish);
+        });
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn computations_share_cpu_permits() {
+        let threads = Arc::new(ComputeThreads::start().unwrap());
+        let count = threads.cpu_permits.available_permits() * 3;
+        let had_turns = Arc::new(AtomicUsize::new(0));
+        let computing = (0..count).map(|_| {
+            let (threads, had_turns) = (threads.clone(), had_turns.clone());
+            tokio::spawn(async move {
+                compute(&threads, &had_turns, || had_turns.load(Ordering::Relaxed) == count);
+            })
+        });
+        for computing in computing.collect::<Vec<_>>() {
+            computing.await.unwrap();
+        }
+        assert_eq!(threads.thread_slots.available_permits(), HELD_MAX);
+    }
+}
