@@ -2,7 +2,7 @@
 //! counters and the operating system.
 
 use quire_bson::{DocBuf, Document};
-use quire_clients::registry::Connections;
+use quire_clients::registry::ConnectionRegistry;
 use quire_clients::traffic::Traffic;
 use quire_consensus::Retention;
 use quire_data_directory::oplog_size;
@@ -32,7 +32,7 @@ pub(crate) struct ProcessHost {
     pub(crate) logging: Arc<Logging>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) traffic: Arc<Traffic>,
-    pub(crate) connections: Arc<Connections>,
+    pub(crate) connections: Arc<ConnectionRegistry>,
     pub(crate) connections_max: u64,
     /// The data directory; `None` for in-memory storage.
     pub(crate) data: Option<PathBuf>,

@@ -1,10 +1,7 @@
-//! `quired`: the server process, with its settings, logging, threads, sockets and shutdown.
+//! `quired`: starts the server's parts, connects them, and shuts them down in order.
 //!
-//! This crate connects the other crates, which are independent of the async runtime and the
-//! operating system.
-//!
-//! Each module depends only on those listed after it: `startup`, `tools`, `monitoring`, `network`,
-//! `cluster`, `storage`, `transport`, `runtime`, `logging`, `process`.
+//! Start reading at `serve`. `first_start` creates the first user and runs the init scripts. Each
+//! of the other modules connects one subsystem to the rest of the process.
 
 mod backup;
 mod first_start;

@@ -13,7 +13,7 @@ use quire_bson::{Bson, Document, ObjectId};
 use quire_cli::repair;
 use quire_clients::listener::{Acceptor, Listeners};
 use quire_clients::recorder::Recorder;
-use quire_clients::registry::Connections;
+use quire_clients::registry::ConnectionRegistry;
 use quire_clients::script_threads::ScriptThreads;
 use quire_clients::traffic::Traffic;
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
@@ -31,7 +31,7 @@ use quire_data_directory::{backup_repository, corruption, oplog_size};
 use quire_execution::{Clock, FailPointStateMachine};
 use quire_http::console::ConsoleAccess;
 use quire_http::history;
-use quire_http::listener::{AdminLimits, AdminServer};
+use quire_http::listener::{HttpLimits, HttpServer};
 use quire_http::metrics::Metrics;
 use quire_javascript::JavaScript;
 use quire_logging::{Logging, audit_file, startup_log, terminal};
@@ -126,7 +126,7 @@ async fn run(
         // Run the repair before signal handlers are installed, so that a signal can abort it.
         return repair::run(&settings.storage);
     }
-    let shutdown = Arc::new(Shutdown::new());
+    let shutdown = Arc::new(Shutdown::default());
     let serving = Arc::new(OnceLock::new());
     install_signal_handlers(&shutdown, &logging, &serving)?;
     if settings.process.ends_with_input {
@@ -143,8 +143,8 @@ async fn run(
     let cluster_auth = settings.security.cluster_auth;
     let tls = TlsContext::open(settings.net.tls.as_ref(), &parameters, cluster_auth)?;
     let listeners = Listeners::bind(&settings.net).await?;
-    let admin = bind_admin(&settings.net, tls.clone(), http_runtime).await?;
-    let http_address = admin.as_ref().and_then(|admin| admin.local_addr().ok());
+    let http_server = bind_http(&settings.net, tls.clone(), http_runtime).await?;
+    let http_address = http_server.as_ref().and_then(|http_server| http_server.local_addr().ok());
     let mut server_info = server_info(&settings, emulated_version, listeners.port, started);
     let member = (keys.as_ref(), tls.clone());
     let (stores, replication) = open_stores(&settings, &parameters, &server_info, member)?;
@@ -193,8 +193,8 @@ async fn run(
         replication.serve(&server, &shutdown);
     }
     let console = ConsoleAccess::of(&settings.net, listeners.addresses(), tls.clone());
-    if let Some(admin) = admin {
-        serve_admin(admin, console.clone(), &server, &shutdown, &logging);
+    if let Some(http_server) = http_server {
+        serve_http(http_server, console.clone(), &server, &shutdown, &logging);
     }
     if settings.storage.queryable_backup.is_none() {
         let data = settings.storage.on_disk();
@@ -214,7 +214,7 @@ async fn run(
         connections_max,
         quiet: settings.log.quiet,
         links: replication.as_ref().map(|replication| replication.links.clone()),
-        script_threads: Arc::new(ScriptThreads::new()),
+        script_threads: Arc::new(ScriptThreads::default()),
         tls: tls.clone(),
     };
     let acceptors = listeners.accept(&acceptor);
@@ -241,16 +241,16 @@ async fn run(
     Ok(())
 }
 
-async fn bind_admin(
+async fn bind_http(
     net: &Net,
     tls: Option<Arc<TlsContext>>,
     http_runtime: &Handle,
-) -> Result<Option<AdminServer>, FatalError> {
+) -> Result<Option<HttpServer>, FatalError> {
     let Some(address) = net.admin else { return Ok(None) };
-    let binding = http_runtime.spawn(AdminServer::bind(address, AdminLimits::default(), tls));
+    let binding = http_runtime.spawn(HttpServer::bind(address, HttpLimits::default(), tls));
     let bound = binding.await.map_err(|error| FatalError::new(ABRUPT, error.to_string()))?;
     let failed = |error| {
-        FatalError::new(NET_ERROR, format!("cannot listen on admin address {address}: {error}"))
+        FatalError::new(NET_ERROR, format!("cannot listen on HTTP address {address}: {error}"))
     };
     bound.map(Some).map_err(failed)
 }
@@ -323,7 +323,7 @@ fn process_host(
         logging: logging.clone(),
         shutdown: shutdown.clone(),
         traffic: Arc::new(Traffic::default()),
-        connections: Arc::new(Connections::default()),
+        connections: Arc::new(ConnectionRegistry::default()),
         connections_max: machine::connections_possible(wanted),
         data: stores.directory.as_ref().map(|directory| directory.path().to_owned()),
         tls,
@@ -643,14 +643,14 @@ fn install_signal_handlers(
     Ok(())
 }
 
-fn serve_admin(
-    admin: AdminServer,
+fn serve_http(
+    http_server: HttpServer,
     console: Option<Arc<ConsoleAccess>>,
     server: &Arc<Server>,
     shutdown: &Arc<Shutdown>,
     logging: &Arc<Logging>,
 ) {
-    if let Ok(address) = admin.local_addr() {
+    if let Ok(address) = http_server.local_addr() {
         tracing::info!(
             target: "NETWORK",
             id = 7_100_041,
@@ -670,8 +670,9 @@ fn serve_admin(
         has_caught_up: false.into(),
     };
     let shutdown = shutdown.clone();
-    let http_runtime = admin.runtime.clone();
-    http_runtime.spawn(admin.serve(Arc::new(metrics), async move { shutdown.started().await }));
+    let http_runtime = http_server.runtime.clone();
+    http_runtime
+        .spawn(http_server.serve(Arc::new(metrics), async move { shutdown.started().await }));
 }
 
 fn write_pid_file(settings: &Settings) -> Result<(), FatalError> {

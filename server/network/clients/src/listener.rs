@@ -5,7 +5,7 @@
 //! conflict changes nothing on disk.
 
 use crate::connection::{CloseReason, MEMBER_DETECTION_TIMEOUT, ServedConnection};
-use crate::registry::Connections;
+use crate::registry::ConnectionRegistry;
 use crate::script_threads::ScriptThreads;
 use crate::traffic::Traffic;
 use quire_compat::emulated_version::Behaviour;
@@ -57,7 +57,7 @@ pub struct Listeners {
 pub struct Acceptor {
     pub server: Arc<Server>,
     pub traffic: Arc<Traffic>,
-    pub connections: Arc<Connections>,
+    pub connections: Arc<ConnectionRegistry>,
     pub shutdown: Arc<Shutdown>,
     pub connections_max: u64,
     pub quiet: bool,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 #[derive(Debug, Default)]
-pub struct Connections {
+pub struct ConnectionRegistry {
     open: Mutex<BTreeMap<i64, Open>>,
 }
 
@@ -22,12 +22,12 @@ struct Open {
 
 /// A guard that keeps a connection registered.
 pub(crate) struct ConnectionRegistration {
-    connections: Arc<Connections>,
+    connections: Arc<ConnectionRegistry>,
     id: i64,
     end: oneshot::Receiver<()>,
 }
 
-impl Connections {
+impl ConnectionRegistry {
     pub(crate) fn register(self: &Arc<Self>, client: &Arc<Client>) -> ConnectionRegistration {
         let (sender, receiver) = oneshot::channel();
         self.open.lock().insert(client.id, Open { client: client.clone(), end: sender });
@@ -69,14 +69,14 @@ impl Drop for ConnectionRegistration {
 
 #[cfg(test)]
 mod tests {
-    use super::Connections;
+    use super::ConnectionRegistry;
     use quire_request::client::Client;
     use std::sync::Arc;
     use tokio::time::{Duration, timeout};
 
     #[tokio::test]
     async fn close_all_spares_member_connections() {
-        let connections = Arc::new(Connections::default());
+        let connections = Arc::new(ConnectionRegistry::default());
         let (client, member) = (Arc::new(Client::new(1, None)), Arc::new(Client::new(2, None)));
         let (mut one, mut two) = (connections.register(&client), connections.register(&member));
         member.note_internal();

@@ -25,11 +25,13 @@ pub struct ScriptThreads {
     permits: Arc<Semaphore>,
 }
 
-impl ScriptThreads {
-    pub fn new() -> ScriptThreads {
+impl Default for ScriptThreads {
+    fn default() -> ScriptThreads {
         ScriptThreads { permits: Arc::new(Semaphore::new(RUNNING_MAX)) }
     }
+}
 
+impl ScriptThreads {
     /// Runs a request on a new thread. Dropping the future interrupts the operation.
     pub(crate) async fn run(
         &self,

@@ -59,7 +59,7 @@ impl Flow {
 
 impl Traffic {
     /// Counts a request as active until the guard is dropped.
-    pub fn begin(self: Arc<Self>) -> Active {
+    pub(crate) fn begin(self: Arc<Self>) -> Active {
         self.active.fetch_add(1, Ordering::Relaxed);
         Active(self)
     }
@@ -117,7 +117,7 @@ fn plain_bytes(bytes: usize, compression: Option<Compression>) -> u64 {
     compression.map_or(bytes, |output| output.plain_bytes.saturating_add(HEADER_BYTES)) as u64
 }
 
-pub struct Active(Arc<Traffic>);
+pub(crate) struct Active(Arc<Traffic>);
 
 impl Drop for Active {
     fn drop(&mut self) {

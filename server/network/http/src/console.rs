@@ -63,7 +63,7 @@ impl ConsoleAccess {
             ));
         }
         // In the other TLS modes, the database port accepts plaintext clients.
-        let Some(tls) = self.tls.as_ref().filter(|tls| tls.is_required_for_admin()) else {
+        let Some(tls) = self.tls.as_ref().filter(|tls| tls.is_required_for_http()) else {
             return Ok(());
         };
         if tls.requires_client_certificates() {

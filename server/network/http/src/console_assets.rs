@@ -1,7 +1,7 @@
 //! The files of the web console, embedded in the binary.
 //!
-//! `web` holds the console's own modules, which browsers load as they are. `vendor` bundles the
-//! third-party libraries. See `docs/src/design/0013-console.md`.
+//! `console/web` holds the console's own modules, which browsers load as they are. `console/vendor`
+//! bundles the third-party libraries. See `docs/src/design/0013-console.md`.
 
 macro_rules! embed {
     ($directory:literal: $($path:literal),+ $(,)?) => {

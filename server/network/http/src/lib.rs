@@ -1,4 +1,7 @@
-//! The HTTP port: health checks, Prometheus metrics and the console.
+//! The HTTP port: health checks, Prometheus metrics and the web console.
+//!
+//! [`listener`] serves the requests, and [`metrics`] supplies the server's state. The console's
+//! front end is in this crate's `console` directory.
 
 pub mod console;
 mod console_assets;

@@ -1,4 +1,4 @@
-//! The HTTP(S) admin port: the console at `/` and `/wire`, health checks at `/healthz`,
+//! The HTTP(S) port: the console at `/` and `/wire`, health checks at `/healthz`,
 //! `/livez` and `/readyz`, and Prometheus metrics at `/metrics`. It has its own runtime, so that it
 //! responds while the client threads are blocked.
 //!
@@ -37,8 +37,8 @@ use quire_transport::tls::TlsContext;
 use quire_transport::websocket::WebSocketTunnel;
 use respond::{ResponseDelay, is_protected_path, respond};
 
-/// The server state that the admin port exposes.
-pub trait AdminSource: Send + Sync + 'static {
+/// The server state that the HTTP port exposes.
+pub trait HttpSource: Send + Sync + 'static {
     /// Returns the fault that prevents the server from working, if any. Must not block.
     fn fault(&self) -> Option<HealthFault>;
 
@@ -67,17 +67,17 @@ pub trait AdminSource: Send + Sync + 'static {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct AdminLimits {
+pub struct HttpLimits {
     /// Maximum number of connections. At the limit a new connection evicts an old one, so idle
     /// clients cannot lock out a health check.
-    pub connections_max: usize,
+    pub(crate) connections_max: usize,
     /// Timeout for the TLS handshake, for receiving a request, and for idle connections.
     pub(crate) request_timeout: Duration,
     /// Maximum lifetime of an HTTP connection. Metrics scrapers reconnect when it is closed.
     pub(crate) connection_timeout: Duration,
 }
 
-impl Default for AdminLimits {
+impl Default for HttpLimits {
     fn default() -> Self {
         Self {
             connections_max: 64,
@@ -97,7 +97,7 @@ const WORKERS_MAX: usize = 2;
 
 #[derive(Clone)]
 struct Responder {
-    source: Arc<dyn AdminSource>,
+    source: Arc<dyn HttpSource>,
     workers: Arc<Semaphore>,
 }
 
@@ -108,19 +108,19 @@ struct HttpEnds {
     is_encrypted: bool,
 }
 
-pub struct AdminServer {
+pub struct HttpServer {
     listener: TcpListener,
     /// The runtime on which the listener was bound.
     pub runtime: Handle,
-    limits: AdminLimits,
+    limits: HttpLimits,
     tls: Option<Arc<TlsContext>>,
 }
 
-impl AdminServer {
+impl HttpServer {
     /// Binds the HTTP listener. Fails if the address is in use or not local.
     pub async fn bind(
         address: SocketAddr,
-        limits: AdminLimits,
+        limits: HttpLimits,
         tls: Option<Arc<TlsContext>>,
     ) -> io::Result<Self> {
         Ok(Self {
@@ -137,7 +137,7 @@ impl AdminServer {
     }
 
     /// Accepts connections until `stop` completes. Connections already accepted stay open.
-    pub async fn serve(self, source: Arc<dyn AdminSource>, stop: impl Future<Output = ()>) {
+    pub async fn serve(self, source: Arc<dyn HttpSource>, stop: impl Future<Output = ()>) {
         let source = Responder { source, workers: Arc::new(Semaphore::new(WORKERS_MAX)) };
         let mut open: Vec<(IpAddr, JoinHandle<()>)> = Vec::new();
         tokio::pin!(stop);
@@ -192,7 +192,7 @@ async fn detect_tls_and_serve(
     stream: TcpStream,
     tls: Option<Arc<TlsContext>>,
     source: Responder,
-    limits: AdminLimits,
+    limits: HttpLimits,
 ) {
     let (Ok(remote), Ok(reached)) = (stream.peer_addr(), stream.local_addr()) else { return };
     let _ = stream.set_nodelay(true);
@@ -208,12 +208,12 @@ async fn detect_tls_and_serve(
     let remote_end = stream.remote_end();
     match tls {
         Some(tls) if ends.is_encrypted => {
-            if let Ok(encrypted) = tls.accept_admin(stream, limits.request_timeout).await {
+            if let Ok(encrypted) = tls.accept_http(stream, limits.request_timeout).await {
                 serve_connection(encrypted, ends, remote_end, source, limits).await;
             }
         }
         Some(tls)
-            if tls.is_required_for_admin() && !is_local_client(Some(remote), Some(reached)) => {}
+            if tls.is_required_for_http() && !is_local_client(Some(remote), Some(reached)) => {}
         _ => serve_connection(stream, ends, remote_end, source, limits).await,
     }
 }
@@ -231,7 +231,7 @@ async fn serve_connection<S>(
     ends: HttpEnds,
     remote_end: Box<dyn RemoteEnd>,
     responder: Responder,
-    limits: AdminLimits,
+    limits: HttpLimits,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {

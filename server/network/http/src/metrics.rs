@@ -1,4 +1,4 @@
-//! The content of the admin port: readiness, the console and Prometheus metrics.
+//! The content of the HTTP port: readiness, the console and Prometheus metrics.
 
 mod backup;
 mod bucket;
@@ -9,7 +9,7 @@ mod text;
 
 use crate::console::ConsoleAccess;
 use crate::health::HealthFault;
-use crate::listener::AdminSource;
+use crate::listener::HttpSource;
 use crate::oplog_window::OplogWindow;
 use quire_logging::Logging;
 use quire_process::shutdown::Shutdown;
@@ -32,7 +32,7 @@ pub struct Metrics {
     pub has_caught_up: AtomicBool,
 }
 
-impl AdminSource for Metrics {
+impl HttpSource for Metrics {
     fn fault(&self) -> Option<HealthFault> {
         let group = self.server.groups().replicated();
         HealthFault::of(group.replica(), group.sequencer.disk_space())

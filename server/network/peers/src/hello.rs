@@ -25,6 +25,7 @@ const HOST_BYTES_MAX: usize = 300;
 const SET_NAME_BYTES_MAX: usize = 512;
 
 /// Returns whether the request starts a handshake that turns the connection into a peer link.
+#[inline]
 pub fn opens_link(request: &Request) -> bool {
     request.command_name() == OPEN
 }

@@ -2,7 +2,7 @@
 //!
 //! Handles discovery, authentication and delivery. Each direction uses two connections, one
 //! reserved for heartbeats and votes. They start like client connections and are handed over after
-//! a handshake. This module carries [`quire_consensus::Message`] values without interpreting them.
+//! a handshake. This crate carries [`quire_consensus::Message`] values without interpreting them.
 //! Input from an unauthenticated peer has no effect other than a log line.
 
 mod callback_verification;

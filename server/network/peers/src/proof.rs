@@ -55,7 +55,7 @@ impl Keys {
         Keys { keys: keys.into(), is_optional: true }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 

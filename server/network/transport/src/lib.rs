@@ -1,4 +1,5 @@
-//! Byte streams shared by clients, peers and HTTP: sockets, TLS and an HTTP client.
+//! The byte streams that clients, peers and the HTTP port share: sockets, TLS and WebSocket
+//! tunnels. Also contains the HTTP client that fetches OIDC keys and OCSP responses.
 
 pub mod http_client;
 pub mod socket;

@@ -1,4 +1,4 @@
-//! TLS for clients, other members and the admin HTTP port.
+//! TLS for clients, other members and the HTTP port.
 //!
 //! Holds the current certificates and TLS mode. Both can change at runtime; existing connections
 //! are not affected.
@@ -203,8 +203,8 @@ impl TlsContext {
         }
     }
 
-    /// Performs the TLS handshake with a client of the admin HTTP port, within a timeout.
-    pub async fn accept_admin<S>(
+    /// Performs the TLS handshake with a client of the HTTP port, within a timeout.
+    pub async fn accept_http<S>(
         &self,
         socket: S,
         time_limit: Duration,
@@ -212,15 +212,15 @@ impl TlsContext {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let acceptor = TlsAcceptor::from(self.configs().admin.clone());
+        let acceptor = TlsAcceptor::from(self.configs().http.clone());
         let accepting = acceptor.accept(HandshakeSocket::new(socket));
-        let handshaken = timeout(time_limit, self.lanes.admin.run(accepting)).await;
+        let handshaken = timeout(time_limit, self.lanes.http.run(accepting)).await;
         handshaken
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
             .map(MaybeTlsStream::established)
     }
 
-    pub fn is_required_for_admin(&self) -> bool {
+    pub fn is_required_for_http(&self) -> bool {
         self.requires_tls()
     }
 

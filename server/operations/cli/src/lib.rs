@@ -1,7 +1,8 @@
-//! The subcommands that work with backups (`quired restore`, `quired backup`) and with
-//! migrations (`quired migrate`).
+//! The command-line operations that serve no clients: `quired backup`, `quired restore`, `quired
+//! migrate`, `--repair`, `--shutdown` and `--checkHealth`.
 //!
-//! They are synchronous, print a report, and exit with code 1 if anything differs or fails.
+//! `quire-config` parses their arguments. Each operation blocks until it ends, and reports a
+//! failure as a [`FatalError`], which determines the exit code.
 
 mod backup;
 pub mod check_health;

@@ -1,4 +1,8 @@
-//! The data directory: opens the engine and the Raft log, and manages the other files in it.
+//! The data directory (`--dbpath`), and the opening of stores.
+//!
+//! [`stores::Stores::open`] locks the directory, opens the storage engine and the Raft log, and
+//! starts a replica on them. The other modules select the kind of store, or manage the remaining
+//! files, such as spill files and discarded log entries.
 
 pub mod backup_repository;
 pub mod corruption;

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use crate::timestamp;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rotation {
+pub(crate) enum Rotation {
     /// Rename the file with a timestamp suffix and create a new one.
     Rename,
     /// Reopen the same path, after an external tool has moved the file.
@@ -18,14 +18,14 @@ pub enum Rotation {
 }
 
 #[derive(Debug, Clone)]
-pub struct FileOptions {
+pub(crate) struct FileOptions {
     pub(crate) path: PathBuf,
     /// Append to an existing file instead of renaming it.
     pub(crate) append: bool,
     pub(crate) rotation: Rotation,
 }
 
-pub struct LogFile {
+pub(crate) struct LogFile {
     options: FileOptions,
     file: File,
 }

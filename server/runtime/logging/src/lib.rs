@@ -12,19 +12,19 @@
 //!
 //! | event part | log field | default |
 //! |---|---|---|
-//! | `target:` | `c`, if it is one of [`component::COMPONENTS`] | `-` |
+//! | `target:` | `c`, if it is one of `component::COMPONENTS` | `-` |
 //! | level | `s`: error E, warn W, info I, debug D1, trace D2 | |
 //! | field `level` | `s`: D1 to D5; the event's own level must be debug or trace | |
 //! | field `fatal = true` | `s`: F, on an error event | |
 //! | field `id` | `id` | 0 |
-//! | field `ctx` | `ctx` | the task's [`context`], else the thread's name |
+//! | field `ctx` | `ctx` | the task's `context`, else the thread's name |
 //! | field `tag` | `tags`; `startupWarnings` also goes to the log of that name | |
 //! | field `json.NAME` | `attr.NAME` as nested JSON, if its text is valid JSON | |
 //! | any other field | `attr.FIELD` | |
 //! | message | `msg` | |
 //!
 //! Put client-supplied data in fields, never in the message: fields are escaped, and truncated to a
-//! total of [`line::ATTRIBUTE_BYTES_MAX`].
+//! total of `line::ATTRIBUTE_BYTES_MAX`.
 
 pub mod audit_file;
 mod component;
@@ -48,7 +48,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 
 pub use component::Component;
 pub use context::in_context;
-pub use file::{FileOptions, LogFile, Rotation};
+use file::{FileOptions, LogFile, Rotation};
 pub use recent::{Recent, RecentLog};
 
 use component::Verbosities;

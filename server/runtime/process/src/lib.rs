@@ -1,4 +1,5 @@
-//! Process-level facilities: exit codes, signals, forking, the clock, randomness and facts about the host.
+//! The server as an operating system process: exit codes, signals and graceful shutdown, `--fork`,
+//! file permissions, the clock, randomness, and information about the machine.
 
 pub mod exit;
 pub mod file_modes;

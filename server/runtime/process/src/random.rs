@@ -14,6 +14,7 @@ thread_local! {
 }
 
 /// Returns 64 fresh random bits.
+#[inline]
 pub fn bits() -> u64 {
     STORE.with_borrow_mut(|store| {
         if store.is_empty() {

@@ -16,15 +16,17 @@ pub struct Shutdown {
     accepting_stopped: watch::Sender<bool>,
 }
 
-impl Shutdown {
-    pub fn new() -> Shutdown {
+impl Default for Shutdown {
+    fn default() -> Shutdown {
         Shutdown {
             request: Mutex::new(None),
             started: watch::Sender::new(false),
             accepting_stopped: watch::Sender::new(false),
         }
     }
+}
 
+impl Shutdown {
     /// Starts the shutdown. A later request can shorten the grace period but not extend it.
     pub fn begin(&self, request: ShutdownRequest) {
         let mut current = self.request.lock();

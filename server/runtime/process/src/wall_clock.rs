@@ -12,6 +12,7 @@ static DIAL: AdjustableClock = AdjustableClock::new();
 pub struct WallClock;
 
 impl WallClock {
+    #[inline]
     pub fn now(&self) -> SystemTime {
         let millis = u64::try_from(self.now_millis()).unwrap_or_default();
         SystemTime::UNIX_EPOCH + Duration::from_millis(millis)
@@ -27,6 +28,7 @@ impl WallClock {
 }
 
 impl Clock for WallClock {
+    #[inline]
     fn now_millis(&self) -> i64 {
         DIAL.read(machine_millis())
     }

@@ -1,9 +1,6 @@
-//! Periodic background tasks.
+//! Periodic background tasks, such as disk space monitoring, checkpoints and TTL deletion.
 //!
-//! They monitor disk space, write checkpoints, expire cursors, sessions, transactions and TTL
-//! documents, trim capped collections, drop orphaned temporary collections, resume index builds,
-//! complete the internal index for `$natural` order, write periodic no-ops, wake change streams,
-//! and refresh OIDC keys.
+//! [`start`] lists the tasks of every server. Optional features add their own with [`spawn`].
 
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
@@ -81,6 +78,7 @@ pub fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     }
 }
 
+/// Spawns a task that is cancelled when the shutdown starts.
 pub fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + Send + 'static) {
     let shutdown = shutdown.clone();
     tokio::spawn(async move {

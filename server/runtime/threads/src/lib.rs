@@ -1,4 +1,9 @@
-//! Thread pools for long computations, disk waits and scripts, and the periodic background tasks.
+//! Thread scheduling and the periodic background tasks.
+//!
+//! Tokio's workers serve all connections, so no request may occupy one for long.
+//! [`compute_threads`] and [`disk_waits`] free the worker during a long computation or a slow read,
+//! and [`client_probe`] detects blocked workers. Requests that run JavaScript get their threads
+//! from `quire-clients`.
 
 pub mod background_tasks;
 pub mod client_probe;

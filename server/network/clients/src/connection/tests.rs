@@ -21,7 +21,7 @@ fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
         rig.client.clone(),
         Arc::new(Traffic::default()),
         None,
-        Arc::new(ScriptThreads::new()),
+        Arc::new(ScriptThreads::default()),
         None,
     );
     (near, tokio::spawn(connection.serve()))

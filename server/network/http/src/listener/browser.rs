@@ -1,6 +1,6 @@
 //! Defences against other web sites: DNS rebinding and cross-site WebSocket hijacking.
 
-use super::AdminSource;
+use super::HttpSource;
 use hyper::HeaderMap;
 use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderName, ORIGIN, USER_AGENT};
 use hyper::http::uri::Authority;
@@ -18,7 +18,7 @@ pub(super) fn is_browser(headers: &HeaderMap) -> bool {
 }
 
 /// Rejects a host name that an attacker's DNS server could have resolved to this machine.
-pub(super) fn check_host(headers: &HeaderMap, source: &dyn AdminSource) -> Result<(), String> {
+pub(super) fn check_host(headers: &HeaderMap, source: &dyn HttpSource) -> Result<(), String> {
     let Ok(authority) = header(headers, HOST).parse::<Authority>() else {
         return Err("The Host header is missing or invalid".to_owned());
     };

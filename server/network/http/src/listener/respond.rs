@@ -1,4 +1,4 @@
-//! Request routing for the HTTP admin port.
+//! Request routing for the HTTP port.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -10,7 +10,7 @@ use hyper::header::{
 use hyper::{Method, Request, Response, StatusCode};
 
 use super::browser::{check_host, check_origin, header, is_browser};
-use super::{AdminSource, HttpEnds};
+use super::{HttpEnds, HttpSource};
 use crate::console::ConsoleAccess;
 use quire_transport::websocket::accept_key;
 use std::fmt::Display;
@@ -37,7 +37,7 @@ pub(super) fn is_protected_path(path: &str) -> bool {
 pub(super) fn respond<B>(
     request: &Request<B>,
     ends: HttpEnds,
-    source: &dyn AdminSource,
+    source: &dyn HttpSource,
 ) -> Response<Full<Bytes>> {
     let path = request.uri().path();
     let asset = crate::console_assets::asset(path);

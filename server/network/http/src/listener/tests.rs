@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use super::{AdminLimits, AdminServer, AdminSource, is_local_client, victim};
+use super::{HttpLimits, HttpServer, HttpSource, is_local_client, victim};
 use crate::console::ConsoleAccess;
 use crate::health::HealthFault;
 use quire_config::ClusterAuth;
@@ -20,7 +20,7 @@ struct Source {
     is_secured: AtomicBool,
 }
 
-impl AdminSource for Source {
+impl HttpSource for Source {
     fn fault(&self) -> Option<HealthFault> {
         None
     }
@@ -63,19 +63,19 @@ struct Port {
     _stop: oneshot::Sender<()>,
 }
 
-async fn open(limits: AdminLimits) -> Port {
+async fn open(limits: HttpLimits) -> Port {
     open_with(limits, None).await
 }
 
-async fn open_with(limits: AdminLimits, tls: Option<Arc<TlsContext>>) -> Port {
-    let server = AdminServer::bind(([127, 0, 0, 1], 0).into(), limits, tls).await.expect("bound");
+async fn open_with(limits: HttpLimits, tls: Option<Arc<TlsContext>>) -> Port {
+    let server = HttpServer::bind(([127, 0, 0, 1], 0).into(), limits, tls).await.expect("bound");
     let address = server.local_addr().expect("address");
     let source = Arc::new(Source::default());
     let (stop, stopped) = oneshot::channel();
     let stopped = async {
         let _ = stopped.await;
     };
-    tokio::spawn(server.serve(Arc::clone(&source) as Arc<dyn AdminSource>, stopped));
+    tokio::spawn(server.serve(Arc::clone(&source) as Arc<dyn HttpSource>, stopped));
     Port { address, source, _stop: stop }
 }
 
@@ -116,7 +116,7 @@ async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
 
 #[tokio::test]
 async fn routes_return_expected_responses() {
-    let port = open(AdminLimits::default()).await;
+    let port = open(HttpLimits::default()).await;
     let cases = [
         ("GET /healthz", "200 OK", "ok\n"),
         ("GET /livez", "200 OK", "ok\n"),
@@ -140,7 +140,7 @@ async fn routes_return_expected_responses() {
 
 #[tokio::test]
 async fn metrics_require_auth_but_health_does_not() {
-    let port = open(AdminLimits::default()).await;
+    let port = open(HttpLimits::default()).await;
     port.source.is_secured.store(true, Ordering::Relaxed);
     let path = "GET /metrics";
     let (status, head, body) = port.request(path).await;
@@ -154,7 +154,7 @@ async fn metrics_require_auth_but_health_does_not() {
 
 #[tokio::test]
 async fn responses_have_content_type_and_allow_headers() {
-    let port = open(AdminLimits::default()).await;
+    let port = open(HttpLimits::default()).await;
     let (_, head, _) = port.request("GET /metrics").await;
     assert!(head.contains("content-type: text/plain; version=0.0.4"), "{head}");
     let (_, head, _) = port.request("PUT /metrics").await;
@@ -163,7 +163,7 @@ async fn responses_have_content_type_and_allow_headers() {
 
 #[tokio::test]
 async fn oversized_request_is_rejected() {
-    let port = open(AdminLimits::default()).await;
+    let port = open(HttpLimits::default()).await;
     let mut stream = port.connect().await;
     let request = format!("GET /healthz HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(100_000));
     // The server may close the connection before reading the whole request.
@@ -174,8 +174,7 @@ async fn oversized_request_is_rejected() {
 
 #[tokio::test]
 async fn incomplete_request_times_out() {
-    let limits =
-        AdminLimits { request_timeout: Duration::from_millis(50), ..AdminLimits::default() };
+    let limits = HttpLimits { request_timeout: Duration::from_millis(50), ..HttpLimits::default() };
     let port = open(limits).await;
     let mut stream = port.connect().await;
     stream.write_all(b"GET /healthz HTTP/1.1\r\n").await.expect("sent");
@@ -185,8 +184,7 @@ async fn incomplete_request_times_out() {
 
 #[tokio::test]
 async fn stalled_tls_handshake_times_out() {
-    let limits =
-        AdminLimits { request_timeout: Duration::from_millis(50), ..AdminLimits::default() };
+    let limits = HttpLimits { request_timeout: Duration::from_millis(50), ..HttpLimits::default() };
     let tls = certified_by(&TestAuthority::new("authority"));
     let port = open_with(limits, Some(tls)).await;
     let mut stream = port.connect().await;
@@ -195,7 +193,7 @@ async fn stalled_tls_handshake_times_out() {
 }
 
 /// A client whose source address equals the server's address counts as local. That lets
-/// `--checkHealth` reach an admin port that is bound only to a non-loopback address.
+/// `--checkHealth` reach an HTTP port that is bound only to a non-loopback address.
 #[test]
 fn same_source_and_destination_is_local() {
     for (remote, reached, expected) in [
@@ -214,7 +212,7 @@ fn same_source_and_destination_is_local() {
 #[tokio::test]
 async fn connection_lifetime_is_limited() {
     let limits =
-        AdminLimits { connection_timeout: Duration::from_millis(50), ..AdminLimits::default() };
+        HttpLimits { connection_timeout: Duration::from_millis(50), ..HttpLimits::default() };
     let port = open(limits).await;
     let mut stream = port.connect().await;
     assert_eq!(until_closed(&mut stream).await, b"");
@@ -224,7 +222,7 @@ async fn connection_lifetime_is_limited() {
 async fn connection_over_limit_evicts_idle_one() {
     let request_timeout = Duration::from_secs(300);
     let port =
-        open(AdminLimits { connections_max: 1, request_timeout, ..AdminLimits::default() }).await;
+        open(HttpLimits { connections_max: 1, request_timeout, ..HttpLimits::default() }).await;
     let mut idle = port.connect().await;
     let mut second = port.connect().await;
     let request = b"GET /healthz HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
@@ -242,9 +240,9 @@ fn eviction_picks_oldest_of_busiest_address() {
 
 #[tokio::test]
 async fn bind_fails_if_address_in_use() {
-    let port = open(AdminLimits::default()).await;
+    let port = open(HttpLimits::default()).await;
     let error =
-        AdminServer::bind(port.address, AdminLimits::default(), None).await.err().expect("taken");
+        HttpServer::bind(port.address, HttpLimits::default(), None).await.err().expect("taken");
     assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse);
 }
 

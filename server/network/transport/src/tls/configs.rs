@@ -26,8 +26,8 @@ use std::sync::Arc;
 pub(super) struct TlsConfigs {
     /// The TLS configuration for incoming connections from clients and members.
     pub(super) server: Arc<ServerConfig>,
-    /// The TLS configuration for the admin HTTP port, which does not request client certificates.
-    pub(super) admin: Arc<ServerConfig>,
+    /// The TLS configuration for the HTTP port, which does not request client certificates.
+    pub(super) http: Arc<ServerConfig>,
     /// The TLS configuration for outgoing connections to members.
     pub(super) client: Arc<ClientConfig>,
     pub(super) presented: Arc<ServerCertificate>,
@@ -87,7 +87,7 @@ impl TlsConfigs {
         let end = |client_auth| server_config(&provider, &versions, client_auth, &presented);
         Ok(TlsConfigs {
             server: end(client_auth)?,
-            admin: end(None)?,
+            http: end(None)?,
             client: client_config(&provider, &versions, verifier, member)?,
             presented,
             authorities,

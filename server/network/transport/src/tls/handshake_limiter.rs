@@ -23,7 +23,7 @@ pub(super) struct HandshakeLanes {
     members: HandshakeLimiter,
     others: HandshakeLimiter,
     /// For the HTTP port, whose health checks must not queue behind blocked client threads.
-    pub(super) admin: HandshakeLimiter,
+    pub(super) http: HandshakeLimiter,
     member_addresses: RwLock<HashSet<IpAddr>>,
 }
 
