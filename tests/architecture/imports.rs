@@ -20,31 +20,69 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),
-    ("server", &["quire-query", "quire-consensus", "quire-inverted-index", "quire-console"]),
+    ("server", &["quire-query", "quire-consensus", "quire-inverted-index"]),
     (
         "server",
         &["quire-javascript", "quire-execution", "quire-backup", "quire-search", "quire-tiering"],
     ),
     ("server", &["quire-replset", "quire-compat"]),
     ("server", &["quire-groups", "quire-request"]),
-    ("server", &["quire-telemetry", "quire-oplog"]),
-    ("server", &["quire-cursors", "quire-security"]),
-    ("server", &["quire-transactions"]),
+    ("server", &["quire-telemetry", "quire-oplog", "quire-process"]),
+    ("server", &["quire-cursors", "quire-security", "quire-transport"]),
+    ("server", &["quire-transactions", "quire-logging", "quire-peers"]),
     ("server", &["quire-server-state"]),
-    ("server", &["quire-migration"]),
-    ("server", &["quire-commands"]),
-    ("server", &["quire-dispatch"]),
+    ("server", &["quire-migration", "quire-threads"]),
+    ("server", &["quire-commands", "quire-data-directory"]),
+    ("server", &["quire-dispatch", "quire-cli"]),
+    ("server", &["quire-clients"]),
+    ("server", &["quire-http"]),
     ("server", &["quired"]),
+];
+
+/// The subsystems, which are the only entries of `server/`.
+const SERVER_FOLDERS: [&str; 9] = [
+    "api",
+    "daemon",
+    "network",
+    "operations",
+    "query",
+    "replication",
+    "runtime",
+    "search",
+    "security",
+];
+
+/// The crates that tie the database to an operating system process. No other crate may import them,
+/// so that commands, queries and replication also run in tests and in the simulator.
+const PROCESS_CRATES: &[&str] = &[
+    "quire-process",
+    "quire-logging",
+    "quire-threads",
+    "quire-data-directory",
+    "quire-transport",
+    "quire-peers",
+    "quire-clients",
+    "quire-http",
+    "quire-cli",
+    "quired",
 ];
 
 /// Crates that only the listed crates may import, apart from tests.
 const RESTRICTED_IMPORTERS: &[(&str, &[&str])] = &[
-    ("quire-config", &["quired"]),
-    ("quire-console", &["quired"]),
-    ("quire-x509", &["quired"]),
+    ("quire-config", PROCESS_CRATES),
+    ("quire-x509", &["quire-transport"]),
     ("quire-javascript", &["quired"]),
     ("quire-file-hook", &["quire-engine"]),
-    ("quire-engine", &["quire-documents", "quire-backup", "quire-tiering", "quired"]),
+    (
+        "quire-engine",
+        &[
+            "quire-documents",
+            "quire-backup",
+            "quire-tiering",
+            "quire-threads",
+            "quire-data-directory",
+        ],
+    ),
 ];
 
 /// Pairs of a crate and the crates that it must never import. The query language does no storage
@@ -61,7 +99,7 @@ const LAYERS: &[(&str, &[&str])] =
     &[("wire", &[]), ("storage", &["wire"]), ("server", &["storage", "wire"]), ("config", &[])];
 
 /// Heavy external dependencies, each with the only crates that may use it. Tests may also use any
-/// dependency that the daemon may use.
+/// dependency that one of the [`PROCESS_CRATES`] may use. A dependency can have several rows.
 const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rocksdb", &["quire-engine", "quire-file-hook"]),
     ("librocksdb-sys", &["quire-file-hook"]),
@@ -81,17 +119,15 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("mongodb", &["quire-migration", "quire-chaos"]),
     ("object_store", &["quire-object-store"]),
     ("reqwest", &["quire-object-store"]),
-    (
-        "tokio",
-        &["quired", "quire-object-store", "quire-backup", "quire-migration", "quire-tiering"],
-    ),
-    ("hyper", &["quired"]),
-    ("hyper-util", &["quired"]),
-    ("http-body-util", &["quired"]),
-    ("rustls", &["quired", "quire-object-store"]),
-    ("tokio-rustls", &["quired"]),
-    ("tokio-websockets", &["quired"]),
-    ("tracing-subscriber", &["quired"]),
+    ("tokio", PROCESS_CRATES),
+    ("tokio", &["quire-object-store", "quire-backup", "quire-migration", "quire-tiering"]),
+    ("hyper", &["quire-transport", "quire-http"]),
+    ("hyper-util", &["quire-transport", "quire-http"]),
+    ("http-body-util", &["quire-transport", "quire-http"]),
+    ("rustls", &["quire-transport", "quire-object-store"]),
+    ("tokio-rustls", &["quire-transport"]),
+    ("tokio-websockets", &["quire-transport"]),
+    ("tracing-subscriber", &["quire-logging"]),
     ("tikv-jemallocator", &["quired"]),
 ];
 
@@ -153,6 +189,7 @@ fn crate_dependencies_follow_order() {
                 continue;
             };
             let allowed = row_of(import).is_some_and(|target_row| target_row < row)
+                && (!PROCESS_CRATES.contains(&&**import) || PROCESS_CRATES.contains(&&**name))
                 && listed(RESTRICTED_IMPORTERS, import).is_none_or(|only| only.contains(&&**name))
                 && listed(FORBIDDEN_IMPORTS, name).is_none_or(|never| !never.contains(&&**import));
             // Tests may import from their own layer and lower ones. `server` tests may also import
@@ -167,6 +204,14 @@ fn crate_dependencies_follow_order() {
         }
     }
     assert!(forbidden.is_empty(), "{forbidden:#?}");
+}
+
+#[test]
+fn server_has_one_folder_per_subsystem() {
+    let entries = std::fs::read_dir(root().join("server")).expect("readable");
+    let mut names: Vec<_> = entries.map(|entry| entry.expect("readable").file_name()).collect();
+    names.sort();
+    assert_eq!(names, SERVER_FOLDERS);
 }
 
 #[test]
@@ -194,14 +239,16 @@ fn heavy_dependencies_stay_in_allowed_crates() {
     let mut escaped = Vec::new();
     for package in packages() {
         for (import, for_tests) in &package.imports {
-            let Some((_, homes)) = HEAVY_DEPENDENCIES.iter().find(|(name, _)| name == import)
-            else {
+            let rows = HEAVY_DEPENDENCIES.iter().filter(|(name, _)| name == import);
+            let homes: Vec<&str> = rows.flat_map(|(_, homes)| *homes).copied().collect();
+            if homes.is_empty() {
                 continue;
-            };
+            }
+
             let in_tests = package.layer == "tests" || *for_tests;
-            let home =
-                homes.contains(&package.name.as_str()) || in_tests && homes.contains(&"quired");
-            if !home {
+            let allowed_in_tests = homes.iter().any(|home| PROCESS_CRATES.contains(home));
+            let allowed = homes.contains(&package.name.as_str()) || in_tests && allowed_in_tests;
+            if !allowed {
                 escaped.push(format!("{} may not import {import}", package.name));
             }
         }
