@@ -22,7 +22,6 @@ fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
         Arc::new(Traffic::default()),
         None,
         Arc::new(ScriptThreads::default()),
-        None,
     );
     (near, tokio::spawn(connection.serve()))
 }
