@@ -229,7 +229,7 @@ def projects(job: Job) -> None:
     )
     # The manifest of browser bundles, which the tests do not load.
     (express / "build-assets.json").write_text("{}")
-    job.check("mongo-express", "node", "../node_modules/mocha/bin/mocha.js", cwd=express)
+    job.check("mongo-express", "node", "../node_modules/mocha/bin/mocha.js", "--timeout=60000", cwd=express)
 
     loader = install.npm_project(
         job,

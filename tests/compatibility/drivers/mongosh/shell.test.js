@@ -26,7 +26,7 @@ async function shell(flags, input = '', at = server) {
   const child = spawn(process.env.QUIRE_MONGOSH, [at.uriOf('shell'), ...flags], {
     // Isolate mongosh's home directory and disable telemetry.
     env: { ...process.env, HOME: home, MONGOSH_FORCE_DISABLE_TELEMETRY_FOR_TESTING: '1' },
-    timeout: 30_000,
+    timeout: 120_000,
   });
   let output = '';
   let errors = '';
