@@ -82,9 +82,9 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/search/vectors/src/column.rs", 3, "offsets in a section whose checksum was verified"),
     ("server/search/vectors/src/graph.rs", 1, "offsets in a section whose checksum was verified"),
     ("server/search/vectors/src/graph_builder.rs", 1, "there is no graph to extend"),
-    ("storage/text/src/language.rs", 1, "a test checks that every language has stop words"),
-    ("storage/text/src/query.rs", 2, "an empty phrase; a ControlFlow"),
-    ("storage/text/src/rules.rs", 2, "English is the default language; a ControlFlow"),
+    ("storage/text_index/src/language.rs", 1, "a test checks that every language has stop words"),
+    ("storage/text_index/src/query.rs", 2, "an empty phrase; a ControlFlow"),
+    ("storage/text_index/src/rules.rs", 2, "English is the default language; a ControlFlow"),
 ];
 
 #[test]

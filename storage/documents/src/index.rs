@@ -29,7 +29,7 @@ use budget::KeyBudget;
 use quire_bson::{DocBuf, RawDoc};
 use quire_geometry::GeometryError;
 use quire_keys::{IndexKind, IndexSpec};
-use quire_text::TextError;
+use quire_text_index::TextError;
 
 /// Fixed cost of generating and sorting one index key, in bytes. It is added to the key's size when
 /// charging the document's key generation budget.

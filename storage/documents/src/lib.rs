@@ -62,4 +62,4 @@ pub use quire_keys::{
     BlockSummary, FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, MeasurementKey, PathSummary, Range,
     encode_field,
 };
-pub use quire_text::{TextError, TextRules};
+pub use quire_text_index::{TextError, TextRules};

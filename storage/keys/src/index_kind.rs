@@ -7,7 +7,7 @@ pub use wildcard::{WildcardScope, is_within};
 use crate::{FieldOrder, IndexField};
 use quire_bson::RawDoc;
 use quire_geometry::PlaneGrid;
-use quire_text::TextRules;
+use quire_text_index::TextRules;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 use crate::{IndexKind, encode_value, encode_value_descending};
 use quire_bson::{DocBuf, DocBuilder, Number, RawDoc, RawValue};
 use quire_collation::{Collation, CollationError, ValueOrder};
-use quire_text::TextRules;
+use quire_text_index::TextRules;
 use std::cmp::Ordering;
 use std::sync::Arc;
 

@@ -48,4 +48,4 @@ pub use plan::NeededFields;
 pub use query_shape::QueryShape;
 pub use quire_collation::{Collation, ValueOrder};
 pub use quire_geometry::PlaneGrid;
-pub use quire_text::{TextLanguage, TextSearch};
+pub use quire_text_index::{TextLanguage, TextSearch};

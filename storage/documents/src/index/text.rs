@@ -7,7 +7,7 @@ use super::path::{PathEnd, follow};
 use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexField, IndexSpec, encode_field};
-use quire_text::TextRules;
+use quire_text_index::TextRules;
 
 pub(super) fn add(
     spec: &IndexSpec,

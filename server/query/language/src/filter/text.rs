@@ -9,7 +9,7 @@ use crate::MetadataKind;
 use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_text::{TextLanguage, TextQuery, TextRules, TextSearch, TextSensitivity};
+use quire_text_index::{TextLanguage, TextQuery, TextRules, TextSearch, TextSensitivity};
 use std::sync::Arc;
 
 /// A `$text` predicate and, once bound to a text index, its compiled search.

@@ -13,7 +13,7 @@ use crate::expression::Variables;
 use quire_bson::{DocBuilder, RawDoc};
 use quire_errors::{CommandError, Result};
 use quire_geometry::NearQuery;
-use quire_text::{TextRules, TextSearch};
+use quire_text_index::{TextRules, TextSearch};
 use std::sync::Arc;
 
 impl Filter {

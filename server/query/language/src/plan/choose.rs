@@ -16,7 +16,7 @@ use crate::plan::NeededFields;
 use quire_collation::ValueOrder;
 use quire_errors::Result;
 use quire_keys::IndexKind;
-use quire_text::TextSearch;
+use quire_text_index::TextSearch;
 use std::borrow::Cow;
 
 /// Maximum number of scans in a sort-merge. Each needs a seek before the first result.

@@ -9,7 +9,7 @@ use crate::filter::{FilterNode, text_in};
 use quire_bson::RawValue;
 use quire_errors::{Code, CommandError, Result};
 use quire_keys::FieldOrder;
-use quire_text::TextSearch;
+use quire_text_index::TextSearch;
 
 /// Rejects a hint or a `$natural` sort on a `$text` query.
 pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result<()> {

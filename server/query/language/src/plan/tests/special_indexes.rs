@@ -1,7 +1,7 @@
 //! Planner tests for text, geospatial and wildcard indexes.
 
 use super::*;
-use quire_text::TextRules;
+use quire_text_index::TextRules;
 
 fn client_filter(filter: &Document) -> Filter {
     let rules = TextRules::of_index(DocBuf::from(&doc! {"weights": {"t": 1}}).as_raw());
