@@ -2,7 +2,6 @@
 //! connections, cursors and sessions.
 
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
-use quire_cursors::{Cursor, CursorUse};
 use quire_documents::SessionKey;
 use quire_errors::{CommandError, Result};
 use quire_privileges::{AccessTarget, PrivilegeAction};
@@ -16,6 +15,7 @@ use quire_security::access_control::is_owner;
 use quire_server_state::Context;
 use quire_telemetry::operation_report::operation_kind;
 use quire_transactions::checkouts::SessionTransaction;
+use quire_transactions::cursors::{Cursor, CursorUse};
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! Cursor replies for commands whose results are already in memory.
 
 use quire_bson::{DocBuf, FieldReader};
-use quire_cursors::{Cursor, CursorUse};
 use quire_errors::Result;
 use quire_execution::Query;
 use quire_memory::{MemoryCharge, MemoryUser};
@@ -11,6 +10,7 @@ use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::owner;
 use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
+use quire_transactions::cursors::{Cursor, CursorUse};
 use std::sync::Arc;
 
 const BATCH_BYTES_MAX: usize = 16 << 20;

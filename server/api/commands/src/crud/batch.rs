@@ -4,7 +4,6 @@
 use super::foreign::RequestForeignPlanner;
 use super::idle_spill::spill_if_needed;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawValue};
-use quire_cursors::{Cursor, CursorUse};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
@@ -16,6 +15,7 @@ use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::owner;
 use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
+use quire_transactions::cursors::{Cursor, CursorUse};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

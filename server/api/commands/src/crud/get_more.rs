@@ -8,7 +8,6 @@ use super::idle_spill::spill_if_needed;
 use quire_bson::fields::is_absent;
 use quire_bson::{FieldReader, RawValue};
 use quire_compat::stable_api::Api;
-use quire_cursors::Cursor;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::Query;
 use quire_execution::wait::{Either, race};
@@ -20,6 +19,7 @@ use quire_security::access_control::is_still_allowed;
 use quire_server_state::scripts::check;
 use quire_server_state::{Command, Context, Handler};
 use quire_transactions::checkouts::TransactionStatement;
+use quire_transactions::cursors::Cursor;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 

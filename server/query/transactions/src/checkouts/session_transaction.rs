@@ -1,7 +1,7 @@
 //! A session's open multi-document transaction, between commands and during one.
 
 use super::CheckedOutSession;
-use quire_cursors::CursorOwner;
+use crate::cursors::CursorOwner;
 use quire_execution::OpenTransaction;
 use quire_request::client::Client;
 use quire_request::transaction_info::TransactionInfo;

@@ -5,9 +5,9 @@
 
 use super::stats::SessionJobStats;
 use super::{SessionChanges, Sessions, collection};
+use crate::cursors::Cursors;
 use quire_bson::DocBuf;
 use quire_compat::parameters::Parameters;
-use quire_cursors::Cursors;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::IndexBuildRegistry;
