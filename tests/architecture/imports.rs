@@ -19,7 +19,7 @@ const ORDER: &[(&str, &[&str])] = &[
         "storage",
         &["quire-engine", "quire-log", "quire-collation", "quire-text-index", "quire-geometry"],
     ),
-    ("storage", &["quire-keys"]),
+    ("storage", &["quire-keys", "quire-records"]),
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),

@@ -35,10 +35,10 @@ pub use projection::FieldTest;
 pub(crate) use reader::{ColumnBlockReader, StoredKeys};
 pub(crate) use writer::compress_batch;
 
-use crate::codec::MalformedRecord;
 use crate::layers::KeyLayer;
 use quire_engine::{EngineError, Space};
 use quire_keys::{MeasurementKey, skip_value};
+use quire_records::codec::MalformedRecord;
 use std::collections::BTreeSet;
 
 pub(crate) type BlockLayers = BTreeSet<KeyLayer>;

@@ -2,7 +2,7 @@
 //!
 //! They are written in the same batch as the rows, so they are exact in every snapshot.
 
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 const FORMAT: u8 = 1;
 

@@ -35,12 +35,12 @@ use quire_bson::{DocBuf, RawDoc};
 use quire_log::Timestamp;
 use std::sync::Arc;
 
-pub use crate::codec::MalformedRecord;
 pub use document::SharedDoc;
 pub use fork::ForkedCollection;
 pub use index_entries::IndexEntryBatch;
 pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
+pub use quire_records::codec::MalformedRecord;
 pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, has_same_id, id_document};
 
 /// The payload of a log entry that changes documents or the catalog.

@@ -8,20 +8,16 @@
 //! order, so members that applied the same entries hold the same keys and values.
 
 mod catalog;
-mod codec;
 mod column_blocks;
 mod counts;
 mod effect;
 mod engine_keys;
 mod format_version;
-mod ids;
 mod index;
 mod layers;
 mod machine;
-mod namespace;
 mod open;
 mod read;
-mod row;
 mod session;
 mod snapshot;
 mod snapshot_mark;
@@ -41,17 +37,12 @@ pub use effect::{
     has_same_id, id_document,
 };
 pub use format_version::FormatVersion;
-pub use ids::{CollectionId, IndexId};
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{Documents, JournalContent, RowJournal, StoredBytes, UncommittedState};
-pub use namespace::{
-    DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
-};
 pub use open::{FORMAT_VERSION, OpenError};
 pub use read::{
     Measurements, ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
 };
-pub use row::Row;
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
 pub use snapshot::{BaseChunk, BaseExport};
 pub use state_hash::StateHash;
@@ -61,5 +52,9 @@ pub use quire_engine::{BucketStats, Direction, EngineError, EngineStats, cache_o
 pub use quire_keys::{
     BlockSummary, FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, MeasurementKey, PathSummary, Range,
     encode_field,
+};
+pub use quire_records::{
+    CollectionId, DATABASE_BYTES_MAX, IndexId, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, Row,
+    check_database,
 };
 pub use quire_text_index::{TextError, TextRules};

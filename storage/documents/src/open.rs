@@ -2,7 +2,6 @@
 //! left untouched.
 
 use crate::catalog::{Catalog, Collection, NamedSnapshot, NextIds};
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::snapshot_mark::read_mark;
@@ -11,6 +10,7 @@ use crate::{CollectionId, FormatVersion};
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Completeness, LogIndex, Term, Timestamp};
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -17,12 +17,12 @@ use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
 use crate::open::read_applied;
-use crate::row::{Row, abbreviated};
 use quire_engine::{
     Direction, EngineError, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor,
 };
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::AppliedPosition;
+use quire_records::{Row, abbreviated};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 

@@ -20,10 +20,10 @@ mod cache;
 #[cfg(test)]
 mod tests;
 
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use quire_bson::DocBuf;
 use quire_keys::SESSION_BYTES;
 use quire_log::{Term, Timestamp};
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 pub(crate) use cache::{SessionHeaderCache, WrittenSessions};
 

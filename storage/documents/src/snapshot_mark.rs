@@ -1,10 +1,10 @@
 //! The on-disk marker of a Raft snapshot that is being installed or is not yet active.
 
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::engine_keys::space;
 use quire_engine::{Batch, EngineError, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::Completeness;
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 const INSTALLING: u8 = 1;
 const INSTALLED: u8 = 2;

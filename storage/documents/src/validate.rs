@@ -8,15 +8,15 @@
 mod entries;
 
 use crate::catalog::{Collection, Index, IndexState, IndexStorage};
-use crate::codec::is_document;
 use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
-use crate::row::{Row, abbreviated};
 use crate::{CollectionCounts, IndexId, ReadView};
 use entries::{ExpectedEntries, ExpectedEntry, ScannedEntry};
 use quire_bson::RawDoc;
 use quire_engine::{Direction, EngineError};
 use quire_keys::{KeySpace, Range};
+use quire_records::codec::is_document;
+use quire_records::{Row, abbreviated};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 

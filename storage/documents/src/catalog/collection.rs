@@ -1,12 +1,12 @@
 //! The catalog entry of a collection or view.
 
 use super::{DerivedCache, Index, IndexState, TimeSeries};
-use crate::codec::MalformedRecord;
 use crate::layers::Layers;
 use crate::{CollectionId, IndexId, Namespace};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_collation::{Collation, ValueOrder};
 use quire_log::Timestamp;
+use quire_records::codec::MalformedRecord;
 use std::sync::Arc;
 
 /// How the rows of a collection are keyed.

@@ -6,8 +6,8 @@
 
 use super::Collection;
 use crate::CollectionId;
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::counts::CollectionCounts;
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use std::sync::Arc;
 
 const FORMAT: u8 = 1;

@@ -20,9 +20,9 @@ use super::{
     Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses, Layout,
     NamedSnapshot, NextIds,
 };
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::layers::{KeyLayer, Layers};
 use quire_keys::IndexSpec;
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

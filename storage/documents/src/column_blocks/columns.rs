@@ -16,7 +16,7 @@
 
 use super::projection::{ColumnProjection, FieldTest};
 use super::scaled_doubles;
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 /// Encodes entries of equal length, each starting with a key of `key_bytes` bytes.
 pub(super) fn write(key_bytes: usize, mut entries: Vec<Vec<u8>>, out: &mut BinaryWriter) {

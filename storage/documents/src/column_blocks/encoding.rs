@@ -1,5 +1,5 @@
 //! The encoding of a column block (a compressed run of key-value entries), using the primitives of
-//! [`crate::codec`].
+//! [`quire_records::codec`].
 //!
 //! Entries with the same key length and value length form a group. `len` is a varint, and `bytes`
 //! is a length-prefixed byte string.
@@ -15,12 +15,12 @@
 
 use super::projection::FieldTest;
 use super::{BLOCK_MARKER, KeyValue, columns, corrupt_block};
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
-use crate::row::Row;
 use parking_lot::Mutex;
 use quire_bson::RawDoc;
 use quire_engine::EngineResult;
 use quire_keys::BlockSummary;
+use quire_records::Row;
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Column projection: finds the bytes of a group of rows that hold the fields that a query needs.
 
-use crate::row::Row;
+use quire_records::Row;
 use std::ops::Range;
 
 /// Tests whether a query needs the top-level field with this name.

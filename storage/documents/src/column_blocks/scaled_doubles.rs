@@ -3,9 +3,9 @@
 //! As doubles, 21.37 and 21.38 share hardly a byte; 2137 and 2138 share almost all. A column is
 //! converted only if every value in it round-trips bit for bit.
 
-use crate::codec::MalformedRecord;
-use crate::row::Row;
 use quire_bson::RawDoc;
+use quire_records::Row;
+use quire_records::codec::MalformedRecord;
 
 /// Scale factors by number of decimal places.
 const POWERS: [f64; 5] = [1.0, 10.0, 100.0, 1_000.0, 10_000.0];

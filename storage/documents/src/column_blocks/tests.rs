@@ -3,7 +3,6 @@ use super::{
     BlockLayers, ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch, is_block,
 };
 use crate::layers::KeyLayer;
-use crate::row::Row;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use quire_bson::{DateTime, DocBuf, doc};
@@ -13,6 +12,7 @@ use quire_engine::{
 };
 use quire_keys::KeySpace;
 use quire_log::Timestamp;
+use quire_records::Row;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 

@@ -8,10 +8,10 @@
 
 use super::encoding::{BlockHeader, ColumnBlock, first_key};
 use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block, partition};
-use crate::codec::MalformedRecord;
 use crate::layers::KeyLayer;
 use quire_engine::{Batch, BatchOperation, Direction, EngineResult, KeyRange, Read, Space};
 use quire_keys::Range;
+use quire_records::codec::MalformedRecord;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};

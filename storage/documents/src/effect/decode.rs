@@ -6,11 +6,11 @@ use super::{
     Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch, MalformedRecord, PriorRow,
     SharedDoc, TransactionPart, UpdatedRow,
 };
-use crate::codec::BinaryReader;
 use crate::session::{SessionKey, read_statements};
 use crate::{FormatVersion, IndexId, IndexSpec, Layout, NextIds, check_database};
 use quire_bson::DocBuf;
 use quire_log::Bytes;
+use quire_records::codec::BinaryReader;
 use std::sync::Arc;
 
 impl Effects {

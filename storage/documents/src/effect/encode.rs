@@ -1,6 +1,6 @@
 //! Encodes effects (row and catalog changes) as the payload of a log entry.
 //!
-//! The table uses the encodings of [`crate::codec`]: `len` for a length or count, `text` for a
+//! The table uses the encodings of [`quire_records::codec`]: `len` for a length or count, `text` for a
 //! string and `doc` for a BSON document.
 //!
 //! | part | bytes |
@@ -19,12 +19,12 @@
 
 use super::{Effect, Effects, ForkedCollection, PriorRow, TransactionPart, UpdatedRow};
 use crate::FormatVersion;
-use crate::codec::BinaryWriter;
 use crate::session::{SessionKey, Statements, write_statements};
 use crate::{CollectionId, IndexId};
 use quire_bson::RawDoc;
 use quire_keys::SESSION_BYTES;
 use quire_log::{Bytes, Timestamp};
+use quire_records::codec::BinaryWriter;
 
 /// The type tag of each kind of logged change. A number is never reused.
 pub(super) mod tag {

@@ -1,6 +1,6 @@
 //! The index entries that one step of an index build logs.
 
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 /// Entries of a secondary index, in their logged encoding: each key and then its types, as `bytes`.
 /// Any order is valid, but the storage engine inserts ascending keys several times faster.

@@ -4,9 +4,9 @@
 //! after a rename or drop. Applying an entry ignores the names.
 
 use super::MalformedRecord;
-use crate::codec::{BinaryReader, BinaryWriter};
 use crate::{Catalog, CollectionId, Effect, IndexId, Namespace, TimeSeries};
 use quire_bson::DocBuf;
+use quire_records::codec::{BinaryReader, BinaryWriter};
 
 /// The placeholder UUID logged for views. Time series collections use it too, because MongoDB's
 /// oplog shows them as views.

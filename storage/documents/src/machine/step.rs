@@ -14,16 +14,16 @@ pub(super) use sessions::EntryOrigin;
 
 use crate::CollectionId;
 use crate::catalog::{Catalog, Collection};
-use crate::codec::BinaryWriter;
 use crate::counts::CollectionCounts;
 use crate::effect::{Effect, SharedDoc, UpdatedRow};
 use crate::engine_keys::space;
 use crate::open::put_applied;
-use crate::row::Row;
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use quire_engine::{Batch, EngineError, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Timestamp};
+use quire_records::Row;
+use quire_records::codec::BinaryWriter;
 use rows::{Patch, WrittenRows};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

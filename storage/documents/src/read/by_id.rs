@@ -4,10 +4,10 @@
 
 use super::{ReadView, VisitRow, corrupt_entry};
 use crate::engine_keys::space;
-use crate::row::{Row, abbreviated};
 use crate::{Collection, Index, Layout};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
+use quire_records::{Row, abbreviated};
 use std::ops::ControlFlow;
 
 /// The key of a row that is not stored by `_id`: its insertion timestamp, big-endian. A record id

@@ -6,9 +6,9 @@ use crate::CollectionId;
 use crate::column_blocks::{BlockHeader, ColumnBlock, FieldTest, corrupt_block, is_block};
 use crate::engine_keys::key_range;
 use crate::layers::{KeyLayer, TOMBSTONE};
-use crate::row::Row;
 use quire_engine::{Direction, EngineError};
 use quire_keys::{BlockSummary, MeasurementKey, Range};
+use quire_records::Row;
 use std::ops::{Bound, ControlFlow};
 
 /// Adjacent measurements of one series: a column block, or a single uncompressed row.

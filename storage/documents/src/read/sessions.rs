@@ -1,11 +1,11 @@
 //! Reading session records.
 
 use super::ReadView;
-use crate::codec::MalformedRecord;
 use crate::engine_keys::{key_range, space};
 use crate::session::{SessionHeader, SessionKey, StatementResult, Statements, decode_part};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
+use quire_records::codec::MalformedRecord;
 use std::ops::{Bound, ControlFlow};
 
 /// A session's record of the statements executed under its latest transaction number.

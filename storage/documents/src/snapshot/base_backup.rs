@@ -5,7 +5,6 @@
 
 use super::chunk::{pairs, put_pair};
 use super::is_snapshot_key;
-use crate::codec::BinaryWriter;
 use crate::engine_keys::space;
 use crate::machine::{fatal, retryable_error};
 use crate::open::{put_applied, read_applied};
@@ -14,6 +13,7 @@ use crate::{Documents, ReadView};
 use quire_engine::{Batch, Direction, Durability, EngineError, KeyRange, Read, Space};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, StateMachine, Term};
+use quire_records::codec::BinaryWriter;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The wire format of a Raft snapshot chunk, using the primitives of [`crate::codec`].
+//! The wire format of a Raft snapshot chunk, using the primitives of [`quire_records::codec`].
 //!
 //! | field | encoding |
 //! |---|---|
@@ -13,10 +13,10 @@
 //!
 //! Every chunk carries the position, so chunks of different snapshots cannot be mixed.
 
-use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::open::FORMAT_VERSION;
 use quire_keys::KeySpace;
 use quire_log::{AppliedPosition, LogIndex, Term, Timestamp};
+use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 const FORMAT: u8 = 1;
 const PAIRS: u8 = 1;

@@ -6,7 +6,6 @@
 use super::chunk::{Content, PAIR_OVERHEAD_BYTES, SnapshotChunk, Totals, put_pair};
 use super::is_snapshot_key;
 use crate::Documents;
-use crate::codec::BinaryWriter;
 use crate::engine_keys::space;
 use crate::machine::{fatal, retryable_error};
 use crate::open::read_applied;
@@ -14,6 +13,7 @@ use crate::snapshot_mark::read_mark;
 use quire_engine::{Direction, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, SnapshotExport};
+use quire_records::codec::BinaryWriter;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};

@@ -6,12 +6,12 @@ use crate::catalog::{Collection, IndexState};
 use crate::effect::{Effect, PriorRow, UpdatedRow, has_same_id};
 use crate::engine_keys::space;
 use crate::index::KeyGenerator;
-use crate::row::Row;
 use crate::{CollectionId, IndexId, ReadView};
 use quire_bson::{DocBuf, difference};
 use quire_engine::{Batch, BatchOperation, EngineError};
 use quire_keys::{Key, KeySpace};
 use quire_log::Timestamp;
+use quire_records::Row;
 use std::collections::BTreeMap;
 
 /// A lookup table of the rows already written to the current write batch. It is built lazily, since
@@ -245,7 +245,11 @@ fn required_row<'b>(
 }
 
 fn row_mismatch(collection: &Collection, row_key: &[u8], why: &str) -> EngineError {
-    mismatch(format!("row {} of {} {why}", crate::row::abbreviated(row_key), collection.namespace))
+    mismatch(format!(
+        "row {} of {} {why}",
+        quire_records::abbreviated(row_key),
+        collection.namespace
+    ))
 }
 
 /// Returns whether the collection has index entries that depend on more than a row's `_id`.

@@ -2,9 +2,9 @@
 
 use super::super::chunk::{Content, SnapshotChunk, Totals, put_pair};
 use super::*;
-use crate::codec::BinaryWriter;
 use proptest::prelude::*;
 use quire_keys::Key;
+use quire_records::codec::BinaryWriter;
 
 fn pairs(of: &[(KeySpace, &[u8], &[u8])]) -> Vec<u8> {
     let mut out = BinaryWriter::default();

@@ -42,55 +42,55 @@ pub enum MalformedRecord {
 }
 
 #[derive(Default)]
-pub(crate) struct BinaryWriter {
+pub struct BinaryWriter {
     bytes: Vec<u8>,
 }
 
 impl BinaryWriter {
-    pub(crate) fn with_capacity(capacity: usize) -> BinaryWriter {
+    pub fn with_capacity(capacity: usize) -> BinaryWriter {
         BinaryWriter { bytes: Vec::with_capacity(capacity) }
     }
 
     /// Runs `write` with a writer that appends to `buffer`.
-    pub(crate) fn append(buffer: &mut Vec<u8>, write: impl FnOnce(&mut BinaryWriter)) {
+    pub fn append(buffer: &mut Vec<u8>, write: impl FnOnce(&mut BinaryWriter)) {
         let mut out = BinaryWriter { bytes: std::mem::take(buffer) };
         write(&mut out);
         *buffer = out.bytes;
     }
 
-    pub(crate) fn finish(self) -> Vec<u8> {
+    pub fn finish(self) -> Vec<u8> {
         self.bytes
     }
 
     /// Appends the CRC-32C of the contents and returns the buffer.
-    pub(crate) fn finish_with_checksum(mut self) -> Vec<u8> {
+    pub fn finish_with_checksum(mut self) -> Vec<u8> {
         self.u32(crc32c::crc32c(&self.bytes));
         self.bytes
     }
 
-    pub(crate) fn u8(&mut self, n: u8) {
+    pub fn u8(&mut self, n: u8) {
         self.bytes.push(n);
     }
 
-    pub(crate) fn flag(&mut self, flag: bool) {
+    pub fn flag(&mut self, flag: bool) {
         self.u8(u8::from(flag));
     }
 
-    pub(crate) fn u32(&mut self, n: u32) {
+    pub fn u32(&mut self, n: u32) {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
-    pub(crate) fn u64(&mut self, n: u64) {
+    pub fn u64(&mut self, n: u64) {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
-    pub(crate) fn i64(&mut self, n: i64) {
+    pub fn i64(&mut self, n: i64) {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
     /// Writes a length as a varint. Lengths are bounded by the size of a log entry, far below 4
     /// GiB.
-    pub(crate) fn len(&mut self, n: usize) {
+    pub fn len(&mut self, n: usize) {
         let mut rest = u32::try_from(n).unwrap_or(u32::MAX);
         while rest >= 0x80 {
             self.bytes.push(rest as u8 | 0x80);
@@ -99,54 +99,54 @@ impl BinaryWriter {
         self.bytes.push(rest as u8);
     }
 
-    pub(crate) fn raw(&mut self, bytes: &[u8]) {
+    pub fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
+    pub fn bytes(&mut self, bytes: &[u8]) {
         self.len(bytes.len());
         self.raw(bytes);
     }
 
-    pub(crate) fn text(&mut self, text: &str) {
+    pub fn text(&mut self, text: &str) {
         self.bytes(text.as_bytes());
     }
 
-    pub(crate) fn doc(&mut self, doc: &DocBuf) {
+    pub fn doc(&mut self, doc: &DocBuf) {
         self.raw(doc.as_bytes());
     }
 
-    pub(crate) fn collection(&mut self, id: CollectionId) {
+    pub fn collection(&mut self, id: CollectionId) {
         self.u32(id.0);
     }
 
-    pub(crate) fn index(&mut self, id: IndexId) {
+    pub fn index(&mut self, id: IndexId) {
         self.u32(id.0);
     }
 
-    pub(crate) fn revision(&mut self, revision: Timestamp) {
+    pub fn revision(&mut self, revision: Timestamp) {
         self.u64(revision.0);
     }
 
-    pub(crate) fn namespace(&mut self, namespace: &Namespace) {
+    pub fn namespace(&mut self, namespace: &Namespace) {
         self.text(namespace.database());
         self.text(namespace.collection());
     }
 }
 
-pub(crate) struct BinaryReader<'a> {
+pub struct BinaryReader<'a> {
     rest: &'a [u8],
     /// The checksum was verified, so documents need no validation.
     is_checksummed: bool,
 }
 
 impl<'a> BinaryReader<'a> {
-    pub(crate) fn new(bytes: &'a [u8]) -> BinaryReader<'a> {
+    pub fn new(bytes: &'a [u8]) -> BinaryReader<'a> {
         BinaryReader { rest: bytes, is_checksummed: false }
     }
 
     /// Verifies the trailing CRC-32C and returns a reader over the content.
-    pub(crate) fn with_checksum(bytes: &'a [u8]) -> Result<BinaryReader<'a>, MalformedRecord> {
+    pub fn with_checksum(bytes: &'a [u8]) -> Result<BinaryReader<'a>, MalformedRecord> {
         let (content, checksum) =
             bytes.split_last_chunk::<4>().ok_or(MalformedRecord::Truncated)?;
         if u32::from_le_bytes(*checksum) != crc32c::crc32c(content) {
@@ -155,32 +155,32 @@ impl<'a> BinaryReader<'a> {
         Ok(BinaryReader { rest: content, is_checksummed: true })
     }
 
-    pub(crate) fn end(&self) -> Result<(), MalformedRecord> {
+    pub fn end(&self) -> Result<(), MalformedRecord> {
         if self.rest.is_empty() { Ok(()) } else { Err(MalformedRecord::TrailingData) }
     }
 
-    pub(crate) fn rest(&mut self) -> &'a [u8] {
+    pub fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.rest)
     }
 
-    pub(crate) fn raw(&mut self, n: usize) -> Result<&'a [u8], MalformedRecord> {
+    pub fn raw(&mut self, n: usize) -> Result<&'a [u8], MalformedRecord> {
         let (taken, rest) = self.rest.split_at_checked(n).ok_or(MalformedRecord::Truncated)?;
         self.rest = rest;
         Ok(taken)
     }
 
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], MalformedRecord> {
+    pub fn array<const N: usize>(&mut self) -> Result<[u8; N], MalformedRecord> {
         let (taken, rest) = self.rest.split_first_chunk::<N>().ok_or(MalformedRecord::Truncated)?;
         self.rest = rest;
         Ok(*taken)
     }
 
-    pub(crate) fn u8(&mut self) -> Result<u8, MalformedRecord> {
+    pub fn u8(&mut self) -> Result<u8, MalformedRecord> {
         let [n] = self.array::<1>()?;
         Ok(n)
     }
 
-    pub(crate) fn flag(&mut self) -> Result<bool, MalformedRecord> {
+    pub fn flag(&mut self) -> Result<bool, MalformedRecord> {
         match self.u8()? {
             0 => Ok(false),
             1 => Ok(true),
@@ -188,19 +188,19 @@ impl<'a> BinaryReader<'a> {
         }
     }
 
-    pub(crate) fn u32(&mut self) -> Result<u32, MalformedRecord> {
+    pub fn u32(&mut self) -> Result<u32, MalformedRecord> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn u64(&mut self) -> Result<u64, MalformedRecord> {
+    pub fn u64(&mut self) -> Result<u64, MalformedRecord> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn i64(&mut self) -> Result<i64, MalformedRecord> {
+    pub fn i64(&mut self) -> Result<i64, MalformedRecord> {
         Ok(i64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn len(&mut self) -> Result<usize, MalformedRecord> {
+    pub fn len(&mut self) -> Result<usize, MalformedRecord> {
         let mut n: u64 = 0;
         for shift in [0, 7, 14, 21, 28] {
             let byte = self.u8()?;
@@ -217,27 +217,27 @@ impl<'a> BinaryReader<'a> {
 
     /// Reads an item count and checks that the remaining input is long enough, given the minimum
     /// item size.
-    pub(crate) fn count(&mut self, least: usize) -> Result<usize, MalformedRecord> {
+    pub fn count(&mut self, least: usize) -> Result<usize, MalformedRecord> {
         let n = self.len()?;
         let enough = n.checked_mul(least).is_some_and(|needed| needed <= self.rest.len());
         if enough { Ok(n) } else { Err(MalformedRecord::Truncated) }
     }
 
-    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
+    pub fn bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
         let n = self.len()?;
         self.raw(n)
     }
 
-    pub(crate) fn text(&mut self) -> Result<&'a str, MalformedRecord> {
+    pub fn text(&mut self) -> Result<&'a str, MalformedRecord> {
         std::str::from_utf8(self.bytes()?).map_err(|_| MalformedRecord::Text)
     }
 
-    pub(crate) fn doc(&mut self) -> Result<DocBuf, MalformedRecord> {
+    pub fn doc(&mut self) -> Result<DocBuf, MalformedRecord> {
         self.doc_bytes().map(|bytes| DocBuf::from_validated(bytes.to_vec()))
     }
 
     /// Reads a BSON document without copying it.
-    pub(crate) fn doc_bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
+    pub fn doc_bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
         let prefix = self.rest.first_chunk::<4>().ok_or(MalformedRecord::Truncated)?;
         let len =
             usize::try_from(i32::from_le_bytes(*prefix)).map_err(|_| MalformedRecord::Document)?;
@@ -247,19 +247,19 @@ impl<'a> BinaryReader<'a> {
         if is_trusted || is_document(bytes) { Ok(bytes) } else { Err(MalformedRecord::Document) }
     }
 
-    pub(crate) fn collection(&mut self) -> Result<CollectionId, MalformedRecord> {
+    pub fn collection(&mut self) -> Result<CollectionId, MalformedRecord> {
         self.u32().map(CollectionId)
     }
 
-    pub(crate) fn index(&mut self) -> Result<IndexId, MalformedRecord> {
+    pub fn index(&mut self) -> Result<IndexId, MalformedRecord> {
         self.u32().map(IndexId)
     }
 
-    pub(crate) fn revision(&mut self) -> Result<Timestamp, MalformedRecord> {
+    pub fn revision(&mut self) -> Result<Timestamp, MalformedRecord> {
         self.u64().map(Timestamp)
     }
 
-    pub(crate) fn namespace(&mut self) -> Result<Namespace, MalformedRecord> {
+    pub fn namespace(&mut self) -> Result<Namespace, MalformedRecord> {
         let database = self.text()?;
         let collection = self.text()?;
         Namespace::new(database, collection).map_err(|_| MalformedRecord::Namespace)
@@ -271,6 +271,6 @@ impl<'a> BinaryReader<'a> {
 const STORED: DocumentLimits = DocumentLimits { bytes_max: 64 << 20, depth_max: DEPTH_MAX };
 
 /// Validates a document that may come from a peer or a corrupt disk.
-pub(crate) fn is_document(bytes: &[u8]) -> bool {
+pub fn is_document(bytes: &[u8]) -> bool {
     quire_bson::validate(bytes, STORED).is_ok()
 }

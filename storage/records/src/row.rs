@@ -25,7 +25,7 @@ pub struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
         let doc = self.doc.as_bytes();
         out.reserve(HEADER_BYTES_MAX + doc.len());
         let is_new = self.inserted_at == self.revision;
@@ -37,7 +37,7 @@ impl<'a> Row<'a> {
         out.extend_from_slice(doc);
     }
 
-    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Row<'a>> {
+    pub fn decode(bytes: &'a [u8]) -> Option<Row<'a>> {
         let (&format, rest) = bytes.split_first()?;
         let (revision, rest) = split_time(rest)?;
         let (inserted_at, doc) = match format {
@@ -54,7 +54,7 @@ impl<'a> Row<'a> {
 }
 
 /// Formats a key for an error message, truncated because keys can be megabytes long.
-pub(crate) fn abbreviated(key: &[u8]) -> String {
+pub fn abbreviated(key: &[u8]) -> String {
     match key.get(..64).filter(|start| start.len() < key.len()) {
         Some(start) => format!("{start:02x?}... ({} bytes)", key.len()),
         None => format!("{key:02x?}"),
