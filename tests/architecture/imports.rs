@@ -20,6 +20,7 @@ const ORDER: &[(&str, &[&str])] = &[
         &["quire-engine", "quire-log", "quire-collation", "quire-text-index", "quire-geometry"],
     ),
     ("storage", &["quire-keys", "quire-records"]),
+    ("storage", &["quire-time-series"]),
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),

@@ -28,7 +28,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "backup/quire_recover.rs",
             "catalog/coll_mod/index.rs",
             "crud/find/by_id.rs",
-            "crud/restored_buckets/records.rs",
+            "crud/time_series/records.rs",
             "diagnostics/db_hash.rs",
             "test_commands/cap_trunc.rs",
         ],
@@ -58,7 +58,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "administration/finalize_upgrade.rs",
             // This file writes an internal collection that tracks restored time series buckets. The
             // privilege to write those buckets has already been checked.
-            "crud/restored_buckets/records.rs",
+            "crud/time_series/records.rs",
             // These commands require privileges on all databases, so they may access storage
             // directly.
             "test_commands/quire_fork.rs",
@@ -82,7 +82,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
     // not authorised.
     (
         &["WriteContext{namespace", "WriteContext{sequencer"],
-        &["crud/restored_buckets.rs", "crud/restored_buckets/records.rs"],
+        &["crud/time_series.rs", "crud/time_series/records.rs"],
     ),
 ];
 

@@ -15,7 +15,6 @@ mod named_snapshot;
 mod record;
 #[cfg(test)]
 mod tests;
-mod time_series;
 
 pub use change::CatalogError;
 pub use collection::{Capped, Collection, Layout, id_row_key};
@@ -24,7 +23,7 @@ pub use index::{Index, IndexState, IndexStorage};
 pub use index_uses::IndexUses;
 pub(crate) use layer_merge::LayerMerge;
 pub use named_snapshot::{NamedSnapshot, SnapshotCollection};
-pub use time_series::TimeSeries;
+pub use quire_time_series::TimeSeries;
 
 use crate::layers::{KeyLayer, LayerMap};
 use crate::{CollectionId, IndexId, Namespace};

@@ -8,7 +8,6 @@
 //! order, so members that applied the same entries hold the same keys and values.
 
 mod catalog;
-mod column_blocks;
 mod counts;
 mod effect;
 mod engine_keys;
@@ -23,13 +22,13 @@ mod snapshot;
 mod snapshot_mark;
 mod staged;
 mod state_hash;
+mod time_series;
 mod validate;
 
 pub use catalog::{
     Capped, Catalog, CatalogError, Collection, DerivedCache, Index, IndexState, IndexStorage,
     IndexUses, Layout, NamedSnapshot, NextIds, SnapshotCollection, TimeSeries, id_row_key,
 };
-pub use column_blocks::FieldTest;
 pub use counts::CollectionCounts;
 pub use effect::{
     CollectionName, DiffOnlyThreshold, Effect, Effects, EntryNames, ForkedCollection,
@@ -40,21 +39,19 @@ pub use format_version::FormatVersion;
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{Documents, JournalContent, RowJournal, StoredBytes, UncommittedState};
 pub use open::{FORMAT_VERSION, OpenError};
-pub use read::{
-    Measurements, ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
-};
+pub use read::{ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped};
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
 pub use snapshot::{BaseChunk, BaseExport};
 pub use state_hash::StateHash;
+pub use time_series::Measurements;
 pub use validate::{PartialIndexTest, ValidationReport};
 
 pub use quire_engine::{BucketStats, Direction, EngineError, EngineStats, cache_only};
-pub use quire_keys::{
-    BlockSummary, FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, MeasurementKey, PathSummary, Range,
-    encode_field,
-};
+pub use quire_keys::{FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, Range, encode_field};
 pub use quire_records::{
     CollectionId, DATABASE_BYTES_MAX, IndexId, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, Row,
     check_database,
 };
 pub use quire_text_index::{TextError, TextRules};
+pub use quire_time_series::MeasurementKey;
+pub use quire_time_series::column_block::{BlockSummary, FieldTest, PathSummary};

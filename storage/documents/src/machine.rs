@@ -25,7 +25,6 @@ pub use sizes::StoredBytes;
 pub use uncommitted::UncommittedState;
 
 use crate::catalog::{Catalog, Collection};
-use crate::column_blocks::{ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch};
 use crate::counts::CollectionCounts;
 use crate::effect::Effects;
 use crate::engine_keys::{key_range, space};
@@ -33,6 +32,7 @@ use crate::layers::{KeyLayer, LayeredReader, route_to_layers};
 use crate::open::{OpenError, StoreMetadata, StoreState, check_format, decode_applied};
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use crate::snapshot::SnapshotInstallState;
+use crate::time_series::{ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch};
 use crate::{CollectionId, EngineStats, FormatVersion, ReadView, SessionHeader, SessionKey};
 use journal::{ChangedKeys, RowJournals};
 use parking_lot::{Mutex, RwLock};

@@ -4,11 +4,9 @@
 //! sent between threads.
 
 mod by_id;
-mod measurements;
 mod sessions;
 
 pub use by_id::RecordId;
-pub use measurements::Measurements;
 pub use sessions::SessionRecord;
 
 use crate::CollectionId;
@@ -34,7 +32,7 @@ pub struct ReadView {
     catalog: Arc<Catalog>,
     /// The engine snapshot below `reader`, which does not expand column blocks. Set only if the
     /// store has time series and the view adds no uncommitted changes.
-    stored: Option<Arc<dyn Read>>,
+    pub(crate) stored: Option<Arc<dyn Read>>,
 }
 
 pub type VisitRow<'v> = dyn FnMut(&[u8], Row<'_>) -> ControlFlow<()> + 'v;
@@ -328,7 +326,7 @@ pub(crate) fn prefixed_range(all: Range, id: u32, range: &Range) -> Range {
     Range { lower: prefixed(&range.lower, all.lower), upper: prefixed(&range.upper, all.upper) }
 }
 
-fn without_id(key: &[u8]) -> &[u8] {
+pub(crate) fn without_id(key: &[u8]) -> &[u8] {
     key.get(4..).unwrap_or_default()
 }
 
@@ -337,6 +335,6 @@ fn corrupt_entry(index: &Index, key: &[u8]) -> EngineError {
     EngineError::Corruption(format!("corrupt entry in index {name} ({}): {key}", index.id))
 }
 
-fn corrupt_row(collection: CollectionId, row_key: &[u8]) -> EngineError {
+pub(crate) fn corrupt_row(collection: CollectionId, row_key: &[u8]) -> EngineError {
     EngineError::Corruption(format!("corrupt row in collection {collection}: key {row_key:02x?}"))
 }

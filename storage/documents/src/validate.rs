@@ -265,7 +265,7 @@ fn check_row(
         report.add(None, format!("row {} is not valid BSON", abbreviated(row_key)));
     }
     if let Some(series) = collection.time_series()
-        && quire_keys::MeasurementKey::decode(row_key).map(|key| key.time)
+        && crate::MeasurementKey::decode(row_key).map(|key| key.time)
             != Some(series.row_key(row.doc, row.inserted_at).time)
     {
         let key = abbreviated(row_key);

@@ -4,8 +4,8 @@
 use crate::memory::peak_growth;
 use quire_bson::validate::{DEPTH_MAX, validate};
 use quire_bson::{DocBuilder, DocumentLimits, RawValue};
-use quire_compat::buckets::unpack_bucket;
 use quire_documents::TimeSeries;
+use quire_execution::writes::unpack_bucket;
 
 /// Memory limit for decompression: several times the maximum size of a bucket's measurements.
 const BYTES_MAX: usize = 512 << 20;

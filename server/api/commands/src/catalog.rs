@@ -30,7 +30,6 @@ mod set_index_commit_quorum;
 mod sizes;
 mod structured_encryption;
 mod target;
-mod time_series;
 mod validate;
 mod validate_metadata;
 mod view_definition;
@@ -40,7 +39,6 @@ pub use coll_stats::{append_oplog_stats, stage as coll_stats_stage};
 pub(crate) use compact::free_space_target;
 pub use create::{create_as, rejections};
 pub(crate) use sizes::Sizes;
-pub use time_series::describe as describe_series;
 
 use quire_server_state::Command;
 

@@ -20,10 +20,10 @@ mod map_reduce;
 mod plan_cache;
 mod preparation;
 mod query_settings;
-pub(crate) mod restored_buckets;
 mod statements;
 #[cfg(test)]
 mod tests;
+pub(crate) mod time_series;
 mod update;
 mod write_batch;
 mod write_privileges;

@@ -1,7 +1,6 @@
-//! Compatibility with MongoDB: emulated versions, the Stable API, server parameters, build information,
-//! Extended JSON and the bucket format of time series collections.
+//! Compatibility with MongoDB: emulated versions, the Stable API, server parameters, build information
+//! and Extended JSON.
 
-pub mod buckets;
 pub mod emulated_version;
 pub mod json;
 pub mod parameters;

@@ -3,10 +3,10 @@
 //!
 //! They are read-only, and work with every command that can read a view.
 
-pub mod buckets;
 mod data_version;
 mod oplog;
 mod replica_set_config;
+pub mod time_series;
 mod transactions;
 pub mod views;
 
@@ -97,7 +97,7 @@ pub(crate) fn find(context: &Context<'_>, requested: &Namespace) -> Option<Virtu
             && entry.database.is_none_or(|database| database == requested.database())
     };
     let known = ALL.iter().find(named).and_then(|entry| (entry.open)(context, requested));
-    known.or_else(|| buckets::open(context, requested))
+    known.or_else(|| time_series::open(context, requested))
 }
 
 /// Returns whether the namespace is a virtual collection.

@@ -11,8 +11,8 @@ use crate::remote::{Background, CursorBatch, DeploymentKind, Remote, RemoteCurso
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, difference};
 use quire_documents::{Namespace, id_document};
 use quire_errors::Result;
-use quire_execution::BUCKETS;
 use quire_query::update::{Update, UpdateOutcome};
+use quire_time_series::system_buckets::BUCKETS;
 use std::sync::Arc;
 
 pub(crate) use oplog::latest_entry;

@@ -9,7 +9,7 @@ use crate::remote::{Deployment, DeploymentKind, Remote, documents_in};
 use crate::search_indexes;
 use quire_bson::{Bson, Document, doc};
 use quire_errors::{Code, Result};
-use quire_execution::BUCKETS;
+use quire_time_series::system_buckets::BUCKETS;
 use std::collections::BTreeSet;
 
 /// Further findings are omitted, to bound the reply.

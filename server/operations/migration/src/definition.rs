@@ -7,7 +7,7 @@ use crate::remote::{Remote, documents_in};
 use quire_bson::{Bson, Document, compare_bson, doc};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, Result};
-use quire_execution::BUCKETS;
+use quire_time_series::system_buckets::BUCKETS;
 use std::collections::BTreeSet;
 
 /// Options that describe how or when a collection was created, rather than how it behaves.

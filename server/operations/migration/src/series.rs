@@ -6,9 +6,9 @@
 use crate::error::fatal;
 use crate::local::{StoredRow, namespace};
 use quire_bson::{DocBuf, RawDoc};
-use quire_compat::buckets::unpack_bucket;
 use quire_documents::{Catalog, Collection, Direction, Namespace, Range, ReadView};
 use quire_errors::Result;
+use quire_execution::writes::unpack_bucket;
 use quire_execution::writes::with_sorted_meta;
 use quire_execution::{CurrentRow, local_failure};
 use quire_groups::shared_settings::{DATABASE, MIGRATION};

@@ -9,6 +9,7 @@ use quire_documents::{
     Catalog, Collection, Effect, IndexId, Layout, Namespace, NextIds, TimeSeries,
 };
 use quire_errors::{Code, CommandError, Result};
+use quire_time_series::system_buckets::BUCKETS;
 use std::sync::Arc;
 
 /// Source of ObjectIds and random numbers, injected by the process.
@@ -178,9 +179,6 @@ pub fn check_creatable(namespace: &Namespace) -> Result<()> {
     }
     Ok(())
 }
-
-/// Name prefix of MongoDB's time series bucket collections.
-pub const BUCKETS: &str = "system.buckets.";
 
 /// Collections that cannot be created or written because their documents are generated on demand.
 const VIRTUAL_COLLECTIONS: [(&str, &str); 4] = [

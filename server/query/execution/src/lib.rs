@@ -39,7 +39,7 @@ pub use concurrency::{
     duplicate, key_error,
 };
 pub use creation::{
-    BUCKETS, Creation, IdentitySource, NewCollection, check_case, check_creatable, check_writable,
+    Creation, IdentitySource, NewCollection, check_case, check_creatable, check_writable,
     create_collection, create_collection_within, create_with_uuid, ensure_collection,
     plan_collection,
 };

@@ -15,21 +15,21 @@ mod parallel;
 mod random_seeks;
 mod ranges;
 mod seek_policy;
-mod series;
 mod skip;
 mod sort_merge;
 mod step;
 mod target;
 mod text_scores;
+mod time_series;
 
 pub use access::ScanAccess;
 pub use count_distinct::EntryUse;
 pub(crate) use interruptible::scan_index_ranges;
 pub(crate) use parallel::{ParallelScan, ScanStep};
-pub use series::SeriesScan;
 pub use skip::SkippedPrefix;
 pub use sort_merge::SortedPart;
 pub use target::find_again;
+pub use time_series::SeriesScan;
 
 use crate::work_stats::{QueryWorkStats, StatsWatch};
 use crate::{TimeSlice, Watch, local_failure};

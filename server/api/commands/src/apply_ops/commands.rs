@@ -4,10 +4,10 @@ use super::operation::CatalogOperation;
 use super::unsupported;
 use quire_bson::{DocBuf, DocBuilder};
 use quire_errors::{Code, Result};
-use quire_execution::BUCKETS;
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
 use quire_server_state::{Context, Handler};
+use quire_time_series::system_buckets::BUCKETS;
 
 /// The commands that `applyOps` supports, each with the error codes that mean the command has
 /// already been applied.

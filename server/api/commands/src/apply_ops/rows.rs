@@ -5,7 +5,7 @@
 
 use super::ApplyOpsOptions;
 use super::operation::{RowOperation, RowOperationKind};
-use crate::crud::{order_of_collection, restored_buckets};
+use crate::crud::{order_of_collection, time_series};
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
@@ -13,7 +13,7 @@ use quire_execution::writes::{self, DeleteStatement, Selection, UpdateStatement,
 use quire_query::update::Update;
 use quire_request::command::PrivilegeAction;
 use quire_server_state::Context;
-use quire_server_state::virtual_collections::buckets;
+use quire_server_state::virtual_collections::time_series::series_of;
 
 pub(super) async fn apply(
     context: &Context<'_>,
@@ -25,15 +25,15 @@ pub(super) async fn apply(
         RowOperationKind::Delete => &[PrivilegeAction::Remove],
         _ => &[PrivilegeAction::Insert, PrivilegeAction::Update],
     };
-    if let Some(series) = buckets::series_of(context, namespace)? {
+    if let Some(series) = series_of(context, namespace)? {
         // The collection UUID is not checked, because a dump records no UUID for a time series
         // collection.
         let change = Some(row.o).filter(|_| row.kind != RowOperationKind::Delete);
         let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
         let writer = context.writer(namespace, actions, &constants, false)?;
-        return Box::pin(restored_buckets::replay(context, writer, &series, row.id, change)).await;
+        return Box::pin(time_series::replay(context, writer, &series, row.id, change)).await;
     }
-    if !namespace.collection().starts_with(quire_execution::BUCKETS) {
+    if !namespace.collection().starts_with(quire_time_series::system_buckets::BUCKETS) {
         check_writable(namespace)?;
     }
     let catalog = context.group().documents.catalog();

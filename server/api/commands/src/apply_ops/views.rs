@@ -6,8 +6,8 @@ use super::operation::{CatalogOperation, RowOperation, RowOperationKind};
 use quire_bson::{DocBuf, DocBuilder, RawValue, doc};
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
-use quire_execution::BUCKETS;
 use quire_server_state::Context;
+use quire_time_series::system_buckets::BUCKETS;
 
 /// An `applyOps` operation that replaces or removes a view.
 pub(super) struct ViewOperation {

@@ -12,7 +12,7 @@ use quire_compat::stable_api::{Api, check_pipeline};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
-    BUCKETS, Creation, NewCollection, Sequencer, create_collection_within, create_with_uuid,
+    Creation, NewCollection, Sequencer, create_collection_within, create_with_uuid,
 };
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
@@ -20,6 +20,7 @@ use quire_request::command::{
 use quire_request::reply::Reply;
 use quire_server_state::namespaces::target_of;
 use quire_server_state::{Command, Context, Handler};
+use quire_time_series::system_buckets::BUCKETS;
 
 pub use options::{
     LEVELS, actions, append_images, append_integer, capped_size, check_encryption_is_enforced,

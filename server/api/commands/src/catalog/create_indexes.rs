@@ -1,7 +1,6 @@
 //! The `createIndexes` command. Builds indexes before replying, without blocking writers. On an
 //! empty or missing collection, a single log entry creates the indexes (and the collection).
 
-mod buckets_spec;
 mod in_transaction;
 
 use super::{index_spec, listing, target};
@@ -17,8 +16,9 @@ use quire_execution::{CommitDeadline, plan_collection};
 use quire_groups::commit_quorums::CommitQuorum;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
-use quire_server_state::virtual_collections::buckets;
+use quire_server_state::virtual_collections::time_series::series_of;
 use quire_server_state::{Command, Context, Handler};
+use quire_time_series::system_buckets;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -85,7 +85,7 @@ enum Plan<'a> {
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
-    let series = buckets::series_of(context, &namespace)?;
+    let series = series_of(context, &namespace)?;
     let namespace = series.as_ref().map_or(namespace, |series| series.namespace.clone());
     let (specs, quorum) = read(context, &namespace, series.as_deref())?;
     quire_execution::check_writable(&namespace)?;
@@ -148,7 +148,7 @@ fn read(
     for (n, element) in raw_spec.iter().enumerate() {
         let raw_spec = document(n, element.value())?;
         let own = match series.and_then(Collection::time_series) {
-            Some(series) => Some(buckets_spec::to_time_series_spec(series, raw_spec)?),
+            Some(series) => Some(system_buckets::to_time_series_spec(series, raw_spec)?),
             None => normalise_clustered_spec(context, namespace, raw_spec)?,
         };
         let raw_spec = own.as_ref().map_or(raw_spec, DocBuf::as_raw);

@@ -6,7 +6,6 @@ mod key;
 mod options;
 mod partial;
 mod text;
-mod time_series;
 mod wildcard;
 
 pub use compare::{Conflict, are_redundant, compare, same_pattern};
@@ -17,6 +16,7 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, shell_text};
 use quire_documents::{Collection, IndexSpec};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::{Constants, ValueOrder};
+use quire_time_series::index_rules;
 use std::sync::Arc;
 
 /// Parses one index specification of `createIndexes`. `inherited` is the collection's default
@@ -84,7 +84,7 @@ pub fn check_for(collection: &Collection, spec: &IndexSpec) -> Result<()> {
             "Cannot create an index where the name matches the clusteredIndex but the key does not",
         ));
     }
-    collection.time_series().map_or(Ok(()), |series| time_series::check(series, spec))
+    collection.time_series().map_or(Ok(()), |series| index_rules::check(series, spec))
 }
 
 fn name(spec_doc: RawDoc<'_>, key: RawDoc<'_>, on_id: bool) -> Result<String> {

@@ -3,7 +3,7 @@
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_documents::{Collection, Index, Layout, TimeSeries};
-use quire_execution::BUCKETS;
+use quire_time_series::system_buckets::BUCKETS;
 
 pub fn collection(
     emulated_version: EmulatedVersion,

@@ -2,8 +2,8 @@
 
 use quire_documents::{Catalog, Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::BUCKETS;
 use quire_execution::writes::reject_view;
+use quire_time_series::system_buckets::BUCKETS;
 use std::sync::Arc;
 
 /// Rejects a time series collection or its `system.buckets` namespace.

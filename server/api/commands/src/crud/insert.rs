@@ -14,7 +14,7 @@ use quire_request::command::{
     Resource,
 };
 use quire_request::reply::Reply;
-use quire_server_state::virtual_collections::buckets;
+use quire_server_state::virtual_collections::time_series::series_of;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::atomic::Ordering;
 
@@ -41,7 +41,7 @@ fn required_privileges(
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
-    let series = buckets::series_of(context, &namespace)?;
+    let series = series_of(context, &namespace)?;
     if series.is_none() {
         check_writable(&namespace)?;
     }
@@ -59,10 +59,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         context.writer(&namespace, &[PrivilegeAction::Insert], &constants, bypass_validation)?;
     if let Some(series) = series {
         // Box this future, so that it does not enlarge the future of every ordinary insert.
-        return Box::pin(super::restored_buckets::insert(
-            context, writer, &series, &documents, options,
-        ))
-        .await;
+        return Box::pin(super::time_series::insert(context, writer, &series, &documents, options))
+            .await;
     }
     let mut batch = StatementBatch::begin(context, documents.len(), options.ordered).await?;
     let inserted = execute(context, &batch.writer(writer, 0, false), &documents, options).await?;

@@ -9,10 +9,11 @@ use crate::changes::key_of;
 use crate::error::fatal;
 use crate::series::Multiset;
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, doc};
-use quire_compat::buckets::{SingleBucket, unpack_bucket};
 use quire_documents::{Namespace, TimeSeries};
 use quire_errors::Result;
-use quire_execution::BUCKETS;
+use quire_execution::writes::unpack_bucket;
+use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SingleBucket;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 pub(super) struct MeasurementWrites {

@@ -1,8 +1,8 @@
 //! Access paths: the key ranges that a plan scans, in scan order.
 
 use super::count_distinct::EntryUse;
-use super::series::SeriesScan;
 use super::sort_merge::SortedPart;
+use super::time_series::SeriesScan;
 use quire_documents::{Direction, Index, Range};
 use quire_query::RandomStream;
 use quire_query::plan::{KeyChecks, KeyFilter};

@@ -28,7 +28,7 @@ pub use modify_result::FoundAndModified;
 pub use retryable::{RecordResult, RetryableCommand, RetryableStatement, StatementIds};
 pub use selection::Selection;
 pub use submit::ends_command;
-pub use time_series::with_sorted_meta;
+pub use time_series::{unpack_bucket, with_sorted_meta};
 pub use update::{UpdateStatement, Updated, update};
 
 use crate::concurrency::{IdLocation, Lookup};

@@ -7,7 +7,9 @@ use super::UpdateStatement;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_documents::{Collection, TimeSeries};
 use quire_errors::{CommandError, Result};
-use quire_query::update::UpdateKind;
+use quire_query::interruption::checkpoint;
+use quire_query::update::{UpdateKind, check_id};
+use quire_time_series::system_buckets::{self, UnpackChecks};
 
 /// Rejects a measurement whose `timeField` is not a date.
 pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Result<()> {
@@ -65,6 +67,11 @@ fn append_sorted(out: &mut DocBuilder, element: RawElement<'_>) {
     let sorted = sorted.finish();
     let kind = if is_array { RawValue::Array } else { RawValue::Document };
     out.append(element.key(), kind(sorted.as_raw()));
+}
+
+/// Unpacks a `system.buckets.*` document into measurements with valid ids. Interruptible.
+pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf>> {
+    system_buckets::unpack(bucket, series, UnpackChecks { checkpoint, check_id })
 }
 
 /// Rejects an update that is not allowed on a time series collection.

@@ -9,7 +9,8 @@ use crate::filter::{FieldPredicate, Filter, FilterNode, Op, Predicate, Predicate
 use crate::limits::interruption::checkpoint;
 use quire_bson::{RawValue, compare};
 use quire_errors::Result;
-use quire_keys::{BlockSummary, IndexSpec, PathSummary, is_within};
+use quire_keys::{IndexSpec, is_within};
+use quire_time_series::column_block::{BlockSummary, PathSummary};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 

@@ -5,8 +5,8 @@
 
 use crate::oplog_view::{Modification, command_of, identity_of};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
-use quire_compat::buckets::view_definition;
 use quire_documents::{CollectionId, Effect, Effects, IndexId, Layout};
+use quire_time_series::system_buckets::view_definition;
 
 /// The type-specific fields of a DDL change event.
 pub(super) struct DdlEvent<'a> {

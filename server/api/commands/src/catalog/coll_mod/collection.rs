@@ -4,7 +4,6 @@ use super::super::create::{
     LEVELS, actions, append_images, append_integer, capped_size, check_encryption_is_enforced,
     check_series_expiry, check_validator, enumeration, expiry, read_images,
 };
-use super::super::time_series;
 use super::super::view_definition::{self, ViewDefinition};
 use super::invalid;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
@@ -12,6 +11,7 @@ use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_query::Constants;
 use quire_server_state::Server;
+use quire_time_series::options as series_options;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub struct CollectionChange {
     /// `expireAfterSeconds` of a clustered or time series collection; `Some(None)` means `"off"`.
     expire_after: Option<Option<i64>>,
     records_images: Option<bool>,
-    bucket_span: Option<time_series::RequestedBucketSpan>,
+    bucket_span: Option<series_options::RequestedBucketSpan>,
 }
 
 impl CollectionChange {
@@ -208,7 +208,7 @@ impl CollectionChange {
         }
         let series = before.get("timeseries").and_then(RawValue::as_document);
         if let Some((span, series)) = self.bucket_span.zip(series) {
-            b.append_doc("timeseries", time_series::apply_change(series, span)?.as_raw());
+            b.append_doc("timeseries", series_options::apply_change(series, span)?.as_raw());
         }
         let validator = self.validator.as_ref().filter(|v| !v.as_raw().is_empty());
         if let Some(validator) = validator {
@@ -265,9 +265,9 @@ impl CollectionChange {
     }
 }
 
-fn read_span(options: RawDoc<'_>) -> Result<time_series::RequestedBucketSpan> {
+fn read_span(options: RawDoc<'_>) -> Result<series_options::RequestedBucketSpan> {
     let mut options = FieldReader::arguments("collMod.timeseries", options)?;
-    let span = time_series::RequestedBucketSpan::read("collMod.timeseries", &mut options)?;
+    let span = series_options::RequestedBucketSpan::read("collMod.timeseries", &mut options)?;
     options.finish()?;
     Ok(span)
 }

@@ -3,17 +3,18 @@
 //! Options are stored in MongoDB's order and with its number types, because `listCollections`
 //! returns them and a repeated `create` is compared with them.
 
+use super::super::engine_settings;
 use super::super::index_spec::expire_after;
 use super::super::view_definition::ViewDefinition;
-use super::super::{engine_settings, time_series};
 use super::{clustered, encrypted_fields, id_index};
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::BUCKETS;
 use quire_query::filter::Filter;
 use quire_query::{Constants, ValueOrder, Vocabulary};
+use quire_time_series::options as series_options;
+use quire_time_series::system_buckets::BUCKETS;
 use std::sync::Arc;
 
 /// Maximum size of a capped collection: 1 PiB.
@@ -41,13 +42,13 @@ impl CreateOptions {
         let encrypted = encrypted_fields::read(&mut arguments)?;
         let series = arguments.optional_doc("timeseries")?;
         let series =
-            series.map(|given| time_series::describe("create.timeseries", given)).transpose()?;
+            series.map(|given| series_options::describe("create.timeseries", given)).transpose()?;
         if series.is_some() {
             if namespace.collection().starts_with(BUCKETS) {
                 ignore_bucket_options(&mut arguments);
             }
             let is_given = |name| arguments.peek(name).is_some_and(|value| !is_absent(value));
-            time_series::check_incompatible_options(
+            series_options::check_incompatible_options(
                 &["autoIndexId", Collection::IMAGES, "clusteredIndex"]
                     .map(|name| (is_given(name), name)),
             )?;
@@ -81,7 +82,7 @@ impl CreateOptions {
         }
         arguments.finish()?;
         if let Some(series) = &series {
-            time_series::check_incompatible_options(&[
+            series_options::check_incompatible_options(&[
                 (view.is_some(), "viewOn"),
                 (capped, "capped"),
                 (validates, "validator"),

@@ -6,10 +6,10 @@
 use super::Operation;
 use crate::oplog_view::Modification;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
-use quire_compat::buckets::{SingleBucket, view_definition};
 use quire_documents::{Effect, Effects, Namespace, UpdatedRow};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::BUCKETS;
+use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::{SingleBucket, view_definition};
 
 /// Converts a time series change to an oplog operation on its buckets. Returns `None` if no
 /// conversion is needed.

@@ -1,7 +1,6 @@
 //! The `$out` stage: replaces a collection with the pipeline's output.
 
 use super::{PipelineDocuments, Sink, SinkContext, reject_special_namespace, target};
-use crate::catalog::describe_series;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Namespace, TimeSeries};
 use quire_errors::{CommandError, Result};
@@ -9,6 +8,7 @@ use quire_execution::wait::BoxedFuture;
 use quire_execution::writes::reject_view;
 use quire_execution::{CollectionShape, Replacement, Watch};
 use quire_request::command::PrivilegeAction;
+use quire_time_series::options as series_options;
 
 const STAGE: &str = "$out";
 
@@ -46,7 +46,7 @@ fn read(options: RawDoc<'_>) -> Result<Target<'_>> {
     let (database, collection) = (arguments.str("db")?, arguments.str("coll")?);
     let series = arguments.optional_doc("timeseries")?;
     arguments.finish()?;
-    let series = series.map(|series| describe_series("$out.timeseries", series));
+    let series = series.map(|series| series_options::describe("$out.timeseries", series));
     Ok(((Some(database), collection), series.transpose()?))
 }
 

@@ -6,12 +6,12 @@
 //! entry is encoded about three times. A hash of the new keys triggers both steps, so the writer
 //! keeps no state per series.
 
-use super::encoding::{BlockHeader, ColumnBlock, first_key};
-use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block, partition};
+use super::{BlockLayers, block_layer, corrupt_block, partition};
 use crate::layers::KeyLayer;
 use quire_engine::{Batch, BatchOperation, Direction, EngineResult, KeyRange, Read, Space};
 use quire_keys::Range;
 use quire_records::codec::MalformedRecord;
+use quire_time_series::column_block::{BlockHeader, ColumnBlock, KeyValue, first_key, is_block};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};

@@ -1,13 +1,13 @@
 //! Translates index specifications on `system.buckets.*`, which `mongorestore` sends when it
 //! replays index builds from mongod's oplog.
 
+use crate::TimeSeries;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_documents::TimeSeries;
 use quire_errors::{Code, CommandError, Result};
 
 /// Converts an index specification on the buckets collection to the equivalent one on the time
 /// series.
-pub(super) fn to_time_series_spec(series: TimeSeries<'_>, spec: RawDoc<'_>) -> Result<DocBuf> {
+pub fn to_time_series_spec(series: TimeSeries<'_>, spec: RawDoc<'_>) -> Result<DocBuf> {
     let mut b = DocBuilder::new();
     // mongod stores `originalSpec` for every index on measurement fields.
     let original = spec.get("originalSpec").and_then(RawValue::as_document);

@@ -4,8 +4,8 @@
 //! there is no `_id` index. In its place is an internal index on the time field, which records the
 //! expiry and has no entries.
 
+use crate::MeasurementKey;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_keys::MeasurementKey;
 use quire_log::Timestamp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl<'a> TimeSeries<'a> {
 
     /// Returns the row key of a new measurement. Inserts reject a measurement without a date, so
     /// its position does not matter.
-    pub(crate) fn row_key(self, doc: RawDoc<'_>, inserted_at: Timestamp) -> MeasurementKey {
+    pub fn row_key(self, doc: RawDoc<'_>, inserted_at: Timestamp) -> MeasurementKey {
         let meta = self.meta_field.and_then(|name| doc.find(name));
         let series =
             meta.map_or(0, |meta| crc32c::crc32c_append(u32::from(meta.tag()), meta.value_bytes()));

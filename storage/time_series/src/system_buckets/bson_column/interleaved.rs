@@ -6,9 +6,9 @@
 //! order in which the decoder needs them. A zero byte in place of the first stream's next block
 //! ends the section.
 
-use super::column::{ColumnValues, LIMITS, invalid_column};
 use super::delta_stream::{DeltaStream, TrackedValue};
-use super::unpack::UnpackBudget;
+use super::{ColumnValues, LIMITS, invalid_column};
+use crate::system_buckets::unpack::UnpackBudget;
 use quire_bson::validate::validate_first;
 use quire_bson::{DocBuilder, RawDoc};
 use quire_errors::Result;

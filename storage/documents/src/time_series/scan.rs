@@ -1,14 +1,18 @@
 //! Time series scans that expose column blocks, so that a query can skip a block by its summary or
 //! decode only some of its fields.
 
-use super::{ReadView, VisitSkipped, corrupt_row, prefixed_range, without_id};
+use super::corrupt_block;
 use crate::CollectionId;
-use crate::column_blocks::{BlockHeader, ColumnBlock, FieldTest, corrupt_block, is_block};
 use crate::engine_keys::key_range;
 use crate::layers::{KeyLayer, TOMBSTONE};
+use crate::read::{ReadView, VisitSkipped, corrupt_row, prefixed_range, without_id};
 use quire_engine::{Direction, EngineError};
-use quire_keys::{BlockSummary, MeasurementKey, Range};
+use quire_keys::Range;
 use quire_records::Row;
+use quire_time_series::MeasurementKey;
+use quire_time_series::column_block::{
+    BlockHeader, BlockSummary, ColumnBlock, FieldTest, is_block,
+};
 use std::ops::{Bound, ControlFlow};
 
 /// Adjacent measurements of one series: a column block, or a single uncompressed row.
@@ -128,7 +132,7 @@ impl ReadView {
             }
         };
         let own = KeyLayer::Rows(collection.0);
-        let layers = self.catalog.layers().map_or_else(|| vec![own], |layers| layers.stack(own));
+        let layers = self.catalog().layers().map_or_else(|| vec![own], |layers| layers.stack(own));
         let (Some(stored), &[layer]) = (&self.stored, layers.as_slice()) else {
             let mut visit_row = |key: &[u8], row: Row<'_>| {
                 offer(Measurements::new(collection, key, Content::Row(row)))

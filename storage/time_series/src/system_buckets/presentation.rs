@@ -1,10 +1,11 @@
 //! Presents a time series as MongoDB does: as a view over buckets, here with one bucket per
 //! measurement.
 
+use super::BUCKETS;
+use crate::TimeSeries;
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawElement, RawValue, doc};
-use quire_documents::{Namespace, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::BUCKETS;
+use quire_records::Namespace;
 use std::collections::HashSet;
 
 /// Maximum size of a measurement for which the bucket reports exact min/max bounds. Such a bucket

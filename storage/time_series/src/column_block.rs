@@ -11,28 +11,36 @@
 //! | `bytes` | the three documents of a [`BlockSummary`], or nothing |
 //! | `len`, `len` | the number of entries and the number of groups |
 //! | `len` per entry | the entry's group, if there are several |
-//! | per group | key length, value length, and the entries encoded by [`columns`] |
+//! | per group | key length, value length, and the entries encoded by `columns` |
 
-use super::projection::FieldTest;
-use super::{BLOCK_MARKER, KeyValue, columns, corrupt_block};
-use parking_lot::Mutex;
+mod columns;
+mod projection;
+mod scaled_doubles;
+mod summary;
+
+pub use projection::FieldTest;
+pub use summary::{BlockSummary, PathSummary};
+
 use quire_bson::RawDoc;
-use quire_engine::EngineResult;
-use quire_keys::BlockSummary;
 use quire_records::Row;
 use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+
+/// The first byte of a column block. No row, index entry or tombstone starts with it; index entries
+/// start with a value type ([`quire_keys::value_type`]).
+const BLOCK_MARKER: u8 = 0x40;
+
+pub type KeyValue<'a> = (&'a [u8], &'a [u8]);
+
+pub fn is_block(value: &[u8]) -> bool {
+    value.first() == Some(&BLOCK_MARKER)
+}
 
 /// Limits checked before allocating for a decoded block. Real blocks are far smaller.
 const ENTRIES_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 4 << 20;
 
-/// The size of the cache of decoded blocks. A scan of an index on the time field alternates between
-/// the blocks of all series.
-const CACHE_BYTES_MAX: usize = 32 << 20;
-
-pub(crate) struct ColumnBlock {
+pub struct ColumnBlock {
     /// Each entry's key followed by its value. Entries with the same key length and value length
     /// are stored together.
     bytes: Vec<u8>,
@@ -42,7 +50,7 @@ pub(crate) struct ColumnBlock {
 
 impl ColumnBlock {
     /// Encodes entries, which must be sorted by key.
-    pub(super) fn encode(entries: &[KeyValue<'_>]) -> Vec<u8> {
+    pub fn encode(entries: &[KeyValue<'_>]) -> Vec<u8> {
         let mut shapes: BTreeMap<(usize, usize), Vec<Vec<u8>>> = BTreeMap::new();
         for (key, value) in entries {
             let alike = shapes.entry((key.len(), value.len())).or_default();
@@ -71,12 +79,12 @@ impl ColumnBlock {
         out.finish()
     }
 
-    pub(super) fn decode(stored: &[u8]) -> Result<ColumnBlock, MalformedRecord> {
+    pub fn decode(stored: &[u8]) -> Result<ColumnBlock, MalformedRecord> {
         ColumnBlock::decode_fields(stored, None)
     }
 
     /// Decodes a block. If `fields` is given, documents may lack the fields that it rejects.
-    pub(crate) fn decode_fields(
+    pub fn decode_fields(
         stored: &[u8],
         fields: Option<&FieldTest<'_>>,
     ) -> Result<ColumnBlock, MalformedRecord> {
@@ -117,13 +125,18 @@ impl ColumnBlock {
         Ok(ColumnBlock { bytes, spans })
     }
 
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = KeyValue<'_>> {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = KeyValue<'_>> {
         self.spans.iter().map(|span| self.at(span))
     }
 
-    pub(super) fn find(&self, key: &[u8]) -> Option<&[u8]> {
+    pub fn find(&self, key: &[u8]) -> Option<&[u8]> {
         let found = self.spans.binary_search_by(|span| self.at(span).0.cmp(key)).ok()?;
         self.spans.get(found).map(|span| self.at(span).1)
+    }
+
+    /// Returns the heap memory that the decoded block uses.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes.capacity() + size_of_val(self.spans.as_slice())
     }
 
     fn at(&self, &(begin, key_bytes, value_bytes): &(usize, usize, usize)) -> KeyValue<'_> {
@@ -134,19 +147,19 @@ impl ColumnBlock {
 }
 
 /// Returns the first key of an encoded block.
-pub(super) fn first_key(stored: &[u8]) -> Result<&[u8], MalformedRecord> {
+pub fn first_key(stored: &[u8]) -> Result<&[u8], MalformedRecord> {
     BlockHeader::read(stored).map(|header| header.first_key)
 }
 
 /// The parts of a block that are readable without decoding its entries.
-pub(crate) struct BlockHeader<'a> {
-    pub(crate) first_key: &'a [u8],
+pub struct BlockHeader<'a> {
+    pub first_key: &'a [u8],
     summary: &'a [u8],
-    pub(super) entries: usize,
+    pub entries: usize,
 }
 
 impl<'a> BlockHeader<'a> {
-    pub(crate) fn read(stored: &'a [u8]) -> Result<BlockHeader<'a>, MalformedRecord> {
+    pub fn read(stored: &'a [u8]) -> Result<BlockHeader<'a>, MalformedRecord> {
         BlockHeader::read_from(&mut BinaryReader::new(stored))
     }
 
@@ -161,57 +174,12 @@ impl<'a> BlockHeader<'a> {
         }
     }
 
-    pub(crate) fn summary(&self) -> Result<Option<BlockSummary<'a>>, MalformedRecord> {
+    pub fn summary(&self) -> Result<Option<BlockSummary<'a>>, MalformedRecord> {
         if self.summary.is_empty() {
             return Ok(None);
         }
         let mut input = BinaryReader::new(self.summary);
         let mut doc = || input.doc_bytes().map(RawDoc::from_validated);
         Ok(Some(BlockSummary { constants: doc()?, min: doc()?, max: doc()? }))
-    }
-}
-
-/// A first-in, first-out cache of decoded blocks, since point lookups often hit the same block.
-#[derive(Default)]
-pub(crate) struct DecodedBlockCache(Mutex<CachedBlocks>);
-
-#[derive(Default)]
-struct CachedBlocks {
-    /// The latest version of each block that was read, by storage key, with its encoded bytes.
-    blocks: BTreeMap<Vec<u8>, Arc<CachedBlock>>,
-    /// The key and size of each block added, oldest first, including those replaced since.
-    added: VecDeque<(Vec<u8>, usize)>,
-    bytes: usize,
-}
-
-type CachedBlock = (Vec<u8>, Arc<ColumnBlock>);
-
-impl DecodedBlockCache {
-    /// Returns the decoded block. A cached block is used only if its encoded bytes are equal, so a
-    /// cache hit is correct for any snapshot.
-    pub(super) fn get_or_decode(
-        &self,
-        key: &[u8],
-        stored: &[u8],
-    ) -> EngineResult<Arc<ColumnBlock>> {
-        let cached = self.0.lock().blocks.get(key).cloned();
-        if let Some(cached) = cached.filter(|cached| cached.0 == stored) {
-            return Ok(Arc::clone(&cached.1));
-        }
-        let block = Arc::new(ColumnBlock::decode(stored).map_err(|why| corrupt_block(key, why))?);
-        let decoded = block.bytes.capacity() + size_of_val(block.spans.as_slice());
-        let bytes = 2 * key.len() + stored.len() + decoded;
-        let cached = Arc::new((stored.to_vec(), Arc::clone(&block)));
-        let mut cache = self.0.lock();
-        cache.bytes += bytes;
-        while cache.bytes > CACHE_BYTES_MAX
-            && let Some((oldest, bytes)) = cache.added.pop_front()
-        {
-            cache.blocks.remove(&oldest);
-            cache.bytes -= bytes;
-        }
-        cache.blocks.insert(key.to_vec(), cached);
-        cache.added.push_back((key.to_vec(), bytes));
-        Ok(block)
     }
 }

@@ -19,7 +19,7 @@ fn value(value: impl Into<Bson>) -> Vec<u8> {
 #[track_caller]
 fn read(parts: &[Vec<u8>]) -> Document {
     let column = [parts.concat(), vec![0]].concat();
-    decompress(&column, &mut UnpackBudget::default()).unwrap().as_raw().to_document()
+    decompress(&column, &mut UnpackBudget::new(|| Ok(()))).unwrap().as_raw().to_document()
 }
 
 /// Deltas are zigzag-encoded: 2 means +1, 1 means -1.
@@ -58,9 +58,9 @@ fn decodes_run_length_and_extended_selectors() {
     assert_eq!((all.len(), all.get("1")), (8, Some(&Bson::Int64(24))));
     // A small input must not expand to too many measurements.
     let endless = [value(true), repeated.repeat(600), vec![0]].concat();
-    assert!(decompress(&endless, &mut UnpackBudget::default()).is_err());
+    assert!(decompress(&endless, &mut UnpackBudget::new(|| Ok(()))).is_err());
     // Columns of empty values also count against the unpacking memory limit.
-    let mut allowance = UnpackBudget::default();
+    let mut allowance = UnpackBudget::new(|| Ok(()));
     let nothing = [value(Bson::Null), repeated.repeat(500), vec![0]].concat();
     assert!((0..1000).any(|_| decompress(&nothing, &mut allowance).is_err()));
 }
@@ -87,10 +87,10 @@ fn decodes_interleaved_documents() {
 #[test]
 fn malformed_column_is_rejected() {
     let whole = [value("ab"), vec![0x81], word([2, 0, 1]), word([0; 3]), vec![0]].concat();
-    assert!(decompress(&whole, &mut UnpackBudget::default()).is_ok());
+    assert!(decompress(&whole, &mut UnpackBudget::new(|| Ok(()))).is_ok());
     for end in 0..whole.len() {
         assert!(
-            decompress(&whole[..end], &mut UnpackBudget::default()).is_err(),
+            decompress(&whole[..end], &mut UnpackBudget::new(|| Ok(()))).is_err(),
             "truncated at {end}"
         );
     }
@@ -99,7 +99,7 @@ fn malformed_column_is_rejected() {
             let mut damaged = whole.clone();
             damaged[offset] ^= change;
             // Decoding a corrupted column may succeed or fail, but must not panic.
-            let _ = decompress(&damaged, &mut UnpackBudget::default());
+            let _ = decompress(&damaged, &mut UnpackBudget::new(|| Ok(())));
         }
     }
 }

@@ -9,13 +9,15 @@
 //! | 0x80 to 0xDF | Simple-8b words holding deltas from the previous value |
 //! | 0xF0 to 0xF2 | interleaved documents with the same structure |
 
-use super::delta_stream::DeltaStream;
-use super::interleaved;
+mod delta_stream;
+mod interleaved;
+mod simple8b;
+
 use super::unpack::UnpackBudget;
+use delta_stream::DeltaStream;
 use quire_bson::validate::{DEPTH_MAX, validate};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits};
 use quire_errors::{CommandError, Result};
-use quire_query::interruption::checkpoint;
 
 /// Maximum measurements per bucket. MongoDB writes at most 1000 by default.
 const VALUES_MAX: usize = 1 << 16;
@@ -37,7 +39,7 @@ pub(super) struct ColumnValues<'l> {
 impl ColumnValues<'_> {
     /// Appends the next measurement's value as BSON type and bytes; `None` if it is missing.
     pub(super) fn put(&mut self, value: Option<(u8, &[u8])>) -> Result<()> {
-        checkpoint()?;
+        (self.allowance.checkpoint)()?;
         if self.count >= VALUES_MAX {
             return Err(invalid_column());
         }

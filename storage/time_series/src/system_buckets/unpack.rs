@@ -1,10 +1,9 @@
 //! Unpacks an inserted time series bucket into measurements.
 
-use super::column::decompress;
+use super::bson_column::decompress;
+use crate::TimeSeries;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
-use quire_documents::TimeSeries;
 use quire_errors::{Code, CommandError, Result};
-use quire_query::update::check_id;
 
 /// Maximum unpacked size of a bucket. Compression, and repeating the field names and metadata in
 /// each measurement, can expand a bucket enormously.
@@ -15,18 +14,28 @@ const MEASUREMENT_BYTES: usize = 128;
 
 const COLUMN: u8 = 7;
 
-/// The remaining memory budget for unpacking one bucket.
-pub(super) struct UnpackBudget(usize);
+/// The checks that unpacking needs from the query layer.
+#[derive(Clone, Copy)]
+pub struct UnpackChecks {
+    /// Fails if the operation has been interrupted. Called for each decompressed value.
+    pub checkpoint: fn() -> Result<()>,
+    /// Rejects a value that cannot be an `_id`.
+    pub check_id: fn(RawValue<'_>) -> Result<()>,
+}
 
-impl Default for UnpackBudget {
-    fn default() -> UnpackBudget {
-        UnpackBudget(BYTES_MAX)
-    }
+/// Limits the memory and time for unpacking one bucket.
+pub(super) struct UnpackBudget {
+    bytes_left: usize,
+    pub(super) checkpoint: fn() -> Result<()>,
 }
 
 impl UnpackBudget {
+    pub(super) fn new(checkpoint: fn() -> Result<()>) -> UnpackBudget {
+        UnpackBudget { bytes_left: BYTES_MAX, checkpoint }
+    }
+
     pub(super) fn spend(&mut self, bytes: usize) -> Result<()> {
-        self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
+        self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| {
             let most = BYTES_MAX >> 20;
             let message = format!("time series bucket exceeds {most} MB when unpacked");
             CommandError::new(Code::BSONObjectTooLarge, message)
@@ -41,7 +50,11 @@ impl UnpackBudget {
 
 /// Unpacks a bucket into measurements with `_id` first. A measurement without an `_id` gets the
 /// bucket's.
-pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf>> {
+pub fn unpack(
+    bucket: RawDoc<'_>,
+    series: TimeSeries<'_>,
+    checks: UnpackChecks,
+) -> Result<Vec<DocBuf>> {
     let part = |name: &str| bucket.get(name).and_then(RawValue::as_document);
     let version = part("control").and_then(|control| control.get("version"));
     // Bucket format version 1 is uncompressed; versions 2 and 3 are compressed, and version 3 is
@@ -52,7 +65,7 @@ pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<D
             "unsupported time series bucket: control.version must be 1, 2 or 3",
         ));
     }
-    let mut budget = UnpackBudget::default();
+    let mut budget = UnpackBudget::new(checks.checkpoint);
     let mut columns = Vec::new();
     for column in part("data").unwrap_or(RawDoc::EMPTY) {
         let values = match column.value() {
@@ -97,7 +110,7 @@ pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<D
         let mut measurement = DocBuilder::new();
         let id = id.unwrap_or(bucket_id);
         budget.spend_for("_id", id)?;
-        check_id(id.value())?;
+        (checks.check_id)(id.value())?;
         if !matches!(time.value(), RawValue::DateTime(_)) {
             return Err(CommandError::bad_value(
                 "the time field of a time series measurement must be a date",

@@ -3,7 +3,7 @@
 //! Each value is mapped to an integer. Dates, timestamps and ObjectIds use delta-of-delta encoding.
 //! Doubles are scaled to integers by a power of ten that can change between blocks.
 
-use super::column::invalid_column;
+use super::invalid_column;
 use super::simple8b::Simple8bDecoder;
 use quire_bson::RawElement;
 use quire_errors::Result;

@@ -1,12 +1,12 @@
 //! Restrictions on indexes of time series collections. MongoDB indexes buckets, which expose only
 //! the minimum and maximum of each measurement.
 
-use super::cannot_create;
+use crate::TimeSeries;
 use quire_bson::{RawDoc, RawElement, RawValue};
-use quire_documents::{IndexSpec, TimeSeries};
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
+use quire_keys::IndexSpec;
 
-pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
+pub fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     if spec.unique || spec.prepare_unique {
         return reject("Unique indexes are not supported on time-series collections");
     }
@@ -14,11 +14,14 @@ pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
         return reject("Text indexes are not supported on time-series collections");
     }
     if let Some(unfit) = spec.key().iter().find(|field| !is_indexable(series, *field)) {
-        return Err(cannot_create(format!(
-            "Invalid time-series index key '{}': measurement fields support only ascending, \
+        return Err(CommandError::new(
+            Code::CannotCreateIndex,
+            format!(
+                "Invalid time-series index key '{}': measurement fields support only ascending, \
              descending and 2dsphere indexes",
-            unfit.key()
-        )));
+                unfit.key()
+            ),
+        ));
     }
     let is_measured = |path: &str| path != series.time_field && !is_meta(series, path);
     if spec.sparse && spec.key().iter().any(|field| is_measured(field.key())) {

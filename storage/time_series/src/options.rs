@@ -3,10 +3,10 @@
 //! Quire fills column blocks by size, so the bucket span does not affect storage. It is stored
 //! anyway, because clients read it back and `collMod` restricts changes to it.
 
-use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
-use quire_documents::{IndexSpec, TimeSeries};
+use crate::TimeSeries;
+use quire_bson::{DocBuf, DocBuilder, FieldReader, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
-use quire_request::arguments::integer;
+use quire_keys::IndexSpec;
 
 /// Each `granularity` value with its bucket rounding and bucket span, in seconds.
 const GRANULARITIES: [(&str, i64, i64); 3] =
@@ -104,7 +104,13 @@ impl BucketSpan {
         let granularity = option.get("granularity").and_then(RawValue::as_str);
         match GRANULARITIES.into_iter().find(|(name, ..)| Some(*name) == granularity) {
             Some((name, ..)) => BucketSpan::Granularity(name),
-            None => BucketSpan::Seconds(option.get(SPAN).and_then(integer).unwrap_or(0)),
+            None => BucketSpan::Seconds(
+                option
+                    .get(SPAN)
+                    .and_then(Number::from_raw)
+                    .map(Number::to_i64_clamped)
+                    .unwrap_or(0),
+            ),
         }
     }
 

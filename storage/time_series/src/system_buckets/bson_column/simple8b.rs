@@ -5,7 +5,7 @@
 //! and 8 have a second selector for values stored with a trailing-zero count. A value of all one
 //! bits means missing.
 
-use super::column::invalid_column;
+use super::invalid_column;
 use quire_errors::Result;
 
 const REPEATED: u64 = 15;

@@ -11,7 +11,7 @@
 //!
 //! Rows are keyed by series and time ([`MeasurementKey`]), and a block never spans two series. The
 //! newest rows of each series therefore stay single entries until they fill a block, however the
-//! series interleave. A block of rows also has a summary ([`quire_keys::BlockSummary`]).
+//! series interleave. A block of rows also has a summary ([`crate::BlockSummary`]).
 //!
 //! No other key is stored within a block's key range. A write into that range rewrites the block,
 //! and a read finds an entry by seeking to the next stored key.
@@ -21,37 +21,26 @@
 //! ([`crate::layers`]), so named snapshots stay compressed. Block boundaries depend on batching and
 //! may differ between members; the logical contents do not.
 
-mod columns;
-mod encoding;
-mod projection;
+mod block_cache;
 mod reader;
-mod scaled_doubles;
+mod scan;
 #[cfg(test)]
 mod tests;
 mod writer;
 
-pub(crate) use encoding::{BlockHeader, ColumnBlock, DecodedBlockCache};
-pub use projection::FieldTest;
+pub(crate) use block_cache::DecodedBlockCache;
 pub(crate) use reader::{ColumnBlockReader, StoredKeys};
+pub use scan::Measurements;
 pub(crate) use writer::compress_batch;
 
 use crate::layers::KeyLayer;
 use quire_engine::{EngineError, Space};
-use quire_keys::{MeasurementKey, skip_value};
+use quire_keys::skip_value;
 use quire_records::codec::MalformedRecord;
+use quire_time_series::MeasurementKey;
 use std::collections::BTreeSet;
 
 pub(crate) type BlockLayers = BTreeSet<KeyLayer>;
-
-/// The first byte of a column block. No row, index entry or tombstone starts with it; index entries
-/// start with a value type ([`quire_keys::value_type`]).
-const BLOCK_MARKER: u8 = 0x40;
-
-type KeyValue<'a> = (&'a [u8], &'a [u8]);
-
-pub(crate) fn is_block(value: &[u8]) -> bool {
-    value.first() == Some(&BLOCK_MARKER)
-}
 
 /// Returns the collection or index that `key` belongs to, if it is stored in column blocks.
 fn block_layer(block_layers: &BlockLayers, space: Space, key: &[u8]) -> Option<KeyLayer> {

@@ -1,7 +1,4 @@
-use super::encoding::ColumnBlock;
-use super::{
-    BlockLayers, ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch, is_block,
-};
+use super::{BlockLayers, ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch};
 use crate::layers::KeyLayer;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -13,6 +10,7 @@ use quire_engine::{
 use quire_keys::KeySpace;
 use quire_log::Timestamp;
 use quire_records::Row;
+use quire_time_series::column_block::{ColumnBlock, is_block};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 

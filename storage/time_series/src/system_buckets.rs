@@ -7,12 +7,14 @@
 //! Buckets of several measurements would not allow that, because a log entry does not know which
 //! other measurements share the bucket.
 
-mod column;
-mod delta_stream;
-mod interleaved;
+mod bson_column;
+mod index_spec;
 mod presentation;
-mod simple8b;
 mod unpack;
 
+pub use index_spec::to_time_series_spec;
 pub use presentation::{SingleBucket, view_definition};
-pub use unpack::unpack_bucket;
+pub use unpack::{UnpackChecks, unpack};
+
+/// Name prefix of MongoDB's time series bucket collections.
+pub const BUCKETS: &str = "system.buckets.";

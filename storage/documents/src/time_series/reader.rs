@@ -1,11 +1,11 @@
 //! The read path for column blocks: presents each block as its individual entries.
 
-use super::encoding::{ColumnBlock, DecodedBlockCache, first_key};
-use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block};
+use super::{BlockLayers, DecodedBlockCache, block_layer, corrupt_block};
 use crate::layers::KeyLayer;
 use quire_engine::{
     Direction, Engine, EngineResult, EntryVisitor, KeyRange, Prefetcher, Read, Space, prefetch,
 };
+use quire_time_series::column_block::{ColumnBlock, KeyValue, first_key, is_block};
 use std::ops::{Bound, ControlFlow, RangeBounds};
 use std::sync::Arc;
 

@@ -4,11 +4,12 @@
 use super::VirtualCollection;
 use crate::context::Context;
 use quire_bson::DocBuf;
-use quire_compat::buckets::SingleBucket;
 use quire_documents::{Collection, Direction, Namespace, Range, ReadView};
 use quire_errors::Result;
-use quire_execution::{BUCKETS, DocumentGenerator, local_failure};
+use quire_execution::{DocumentGenerator, local_failure};
 use quire_request::namespaces::namespace;
+use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SingleBucket;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
