@@ -1,4 +1,4 @@
-//! Column blocks: compressed storage for time series.
+//! Stores time series in column blocks ([`quire_time_series::column_block`]).
 //!
 //! Measurements are ordinary rows with ordinary index entries. Neighbouring entries are nearly
 //! identical, so a few hundred are compressed into one value, a column block, which is stored under

@@ -68,28 +68,34 @@ impl BinaryWriter {
         self.bytes
     }
 
+    #[inline]
     pub fn u8(&mut self, n: u8) {
         self.bytes.push(n);
     }
 
+    #[inline]
     pub fn flag(&mut self, flag: bool) {
         self.u8(u8::from(flag));
     }
 
+    #[inline]
     pub fn u32(&mut self, n: u32) {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
+    #[inline]
     pub fn u64(&mut self, n: u64) {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
+    #[inline]
     pub fn i64(&mut self, n: i64) {
         self.bytes.extend_from_slice(&n.to_le_bytes());
     }
 
     /// Writes a length as a varint. Lengths are bounded by the size of a log entry, far below 4
     /// GiB.
+    #[inline]
     pub fn len(&mut self, n: usize) {
         let mut rest = u32::try_from(n).unwrap_or(u32::MAX);
         while rest >= 0x80 {
@@ -99,10 +105,12 @@ impl BinaryWriter {
         self.bytes.push(rest as u8);
     }
 
+    #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
+    #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.len(bytes.len());
         self.raw(bytes);
@@ -116,14 +124,17 @@ impl BinaryWriter {
         self.raw(doc.as_bytes());
     }
 
+    #[inline]
     pub fn collection(&mut self, id: CollectionId) {
         self.u32(id.0);
     }
 
+    #[inline]
     pub fn index(&mut self, id: IndexId) {
         self.u32(id.0);
     }
 
+    #[inline]
     pub fn revision(&mut self, revision: Timestamp) {
         self.u64(revision.0);
     }
@@ -163,23 +174,27 @@ impl<'a> BinaryReader<'a> {
         std::mem::take(&mut self.rest)
     }
 
+    #[inline]
     pub fn raw(&mut self, n: usize) -> Result<&'a [u8], MalformedRecord> {
         let (taken, rest) = self.rest.split_at_checked(n).ok_or(MalformedRecord::Truncated)?;
         self.rest = rest;
         Ok(taken)
     }
 
+    #[inline]
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], MalformedRecord> {
         let (taken, rest) = self.rest.split_first_chunk::<N>().ok_or(MalformedRecord::Truncated)?;
         self.rest = rest;
         Ok(*taken)
     }
 
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, MalformedRecord> {
         let [n] = self.array::<1>()?;
         Ok(n)
     }
 
+    #[inline]
     pub fn flag(&mut self) -> Result<bool, MalformedRecord> {
         match self.u8()? {
             0 => Ok(false),
@@ -188,18 +203,24 @@ impl<'a> BinaryReader<'a> {
         }
     }
 
+    #[inline]
     pub fn u32(&mut self) -> Result<u32, MalformedRecord> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
+    #[inline]
     pub fn u64(&mut self) -> Result<u64, MalformedRecord> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
+    #[inline]
     pub fn i64(&mut self) -> Result<i64, MalformedRecord> {
         Ok(i64::from_le_bytes(self.array()?))
     }
 
+    /// Reads a length that is encoded as a varint.
+    #[allow(clippy::len_without_is_empty, reason = "named after the type that it reads")]
+    #[inline]
     pub fn len(&mut self) -> Result<usize, MalformedRecord> {
         let mut n: u64 = 0;
         for shift in [0, 7, 14, 21, 28] {
@@ -217,12 +238,14 @@ impl<'a> BinaryReader<'a> {
 
     /// Reads an item count and checks that the remaining input is long enough, given the minimum
     /// item size.
+    #[inline]
     pub fn count(&mut self, least: usize) -> Result<usize, MalformedRecord> {
         let n = self.len()?;
         let enough = n.checked_mul(least).is_some_and(|needed| needed <= self.rest.len());
         if enough { Ok(n) } else { Err(MalformedRecord::Truncated) }
     }
 
+    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
         let n = self.len()?;
         self.raw(n)
@@ -247,14 +270,17 @@ impl<'a> BinaryReader<'a> {
         if is_trusted || is_document(bytes) { Ok(bytes) } else { Err(MalformedRecord::Document) }
     }
 
+    #[inline]
     pub fn collection(&mut self) -> Result<CollectionId, MalformedRecord> {
         self.u32().map(CollectionId)
     }
 
+    #[inline]
     pub fn index(&mut self) -> Result<IndexId, MalformedRecord> {
         self.u32().map(IndexId)
     }
 
+    #[inline]
     pub fn revision(&mut self) -> Result<Timestamp, MalformedRecord> {
         self.u64().map(Timestamp)
     }

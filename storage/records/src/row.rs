@@ -25,6 +25,7 @@ pub struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
+    #[inline]
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         let doc = self.doc.as_bytes();
         out.reserve(HEADER_BYTES_MAX + doc.len());
@@ -37,6 +38,7 @@ impl<'a> Row<'a> {
         out.extend_from_slice(doc);
     }
 
+    #[inline]
     pub fn decode(bytes: &'a [u8]) -> Option<Row<'a>> {
         let (&format, rest) = bytes.split_first()?;
         let (revision, rest) = split_time(rest)?;
@@ -61,6 +63,7 @@ pub fn abbreviated(key: &[u8]) -> String {
     }
 }
 
+#[inline]
 fn split_time(bytes: &[u8]) -> Option<(Timestamp, &[u8])> {
     let (time, rest) = bytes.split_first_chunk::<8>()?;
     Some((Timestamp(u64::from_le_bytes(*time)), rest))

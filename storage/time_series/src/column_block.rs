@@ -32,6 +32,8 @@ const BLOCK_MARKER: u8 = 0x40;
 
 pub type KeyValue<'a> = (&'a [u8], &'a [u8]);
 
+/// Returns whether a stored value is a column block.
+#[inline]
 pub fn is_block(value: &[u8]) -> bool {
     value.first() == Some(&BLOCK_MARKER)
 }
@@ -40,6 +42,7 @@ pub fn is_block(value: &[u8]) -> bool {
 const ENTRIES_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 4 << 20;
 
+/// A decoded column block.
 pub struct ColumnBlock {
     /// Each entry's key followed by its value. Entries with the same key length and value length
     /// are stored together.
@@ -53,8 +56,8 @@ impl ColumnBlock {
     pub fn encode(entries: &[KeyValue<'_>]) -> Vec<u8> {
         let mut shapes: BTreeMap<(usize, usize), Vec<Vec<u8>>> = BTreeMap::new();
         for (key, value) in entries {
-            let alike = shapes.entry((key.len(), value.len())).or_default();
-            alike.push([*key, *value].concat());
+            let group = shapes.entry((key.len(), value.len())).or_default();
+            group.push([*key, *value].concat());
         }
         let numbers: BTreeMap<(usize, usize), usize> = shapes.keys().copied().zip(0..).collect();
         let mut out = BinaryWriter::default();
@@ -71,10 +74,10 @@ impl ColumnBlock {
                 out.len(numbers[&(key.len(), value.len())]);
             }
         }
-        for ((key_bytes, value_bytes), alike) in shapes {
+        for ((key_bytes, value_bytes), group) in shapes {
             out.len(key_bytes);
             out.len(value_bytes);
-            columns::write(key_bytes, alike, &mut out);
+            columns::write(key_bytes, group, &mut out);
         }
         out.finish()
     }
@@ -139,6 +142,7 @@ impl ColumnBlock {
         self.bytes.capacity() + size_of_val(self.spans.as_slice())
     }
 
+    #[inline]
     fn at(&self, &(begin, key_bytes, value_bytes): &(usize, usize, usize)) -> KeyValue<'_> {
         let end = begin + key_bytes + value_bytes;
         // `decode` has checked every span against the length of `bytes`.

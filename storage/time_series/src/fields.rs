@@ -1,4 +1,4 @@
-//! Time series options in the catalog.
+//! The time and meta fields of a collection, and the row key and indexes that follow from them.
 //!
 //! A time series collection stores rows by series and time. Measurements may share an `_id`, so
 //! there is no `_id` index. In its place is an internal index on the time field, which records the

@@ -13,13 +13,13 @@ pub fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     if spec.text_rules().is_some() {
         return reject("Text indexes are not supported on time-series collections");
     }
-    if let Some(unfit) = spec.key().iter().find(|field| !is_indexable(series, *field)) {
+    if let Some(unsupported) = spec.key().iter().find(|field| !is_indexable(series, *field)) {
         return Err(CommandError::new(
             Code::CannotCreateIndex,
             format!(
                 "Invalid time-series index key '{}': measurement fields support only ascending, \
              descending and 2dsphere indexes",
-                unfit.key()
+                unsupported.key()
             ),
         ));
     }

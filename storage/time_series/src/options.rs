@@ -177,8 +177,8 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
 }
 
 /// Rejects options that are incompatible with `timeseries`. Each pair is (is set, option name).
-pub fn check_incompatible_options(unfit: &[(bool, &str)]) -> Result<()> {
-    match unfit.iter().find(|(given, _)| *given) {
+pub fn check_incompatible_options(options: &[(bool, &str)]) -> Result<()> {
+    match options.iter().find(|(given, _)| *given) {
         None => Ok(()),
         Some((_, option)) => Err(CommandError::invalid_options(format!(
             "Cannot create a time-series collection with the '{option}' option"

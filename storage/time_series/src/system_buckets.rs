@@ -17,4 +17,4 @@ pub use presentation::{SingleBucket, view_definition};
 pub use unpack::{UnpackChecks, unpack};
 
 /// Name prefix of MongoDB's time series bucket collections.
-pub const BUCKETS: &str = "system.buckets.";
+pub const SYSTEM_BUCKETS: &str = "system.buckets.";

@@ -12,7 +12,7 @@ use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, difference};
 use quire_documents::{Namespace, id_document};
 use quire_errors::Result;
 use quire_query::update::{Update, UpdateOutcome};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::sync::Arc;
 
 pub(crate) use oplog::latest_entry;
@@ -87,7 +87,7 @@ impl Changes {
 
     /// Ignores the view of a time series, because the changes to its buckets describe it.
     fn push_view(&mut self, namespace: Namespace, options: Option<RawDoc<'_>>) {
-        let on = options.and_then(|it| it.get("viewOn")?.as_str()?.strip_prefix(BUCKETS));
+        let on = options.and_then(|it| it.get("viewOn")?.as_str()?.strip_prefix(SYSTEM_BUCKETS));
         if on != Some(namespace.collection()) {
             let definition = options.map(|options| {
                 let mut options = options.to_document();

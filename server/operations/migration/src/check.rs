@@ -9,7 +9,7 @@ use crate::remote::{Deployment, DeploymentKind, Remote, documents_in};
 use crate::search_indexes;
 use quire_bson::{Bson, Document, doc};
 use quire_errors::{Code, Result};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::collections::BTreeSet;
 
 /// Further findings are omitted, to bound the reply.
@@ -178,7 +178,7 @@ impl SourceCheck<'_> {
         if options.contains_key("storageEngine") || options.contains_key("indexOptionDefaults") {
             report.warnings.push(about("storage engine options have no effect"));
         }
-        let prefix = if options.contains_key("timeseries") { BUCKETS } else { "" };
+        let prefix = if options.contains_key("timeseries") { SYSTEM_BUCKETS } else { "" };
         let (database, name) =
             (namespace.database(), format!("{prefix}{}", namespace.collection()));
         let first = self.source.all(database, doc! { "find": &name, "limit": 1 }).await;

@@ -7,7 +7,7 @@ use crate::remote::{Remote, documents_in};
 use quire_bson::{Bson, Document, compare_bson, doc};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, Result};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::collections::BTreeSet;
 
 /// Options that describe how or when a collection was created, rather than how it behaves.
@@ -83,12 +83,12 @@ fn remove_collator_version(options: &mut Document) {
 
 /// Maps the name of a buckets collection to that of its time series.
 pub(crate) fn logical_name(database: &str, collection: &str) -> Result<Namespace> {
-    namespace(database, collection.strip_prefix(BUCKETS).unwrap_or(collection))
+    namespace(database, collection.strip_prefix(SYSTEM_BUCKETS).unwrap_or(collection))
 }
 
 /// Returns the name of the collection that holds the documents or buckets in MongoDB.
 pub(crate) fn physical_name(collection: &Collection) -> String {
-    let prefix = if collection.time_series().is_some() { BUCKETS } else { "" };
+    let prefix = if collection.time_series().is_some() { SYSTEM_BUCKETS } else { "" };
     format!("{prefix}{}", collection.namespace.collection())
 }
 

@@ -9,7 +9,7 @@ use quire_documents::{
     Catalog, Collection, Effect, IndexId, Layout, Namespace, NextIds, TimeSeries,
 };
 use quire_errors::{Code, CommandError, Result};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::sync::Arc;
 
 /// Source of ObjectIds and random numbers, injected by the process.
@@ -166,7 +166,7 @@ pub fn check_creatable(namespace: &Namespace) -> Result<()> {
     if is_virtual(namespace) {
         return Err(not_writable_error(namespace));
     }
-    if namespace.collection().starts_with(BUCKETS) {
+    if namespace.collection().starts_with(SYSTEM_BUCKETS) {
         return Err(CommandError::illegal_operation(format!(
             "cannot create {namespace}: time series collections do not use bucket collections \
                  in Quire"

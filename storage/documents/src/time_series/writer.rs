@@ -275,11 +275,11 @@ impl BlockWriter<'_> {
     /// Writes `entries` in blocks, and deletes the old keys in `replaced` that are not overwritten.
     fn put(&mut self, entries: &[KeyValue<'_>], replaced: &[Vec<u8>], most: usize) {
         let mut written = Written::new();
-        for alike in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {
-            if alike.len() >= BLOCK_ENTRIES_MIN && alike.iter().all(is_short) {
-                encode_blocks(alike, most, &mut written);
+        for group in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {
+            if group.len() >= BLOCK_ENTRIES_MIN && group.iter().all(is_short) {
+                encode_blocks(group, most, &mut written);
             } else {
-                written.extend(alike.iter().map(|(key, value)| (*key, Cow::Borrowed(*value))));
+                written.extend(group.iter().map(|(key, value)| (*key, Cow::Borrowed(*value))));
             }
         }
         let space = self.layer.space();

@@ -33,19 +33,19 @@ pub(super) struct ColumnValues<'l> {
     values: DocBuilder,
     /// Number of measurements decoded so far, including those with no value in this column.
     count: usize,
-    pub(super) allowance: &'l mut UnpackBudget,
+    pub(super) budget: &'l mut UnpackBudget,
 }
 
 impl ColumnValues<'_> {
     /// Appends the next measurement's value as BSON type and bytes; `None` if it is missing.
     pub(super) fn put(&mut self, value: Option<(u8, &[u8])>) -> Result<()> {
-        (self.allowance.checkpoint)()?;
+        (self.budget.checkpoint)()?;
         if self.count >= VALUES_MAX {
             return Err(invalid_column());
         }
-        self.allowance.spend(VALUE_BYTES)?;
+        self.budget.spend(VALUE_BYTES)?;
         if let Some((tag, bytes)) = value {
-            self.allowance.spend(bytes.len())?;
+            self.budget.spend(bytes.len())?;
             self.values.append_raw(self.count.to_string().as_bytes(), tag, bytes);
         }
         self.count += 1;
@@ -54,8 +54,8 @@ impl ColumnValues<'_> {
 }
 
 /// Decompresses a column into the version 1 bucket format: a document keyed by measurement index.
-pub(super) fn decompress(column: &[u8], allowance: &mut UnpackBudget) -> Result<DocBuf> {
-    let mut values = ColumnValues { values: DocBuilder::new(), count: 0, allowance };
+pub(super) fn decompress(column: &[u8], budget: &mut UnpackBudget) -> Result<DocBuf> {
+    let mut values = ColumnValues { values: DocBuilder::new(), count: 0, budget };
     let (mut rest, mut track) = (column, DeltaStream::default());
     loop {
         let (&control, tail) = rest.split_first().ok_or_else(invalid_column)?;

@@ -1,7 +1,7 @@
 //! Presents a time series as MongoDB does: as a view over buckets, here with one bucket per
 //! measurement.
 
-use super::BUCKETS;
+use super::SYSTEM_BUCKETS;
 use crate::TimeSeries;
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawElement, RawValue, doc};
 use quire_errors::{Code, CommandError, Result};
@@ -23,7 +23,7 @@ pub fn view_definition(namespace: &Namespace, options: RawDoc<'_>) -> Option<Doc
         }
     }
     let mut definition = doc! {
-        "viewOn": format!("{BUCKETS}{}", namespace.collection()),
+        "viewOn": format!("{SYSTEM_BUCKETS}{}", namespace.collection()),
         "pipeline": [{ "$_internalUnpackBucket": unpack }],
     };
     if let Some(collation) = options.get("collation") {

@@ -7,7 +7,7 @@ use quire_errors::{Code, Result};
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
 use quire_server_state::{Context, Handler};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 
 /// The commands that `applyOps` supports, each with the error codes that mean the command has
 /// already been applied.
@@ -65,7 +65,7 @@ fn for_time_series(
     change: &CatalogOperation<'_>,
     name: &str,
 ) -> Option<DocBuf> {
-    let series = change.o.nth(0)?.value().as_str()?.strip_prefix(BUCKETS)?;
+    let series = change.o.nth(0)?.value().as_str()?.strip_prefix(SYSTEM_BUCKETS)?;
     if name == "create" {
         return Some(change.o.into());
     }

@@ -33,7 +33,7 @@ pub(super) async fn apply(
         let writer = context.writer(namespace, actions, &constants, false)?;
         return Box::pin(time_series::replay(context, writer, &series, row.id, change)).await;
     }
-    if !namespace.collection().starts_with(quire_time_series::system_buckets::BUCKETS) {
+    if !namespace.collection().starts_with(quire_time_series::system_buckets::SYSTEM_BUCKETS) {
         check_writable(namespace)?;
     }
     let catalog = context.group().documents.catalog();

@@ -7,7 +7,7 @@ use quire_bson::{DocBuf, DocBuilder, RawValue, doc};
 use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 use quire_server_state::Context;
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 
 /// An `applyOps` operation that replaces or removes a view.
 pub(super) struct ViewOperation {
@@ -36,7 +36,7 @@ impl ViewOperation {
                 "the definition of the view {namespace} has no 'viewOn'"
             ))
         })?;
-        if source.strip_prefix(BUCKETS) == Some(namespace.collection()) {
+        if source.strip_prefix(SYSTEM_BUCKETS) == Some(namespace.collection()) {
             return Ok(None);
         }
         let mut create = DocBuilder::new();

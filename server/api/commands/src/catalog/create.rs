@@ -20,7 +20,7 @@ use quire_request::command::{
 use quire_request::reply::Reply;
 use quire_server_state::namespaces::target_of;
 use quire_server_state::{Command, Context, Handler};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 
 pub use options::{
     LEVELS, actions, append_images, append_integer, capped_size, check_encryption_is_enforced,
@@ -155,7 +155,7 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
         view_definition::check(context.server, &namespace, view, &options.order, &constants)?;
     }
     // Creating `system.buckets.X` with time series options creates the time series collection `X`.
-    let series = namespace.collection().strip_prefix(BUCKETS).filter(|_| options.is_series);
+    let series = namespace.collection().strip_prefix(SYSTEM_BUCKETS).filter(|_| options.is_series);
     let namespace = match series {
         Some(series) => quire_request::namespaces::namespace(namespace.database(), series)?,
         None => namespace,

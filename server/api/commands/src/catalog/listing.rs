@@ -3,7 +3,7 @@
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_documents::{Collection, Index, Layout, TimeSeries};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 
 pub fn collection(
     emulated_version: EmulatedVersion,
@@ -42,7 +42,7 @@ pub fn collection(
 pub fn buckets(collection: &Collection, name_only: bool) -> Option<DocBuf> {
     let series = collection.time_series()?;
     let mut b = DocBuilder::new();
-    b.append_str("name", &format!("{BUCKETS}{}", collection.namespace.collection()));
+    b.append_str("name", &format!("{SYSTEM_BUCKETS}{}", collection.namespace.collection()));
     b.append_str("type", "collection");
     if name_only {
         return Some(b.finish());

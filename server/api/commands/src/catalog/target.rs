@@ -3,12 +3,12 @@
 use quire_documents::{Catalog, Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::reject_view;
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::sync::Arc;
 
 /// Rejects a time series collection or its `system.buckets` namespace.
 pub fn reject_time_series(namespace: &Namespace, collection: Option<&Collection>) -> Result<()> {
-    if namespace.collection().starts_with(BUCKETS) {
+    if namespace.collection().starts_with(SYSTEM_BUCKETS) {
         return Err(CommandError::illegal_operation(format!(
             "this command is not supported on {namespace}, the internal buckets collection of a \
              time-series collection"

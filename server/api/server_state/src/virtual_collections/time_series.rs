@@ -8,7 +8,7 @@ use quire_documents::{Collection, Direction, Namespace, Range, ReadView};
 use quire_errors::Result;
 use quire_execution::{DocumentGenerator, local_failure};
 use quire_request::namespaces::namespace;
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use quire_time_series::system_buckets::SingleBucket;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const ROWS_MAX: usize = 1024;
 const ROWS_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<VirtualCollection> {
-    let name = requested.collection().strip_prefix(BUCKETS)?;
+    let name = requested.collection().strip_prefix(SYSTEM_BUCKETS)?;
     let catalog = context.catalog().ok()?;
     let collection = catalog.find_by_name(requested.database(), name)?.clone();
     collection.time_series()?;
@@ -31,7 +31,7 @@ pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<Virtu
 
 /// Returns the time series collection behind a `system.buckets.*` namespace, if any.
 pub fn series_of(context: &Context<'_>, requested: &Namespace) -> Result<Option<Arc<Collection>>> {
-    let Some(name) = requested.collection().strip_prefix(BUCKETS) else { return Ok(None) };
+    let Some(name) = requested.collection().strip_prefix(SYSTEM_BUCKETS) else { return Ok(None) };
     let named = namespace(requested.database(), name)?;
     let found = context.catalog()?.find(&named).cloned();
     Ok(found.filter(|found| found.time_series().is_some()))

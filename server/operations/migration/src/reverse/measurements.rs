@@ -12,7 +12,7 @@ use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_documents::{Namespace, TimeSeries};
 use quire_errors::Result;
 use quire_execution::writes::unpack_bucket;
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use quire_time_series::system_buckets::SingleBucket;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -109,7 +109,8 @@ impl Reverse<'_> {
         removed: &[DocBuf],
     ) -> Result<()> {
         let Some((first, last)) = time_span(removed, series.time_field) else { return Ok(()) };
-        let (buckets, time) = (format!("{BUCKETS}{}", namespace.collection()), series.time_field);
+        let (buckets, time) =
+            (format!("{SYSTEM_BUCKETS}{}", namespace.collection()), series.time_field);
         let (name, mut removed) = ((namespace.database(), buckets.as_str()), contents(removed));
         let filter = doc! { format!("control.min.{time}"): { "$lte": last }, format!("control.max.{time}"): { "$gte": first } };
         let mut cursor =

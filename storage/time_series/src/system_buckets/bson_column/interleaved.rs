@@ -42,7 +42,7 @@ pub(super) fn read(
             *rest = rest.get(1..).unwrap_or_default();
             return Ok(last);
         }
-        let object = objects.next(fields, (&mut 0, &mut *rest), values.allowance)?;
+        let object = objects.next(fields, (&mut 0, &mut *rest), values.budget)?;
         let is_present = !object.is_empty() || fields.is_empty();
         last = is_present.then(|| (tag, object.finish().into_bytes()));
         values.put(last.as_ref().map(|(tag, object)| (*tag, object.as_slice())))?;
@@ -77,14 +77,14 @@ impl<'a> InterleavedDecoder<'a> {
         &mut self,
         fields: RawDoc<'_>,
         (track, rest): (&mut usize, &mut &'a [u8]),
-        allowance: &mut UnpackBudget,
+        budget: &mut UnpackBudget,
     ) -> Result<DocBuilder> {
         let mut object = DocBuilder::new();
         for field in fields {
-            allowance.spend(1)?;
+            budget.spend(1)?;
             if self.is_nested(field.tag()) {
                 let within = RawDoc::from_validated(field.value_bytes());
-                let inner = self.next(within, (&mut *track, &mut *rest), allowance)?;
+                let inner = self.next(within, (&mut *track, &mut *rest), budget)?;
                 if !inner.is_empty() || within.is_empty() {
                     let inner = inner.finish();
                     object.append_raw(field.key_bytes(), field.tag(), inner.as_bytes());

@@ -60,9 +60,9 @@ fn decodes_run_length_and_extended_selectors() {
     let endless = [value(true), repeated.repeat(600), vec![0]].concat();
     assert!(decompress(&endless, &mut UnpackBudget::new(|| Ok(()))).is_err());
     // Columns of empty values also count against the unpacking memory limit.
-    let mut allowance = UnpackBudget::new(|| Ok(()));
+    let mut budget = UnpackBudget::new(|| Ok(()));
     let nothing = [value(Bson::Null), repeated.repeat(500), vec![0]].concat();
-    assert!((0..1000).any(|_| decompress(&nothing, &mut allowance).is_err()));
+    assert!((0..1000).any(|_| decompress(&nothing, &mut budget).is_err()));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_query::filter::Filter;
 use quire_query::{Constants, ValueOrder, Vocabulary};
 use quire_time_series::options as series_options;
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::sync::Arc;
 
 /// Maximum size of a capped collection: 1 PiB.
@@ -44,7 +44,7 @@ impl CreateOptions {
         let series =
             series.map(|given| series_options::describe("create.timeseries", given)).transpose()?;
         if series.is_some() {
-            if namespace.collection().starts_with(BUCKETS) {
+            if namespace.collection().starts_with(SYSTEM_BUCKETS) {
                 ignore_bucket_options(&mut arguments);
             }
             let is_given = |name| arguments.peek(name).is_some_and(|value| !is_absent(value));

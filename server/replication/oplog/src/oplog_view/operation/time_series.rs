@@ -8,7 +8,7 @@ use crate::oplog_view::Modification;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
 use quire_documents::{Effect, Effects, Namespace, UpdatedRow};
 use quire_errors::{Code, CommandError, Result};
-use quire_time_series::system_buckets::BUCKETS;
+use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use quire_time_series::system_buckets::{SingleBucket, view_definition};
 
 /// Converts a time series change to an oplog operation on its buckets. Returns `None` if no
@@ -63,7 +63,7 @@ pub(super) fn operation(
 }
 
 fn buckets_of(namespace: &Namespace) -> String {
-    format!("{BUCKETS}{}", namespace.collection())
+    format!("{SYSTEM_BUCKETS}{}", namespace.collection())
 }
 
 /// Builds the oplog operation for a write to a time series bucket. An update replaces the whole
