@@ -14,6 +14,7 @@ const LIMITS: DocumentLimits = DocumentLimits { bytes_max: 64 << 20, depth_max: 
 
 pub(crate) fn check(input: &[u8]) {
     let mut bucket = DocBuilder::new();
+    bucket.append_i32("_id", 1);
     bucket.append_with("control", |control| _ = control.append_i32("version", 2));
     bucket.append_with("data", |data| {
         for name in ["at", "x"] {
