@@ -14,7 +14,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("wire", &["quire-errors", "quire-x509", "quire-sasl"]),
     ("wire", &["quire-bson"]),
     ("wire", &["quire-protocol"]),
-    ("storage", &["quire-file-hook", "quire-object-store"]),
+    ("storage", &["quire-cache", "quire-file-hook", "quire-object-store"]),
     (
         "storage",
         &["quire-engine", "quire-log", "quire-collation", "quire-text-index", "quire-geometry"],

@@ -4,25 +4,19 @@ use crate::archive::{Archive, ROWS, VECTORS_PREFIX};
 use crate::builder::TERMS;
 use crate::damaged;
 use crate::rows::RowTable;
-use parking_lot::Mutex;
+use quire_cache::BudgetedCache;
 use quire_errors::{Code, CommandError, Result};
 use quire_vectors::Column;
 use std::any::Any;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tantivy::directory::{MmapDirectory, OwnedBytes};
 use tantivy::{Directory, Index, InvertedIndexReader, SegmentReader};
 
-/// The cache of derived values is emptied when it exceeds this size for each document.
+/// The budget of a segment's cache of derived values, for each of its documents.
 const CACHE_BYTES_PER_DOCUMENT: usize = 64;
 const CACHE_ENTRY_BYTES: usize = 128;
-
-#[derive(Default)]
-struct Cache {
-    values: HashMap<String, Arc<dyn Any + Send + Sync>>,
-    bytes: usize,
-}
 
 pub struct IndexSegment {
     pub(crate) stored: tantivy::Segment,
@@ -31,7 +25,7 @@ pub struct IndexSegment {
     pub(crate) vectors: BTreeMap<String, Column>,
     bytes: OwnedBytes,
     path: Option<PathBuf>,
-    cache: Mutex<Cache>,
+    cache: BudgetedCache<String, Arc<dyn Any + Send + Sync>>,
 }
 
 impl IndexSegment {
@@ -72,6 +66,7 @@ impl IndexSegment {
             }
         }
         let rows = rows.ok_or_else(|| damaged("invalid row table"))?;
+        let cache_bytes = (stored.meta().max_doc() as usize + 256) * CACHE_BYTES_PER_DOCUMENT;
         Ok(IndexSegment {
             stored,
             inverted,
@@ -79,7 +74,7 @@ impl IndexSegment {
             vectors,
             bytes: bytes.clone(),
             path,
-            cache: Mutex::default(),
+            cache: BudgetedCache::new(cache_bytes),
         })
     }
 
@@ -125,20 +120,15 @@ impl IndexSegment {
         name: &str,
         derive: impl FnOnce() -> Result<(T, usize)>,
     ) -> Result<Arc<T>> {
-        let known = self.cache.lock().values.get(name).cloned();
-        if let Some(Ok(value)) = known.map(Arc::downcast) {
+        if let Some(Ok(value)) = self.cache.get(name).map(Arc::downcast) {
             return Ok(value);
         }
-        let (value, bytes) = derive()?;
-        let (value, bytes) = (Arc::new(value), bytes + name.len() + CACHE_ENTRY_BYTES);
-        let (mut cache, limit) =
-            (self.cache.lock(), (self.documents() as usize + 256) * CACHE_BYTES_PER_DOCUMENT);
-        if bytes <= limit {
-            if cache.bytes + bytes > limit {
-                *cache = Cache::default();
-            }
-            cache.bytes += bytes;
-            cache.values.insert(name.to_owned(), value.clone());
+
+        let (value, value_bytes) = derive()?;
+        let value = Arc::new(value);
+        let entry_bytes = value_bytes + name.len() + CACHE_ENTRY_BYTES;
+        if entry_bytes <= self.cache.budget_bytes() {
+            self.cache.insert(name.to_owned(), value.clone(), entry_bytes);
         }
         Ok(value)
     }
