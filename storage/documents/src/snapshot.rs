@@ -13,6 +13,7 @@
 
 mod base_backup;
 mod chunk;
+mod cursor;
 mod export;
 mod install;
 #[cfg(test)]

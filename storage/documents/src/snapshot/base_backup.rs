@@ -4,49 +4,47 @@
 //! that has not changed therefore yields the same chunks in the next export, on any member.
 
 use super::chunk::{pairs, put_pair};
-use super::is_snapshot_key;
+use super::cursor::{ChunkEnd, ExportCursor};
 use crate::engine_keys::space;
 use crate::machine::{fatal, retryable_error};
 use crate::open::{put_applied, read_applied};
 use crate::snapshot_mark::read_mark;
 use crate::{Documents, ReadView};
-use quire_engine::{Batch, Direction, Durability, EngineError, KeyRange, Read, Space};
+use quire_engine::{Batch, Durability, EngineError, Read, Space};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, StateMachine, Term};
 use quire_records::codec::BinaryWriter;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// An iterator over the encoded chunks of one state.
+/// An iterator over the encoded chunks of one state. After an error, it retries the same chunk.
 pub struct BaseExport {
     pub applied: AppliedPosition,
     pub view: ReadView,
     stored: Arc<dyn Read>,
     chunk_bytes: usize,
-    spaces: &'static [KeySpace],
-    /// The last exported key of the first of `spaces`.
-    after: Option<Vec<u8>>,
+    cursor: ExportCursor,
 }
 
 impl BaseExport {
-    fn read(&mut self, key_space: KeySpace) -> Result<Vec<u8>, EngineError> {
-        let after = self.after.take();
-        let lower = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-        let range = KeyRange { lower, upper: Bound::Unbounded };
-        let (mut chunk, mut bytes, half) = (BinaryWriter::default(), 0, self.chunk_bytes / 2);
-        self.stored.scan(space(key_space), range, Direction::Forward, &mut |key, value| {
-            if is_snapshot_key(key_space, key) {
-                put_pair((key_space, key, value), &mut chunk);
-                let size = key.len() + value.len();
-                bytes += size;
-                if bytes >= half && (key_hash(key) % half < size || bytes >= 8 * half) {
-                    self.after = Some(key.to_vec());
-                    return ControlFlow::Break(());
-                }
+    /// Reads the next chunk of the current key space. It is empty if that space has no more keys.
+    fn read(&mut self) -> Result<Vec<u8>, EngineError> {
+        let bytes_min = self.chunk_bytes / 2;
+        let mut chunk = BinaryWriter::default();
+        let mut bytes = 0;
+
+        let scanned = self.cursor.scan_space(&*self.stored, |key_space, key, value| {
+            put_pair((key_space, key, value), &mut chunk);
+            let size = key.len() + value.len();
+            bytes += size;
+
+            // A pair ends the chunk with a probability that is proportional to its size.
+            if bytes >= bytes_min && (key_hash(key) % bytes_min < size || bytes >= 8 * bytes_min) {
+                return ControlFlow::Break(ChunkEnd::After);
             }
             ControlFlow::Continue(())
-        })?;
-        Ok(chunk.finish())
+        });
+        scanned.map(|_| chunk.finish())
     }
 }
 
@@ -59,16 +57,13 @@ impl Iterator for BaseExport {
     type Item = Result<Vec<u8>, EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let (key_space, rest) = self.spaces.split_first()?;
-            let chunk = self.read(*key_space);
-            if self.after.is_none() {
-                self.spaces = rest;
-            }
+        while !self.cursor.is_finished() {
+            let chunk = self.read();
             if !chunk.as_ref().is_ok_and(Vec::is_empty) {
                 return Some(chunk);
             }
         }
+        None
     }
 }
 
@@ -103,14 +98,13 @@ impl Documents {
         if read_mark(&*stored).map_err(fatal)? != Completeness::Complete || self.has_no_data() {
             return Err(retryable_error("this member does not have all data".to_owned()));
         }
-        let (applied, spaces) = (read_applied(&*stored).map_err(fatal)?, &KeySpace::ALL);
+        let applied = read_applied(&*stored).map_err(fatal)?;
         Ok(BaseExport {
             applied,
             view,
             stored,
             chunk_bytes: chunk_bytes.max(2),
-            spaces,
-            after: None,
+            cursor: ExportCursor::default(),
         })
     }
 

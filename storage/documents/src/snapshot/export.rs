@@ -4,17 +4,17 @@
 //! only a resume key is held, not an open iterator.
 
 use super::chunk::{Content, PAIR_OVERHEAD_BYTES, SnapshotChunk, Totals, put_pair};
-use super::is_snapshot_key;
+use super::cursor::{ChunkEnd, ExportCursor};
 use crate::Documents;
 use crate::engine_keys::space;
 use crate::machine::{fatal, retryable_error};
 use crate::open::read_applied;
 use crate::snapshot_mark::read_mark;
-use quire_engine::{Direction, EngineError, KeyRange, Read};
+use quire_engine::{EngineError, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::{AppliedPosition, Completeness, Fatal, SnapshotExport};
 use quire_records::codec::BinaryWriter;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
@@ -117,20 +117,11 @@ pub(crate) struct SnapshotExporter {
 
 type ChunkResult = Result<Option<Vec<u8>>, Fatal>;
 
-/// The position at which the next chunk starts.
-#[derive(Clone, Default)]
-struct ExportCursor {
-    space: usize,
-    /// The last key exported from the current key space (column family).
-    after: Option<Vec<u8>>,
-}
-
 #[derive(Default)]
 struct Body {
     out: BinaryWriter,
     bytes: usize,
     pairs: u64,
-    last: Option<Vec<u8>>,
 }
 
 impl Body {
@@ -138,9 +129,6 @@ impl Body {
         put_pair((key_space, key, value), &mut self.out);
         self.bytes = self.bytes.saturating_add(size(key, value));
         self.pairs = self.pairs.saturating_add(1);
-        let last = self.last.get_or_insert_default();
-        last.clear();
-        last.extend_from_slice(key);
     }
 
     /// Returns whether adding a pair would exceed the size limit. The first pair always fits.
@@ -158,29 +146,18 @@ impl SnapshotExporter {
     /// data has been exported.
     fn read(&self, cursor: &mut ExportCursor, bytes_max: usize) -> Result<Body, EngineError> {
         let mut body = Body::default();
-        while let Some(&key_space) = KeySpace::ALL.get(cursor.space) {
-            let lower = cursor.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-            let range = KeyRange { lower, upper: Bound::Unbounded };
-            let mut full = false;
-            self.reader.scan(space(key_space), range, Direction::Forward, &mut |key, value| {
-                if !is_snapshot_key(key_space, key) {
-                    return ControlFlow::Continue(());
-                }
-                full = body.is_full(key, value, bytes_max);
-                if full {
-                    return ControlFlow::Break(());
+        loop {
+            let flow = cursor.scan_space(&*self.reader, |key_space, key, value| {
+                if body.is_full(key, value, bytes_max) {
+                    return ControlFlow::Break(ChunkEnd::Before);
                 }
                 body.put(key_space, key, value);
                 ControlFlow::Continue(())
             })?;
-            let last = body.last.take();
-            if full {
-                cursor.after = last.or(cursor.after.take());
-                break;
+            if flow.is_break() {
+                return Ok(body);
             }
-            *cursor = ExportCursor { space: cursor.space.saturating_add(1), after: None };
         }
-        Ok(body)
     }
 }
 
