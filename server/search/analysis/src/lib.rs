@@ -9,7 +9,7 @@ mod definition;
 mod folding;
 mod grams;
 mod html;
-mod options;
+pub mod options;
 mod pattern;
 mod standard;
 mod stemming;
@@ -66,7 +66,7 @@ impl Analyzer {
     /// Returns a predefined analyser, such as `lucene.standard`.
     pub fn builtin(name: &str) -> Result<Analyzer> {
         builtin::find(name)
-            .ok_or_else(|| options::error(format!("unknown or unsupported analyzer \"{name}\"")))
+            .ok_or_else(|| options::invalid(format!("unknown or unsupported analyzer \"{name}\"")))
     }
 
     /// Parses `{name, charFilters, tokenizer, tokenFilters}`.

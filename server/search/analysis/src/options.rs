@@ -1,125 +1,271 @@
-//! Strict reading of the documents in an analyser definition. Null counts as absent.
+//! A strict reader for the options of analysers, index definitions and queries.
+//!
+//! The rules are those of MongoDB's search process: null means absent, an unknown option is an
+//! error, a decimal is not a number, and every error has code 8.
 
-use quire_bson::{RawDoc, RawValue, as_exact_i64};
+use quire_bson::{RawDoc, RawElement, RawValue, as_exact_i64};
 use quire_errors::{Code, CommandError, Result};
+use std::fmt::Display;
 use std::ops::RangeInclusive;
 
-pub(crate) fn error(message: String) -> CommandError {
-    CommandError::new(Code::UnknownError, message)
+pub const INT_MAX: u32 = i32::MAX as u32;
+pub const LIST_LENGTH_MAX: usize = 1024;
+const MESSAGE_CHARS_MAX: usize = 1000;
+
+pub fn invalid(message: impl AsRef<str>) -> CommandError {
+    CommandError::new(
+        Code::UnknownError,
+        message.as_ref().chars().take(MESSAGE_CHARS_MAX).collect::<String>(),
+    )
 }
 
-pub(crate) struct AnalyzerOptions<'a> {
-    document: Option<RawDoc<'a>>,
-    /// Locates the document in error messages.
-    pub context: String,
-    known: Vec<&'static str>,
+pub fn as_number(value: RawValue<'_>) -> Option<f64> {
+    match value {
+        RawValue::Double(it) => Some(it),
+        RawValue::Int32(it) => Some(it.into()),
+        RawValue::Int64(it) => Some(it as f64),
+        _ => None,
+    }
 }
 
-impl<'a> AnalyzerOptions<'a> {
-    /// Runs `parse`, then rejects the fields that it did not read.
-    pub fn read<T>(
-        document: Option<RawDoc<'a>>,
-        context: String,
-        parse: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        let mut options = AnalyzerOptions { document, context, known: Vec::new() };
-        let parsed = parse(&mut options)?;
-        for field in document.into_iter().flatten() {
-            if !options.known.contains(&field.key()) && !matches!(field.value(), RawValue::Null) {
-                return Err(options.invalid(field.key(), "is an unrecognized field"));
-            }
-        }
-        Ok(parsed)
+/// A value with the names that identify it in an error.
+#[derive(Clone, Copy)]
+pub struct OptionValue<'a> {
+    parent: &'a str,
+    pub name: &'a str,
+    pub raw: RawValue<'a>,
+}
+
+impl<'a> OptionValue<'a> {
+    pub fn root(name: &'a str, doc: RawDoc<'a>) -> OptionValue<'a> {
+        OptionValue { parent: "", name, raw: RawValue::Document(doc) }
     }
 
-    pub fn invalid(&self, name: &str, problem: &str) -> CommandError {
-        error(format!("{}: \"{name}\" {problem}", self.context))
+    fn child(self, element: RawElement<'a>) -> OptionValue<'a> {
+        OptionValue { parent: self.name, name: element.key(), raw: element.value() }
     }
 
-    /// Reads a field, which is required unless it has a default.
-    pub fn get<T>(
-        &mut self,
-        key: &'static str,
-        default: Option<T>,
-        expected: &str,
-        convert: impl FnOnce(RawValue<'a>) -> Option<T>,
-    ) -> Result<T> {
-        self.known.push(key);
-        match self.document.and_then(|document| document.get(key)) {
-            None | Some(RawValue::Null) => default.ok_or_else(|| self.invalid(key, "is required")),
-            Some(value) => {
-                convert(value).ok_or_else(|| self.invalid(key, &format!("must be {expected}")))
-            }
-        }
+    pub fn error(self, problem: impl Display) -> CommandError {
+        let dot = if self.parent.is_empty() { "" } else { "." };
+        invalid(format!("\"{}{dot}{}\" {problem}", self.parent, self.name))
     }
 
-    pub fn string(&mut self, key: &'static str) -> Result<&'a str> {
-        self.get(key, None, "a string", RawValue::as_str)
+    pub fn ensure(self, condition: bool, problem: impl Display) -> Result<()> {
+        if condition { Ok(()) } else { Err(self.error(problem)) }
     }
 
-    pub fn strings(
-        &mut self,
-        key: &'static str,
-        default: Option<Vec<&'a str>>,
-    ) -> Result<Vec<&'a str>> {
-        self.get(key, default, "an array of strings", |value| {
-            value.as_array()?.iter().map(|item| item.value().as_str()).collect()
+    pub fn expected(self, what: &str) -> CommandError {
+        self.error(format_args!("must be {what}, not {}", self.raw.type_name()))
+    }
+
+    pub fn string(self) -> Result<&'a str> {
+        self.raw.as_str().ok_or_else(|| self.expected("a string"))
+    }
+
+    pub fn nonempty_string(self) -> Result<&'a str> {
+        self.ensure(self.raw.as_str() != Some(""), "cannot be empty")?;
+        self.string()
+    }
+
+    pub fn boolean(self) -> Result<bool> {
+        self.raw.as_bool().ok_or_else(|| self.expected("a boolean"))
+    }
+
+    pub fn number(self) -> Result<f64> {
+        let number = as_number(self.raw).ok_or_else(|| self.expected("a number"))?;
+        self.ensure(number.is_finite(), "must be finite").map(|()| number)
+    }
+
+    pub fn positive(self) -> Result<f64> {
+        let number = self.number()?;
+        self.ensure(number > 0.0, "must be positive").map(|()| number)
+    }
+
+    pub fn integer(self, range: RangeInclusive<u32>) -> Result<u32> {
+        let number = as_number(self.raw)
+            .and(as_exact_i64(self.raw))
+            .ok_or_else(|| self.expected("an integer"))?;
+        let within = u32::try_from(number).ok().filter(|it| range.contains(it));
+        within.ok_or_else(|| {
+            self.error(format_args!(
+                "must be within bounds [{}..{}], not {number}",
+                range.start(),
+                range.end()
+            ))
         })
     }
 
-    pub fn flag(&mut self, key: &'static str, default: bool) -> Result<bool> {
-        self.get(key, Some(default), "a boolean", RawValue::as_bool)
+    pub fn choice(self, choices: &[&'static str]) -> Result<&'static str> {
+        let text = self.string()?;
+        let found = choices.iter().copied().find(|it| *it == text);
+        found.ok_or_else(|| {
+            self.error(format_args!("must be one of [{}], not \"{text}\"", choices.join(", ")))
+        })
+    }
+
+    pub fn document(self) -> Result<RawDoc<'a>> {
+        self.raw.as_document().ok_or_else(|| self.expected("a document"))
+    }
+
+    pub fn fields(self) -> Result<impl Iterator<Item = OptionValue<'a>>> {
+        Ok(self.document()?.iter().map(move |it| self.child(it)))
+    }
+
+    pub fn array(self) -> Result<impl Iterator<Item = OptionValue<'a>>> {
+        let array = self.raw.as_array().ok_or_else(|| self.expected("an array"))?;
+        Ok(array.iter().map(move |it| OptionValue { raw: it.value(), ..self }))
+    }
+
+    /// Reads a single value or a nonempty array.
+    pub fn list<T>(self, mut read: impl FnMut(OptionValue<'a>) -> Result<T>) -> Result<Vec<T>> {
+        let RawValue::Array(array) = self.raw else { return Ok(vec![read(self)?]) };
+        self.ensure(!array.is_empty(), "cannot be empty")?;
+        self.ensure(
+            array.count() <= LIST_LENGTH_MAX,
+            format_args!("cannot have more than {LIST_LENGTH_MAX} elements"),
+        )?;
+        self.array()?.map(read).collect()
+    }
+
+    /// Returns a reader that ignores unknown options.
+    pub fn lenient(self) -> Result<Options<'a>> {
+        Ok(Options {
+            value: self,
+            doc: self.document()?,
+            known: Vec::new(),
+            allows_unknown_nulls: false,
+        })
+    }
+
+    /// Reads a document, and rejects the options that `read` did not ask for.
+    pub fn options<T>(self, read: impl FnOnce(&mut Options<'a>) -> Result<T>) -> Result<T> {
+        let mut options = self.lenient()?;
+        let result = read(&mut options)?;
+        options.reject_unknown().map(|()| result)
+    }
+}
+
+/// Reads the options of a document, and records their names in order to detect unknown ones.
+pub struct Options<'a> {
+    pub value: OptionValue<'a>,
+    doc: RawDoc<'a>,
+    known: Vec<&'static str>,
+    /// Whether an unknown option is accepted if its value is null.
+    pub(crate) allows_unknown_nulls: bool,
+}
+
+impl<'a> Options<'a> {
+    pub fn get(&mut self, name: &'static str) -> Option<OptionValue<'a>> {
+        self.known.push(name);
+        self.doc
+            .find(name)
+            .map(|it| self.value.child(it))
+            .filter(|it| !matches!(it.raw, RawValue::Null))
+    }
+
+    pub fn required(&mut self, name: &'static str) -> Result<OptionValue<'a>> {
+        self.get(name).ok_or_else(|| self.missing(name))
+    }
+
+    /// Returns a required option for which null is a value.
+    pub fn nullable(&mut self, name: &'static str) -> Result<OptionValue<'a>> {
+        self.known.push(name);
+        self.doc.find(name).map(|it| self.value.child(it)).ok_or_else(|| self.missing(name))
+    }
+
+    fn missing(&self, name: &str) -> CommandError {
+        invalid(format!("\"{}.{name}\" is required", self.value.name))
+    }
+
+    pub fn optional<T>(
+        &mut self,
+        name: &'static str,
+        read: impl FnOnce(OptionValue<'a>) -> Result<T>,
+    ) -> Result<Option<T>> {
+        self.get(name).map(read).transpose()
+    }
+
+    pub fn flag(&mut self, name: &'static str, default: bool) -> Result<bool> {
+        self.get(name).map_or(Ok(default), OptionValue::boolean)
     }
 
     pub fn integer(
         &mut self,
-        key: &'static str,
-        default: Option<usize>,
-        range: RangeInclusive<usize>,
-    ) -> Result<usize> {
-        let expected = format!("an integer from {} to {}", range.start(), range.end());
-        self.get(key, default, &expected, |value| {
-            usize::try_from(as_exact_i64(value)?).ok().filter(|number| range.contains(number))
-        })
+        name: &'static str,
+        range: RangeInclusive<u32>,
+        default: u32,
+    ) -> Result<u32> {
+        self.get(name).map_or(Ok(default), |it| it.integer(range))
     }
 
-    pub fn choice<T: Copy>(
-        &mut self,
-        key: &'static str,
-        default: Option<T>,
-        choices: &[(&str, T)],
-    ) -> Result<T> {
-        let names: Vec<&str> = choices.iter().map(|choice| choice.0).collect();
-        self.get(key, default, &format!("one of [{}]", names.join(", ")), |value| {
-            choices.iter().find(|choice| value.as_str() == Some(choice.0)).map(|choice| choice.1)
-        })
+    /// Reads one of `choices`, of which the first is the default.
+    pub fn choice(&mut self, name: &'static str, choices: &[&'static str]) -> Result<&'static str> {
+        self.get(name).map_or(Ok(choices[0]), |it| it.choice(choices))
     }
 
-    /// Parses a subdocument. An absent one is read as empty.
-    pub fn nested<T>(
-        &mut self,
-        key: &'static str,
-        parse: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        let document =
-            self.get(key, Some(None), "a document", |value| value.as_document().map(Some))?;
-        Self::read(document, format!("{}, {key}", self.context), parse)
+    pub fn at_most_one(&mut self, names: &[&'static str]) -> Result<Option<OptionValue<'a>>> {
+        let mut present = names.iter().filter_map(|name| self.get(name));
+        match (present.next(), present.next()) {
+            (Some(first), Some(second)) => {
+                Err(first.error(format_args!("cannot be combined with \"{}\"", second.name)))
+            }
+            (first, _) => Ok(first),
+        }
     }
 
-    pub fn list<T>(
-        &mut self,
-        key: &'static str,
-        max: usize,
-        parse: fn(&mut Self) -> Result<T>,
-    ) -> Result<Vec<T>> {
-        let expected = format!("an array of at most {max} documents");
-        let documents = self.get(key, Some(Vec::new()), &expected, |value| {
-            let array = value.as_array().filter(|array| array.count() <= max)?;
-            array.iter().map(|item| item.value().as_document()).collect()
-        })?;
-        let read = |(index, document)| {
-            Self::read(Some(document), format!("{}, {key}[{index}]", self.context), parse)
-        };
-        documents.into_iter().enumerate().map(read).collect()
+    /// Returns the only option among `names` that is present. Call it after reading the other
+    /// options, so that an unsupported alternative is named.
+    pub fn exactly_one(&mut self, names: &[&'static str]) -> Result<OptionValue<'a>> {
+        if let Some(found) = self.at_most_one(names)? {
+            return Ok(found);
+        }
+        self.reject_unknown()?;
+        Err(self.value.error(format_args!("must contain one of [{}]", names.join(", "))))
+    }
+
+    fn reject_unknown(&self) -> Result<()> {
+        for field in self.doc {
+            let name = field.key();
+            let is_ignored = self.allows_unknown_nulls && matches!(field.value(), RawValue::Null);
+            self.value.ensure(
+                is_ignored || self.known.contains(&name),
+                format_args!("has an unrecognized or unsupported field \"{name}\""),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::OptionValue;
+    use crate::definition::parse;
+    use quire_bson::{Bson, DocBuf, doc};
+
+    #[test]
+    fn options_are_read_strictly() {
+        let decimal = Bson::Decimal128("3".parse().unwrap());
+        for (given, expected) in [
+            (doc! {}, Ok(5)),
+            (doc! {"n": null}, Ok(5)),
+            (doc! {"n": 3.0}, Ok(3)),
+            (doc! {"n": 3.5}, Err(r#""o.n" must be an integer, not double"#)),
+            (doc! {"n": decimal}, Err(r#""o.n" must be an integer, not decimal"#)),
+            (doc! {"n": 10}, Err(r#""o.n" must be within bounds [1..9], not 10"#)),
+            (doc! {"m": null}, Err(r#""o" has an unrecognized or unsupported field "m""#)),
+        ] {
+            let given = DocBuf::from(&given);
+            let root = OptionValue::root("o", given.as_raw());
+            let read = root.options(|options| options.integer("n", 1..=9, 5));
+            assert_eq!(read.as_ref().copied().map_err(|error| error.message()), expected);
+        }
+    }
+
+    #[test]
+    fn analyzers_accept_decimals_and_unknown_nulls() {
+        let decimal = Bson::Decimal128("3".parse().unwrap());
+        let tokenizer = doc! {"type": "standard", "maxTokenLength": decimal, "unknown": null};
+        let definition = DocBuf::from(&doc! {"name": "a", "tokenizer": tokenizer});
+        assert!(parse(definition.as_raw()).is_ok());
     }
 }

@@ -13,7 +13,7 @@ pub(crate) use mapping::{Embedded, FieldMapping, Mapping, TextField};
 pub(crate) use stored_source::StoredSource;
 pub(crate) use synonyms::{SynonymSource, Synonyms};
 
-use crate::options::OptionValue;
+use quire_analysis::options::OptionValue;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::{Code, CommandError, Result};
 

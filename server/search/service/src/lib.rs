@@ -7,7 +7,6 @@ mod catalog;
 mod definition;
 mod extraction;
 mod index;
-mod options;
 mod query;
 mod service;
 mod terms;

@@ -25,8 +25,8 @@ mod vector_stage;
 pub use results::SearchResults;
 
 use crate::definition::SearchDefinition;
-use crate::options::OptionValue;
 use planner::{Planner, Target};
+use quire_analysis::options::OptionValue;
 use quire_bson::{DocBuf, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_inverted_index::LiveSegment;

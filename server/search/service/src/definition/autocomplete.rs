@@ -1,7 +1,7 @@
 //! The `autocomplete` field type: n-grams of runs of up to three words.
 
 use super::TextField;
-use crate::options::{INT_MAX, Options};
+use quire_analysis::options::{INT_MAX, Options};
 use quire_analysis::{AnalysisBudget, Token, fold_diacritics};
 use quire_errors::Result;
 use std::collections::HashSet;

@@ -1,8 +1,8 @@
 //! Field mappings: which types each path is indexed as.
 
 use super::{Autocomplete, StoredSource};
-use crate::options::{as_number, invalid};
 use crate::terms::{self, TermKind};
+use quire_analysis::options::{as_number, invalid};
 use quire_analysis::{Analyzer, lowercase};
 use quire_bson::RawValue;
 use quire_errors::Result;

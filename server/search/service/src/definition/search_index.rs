@@ -5,9 +5,9 @@ use super::{
     Autocomplete, FieldMapping, Mapping, SearchDefinition, StoredSource, SynonymSource, TextField,
     conflict, vector_index,
 };
-use crate::options::{INT_MAX, OptionValue, Options, invalid};
 use crate::terms::TermKind;
 use quire_analysis::Analyzer;
+use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
 use quire_errors::Result;
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! `storedSource`. Nothing is stored twice: the option is a projection of the row.
 
-use crate::options::OptionValue;
+use quire_analysis::options::OptionValue;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
 

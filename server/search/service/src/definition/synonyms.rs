@@ -1,9 +1,9 @@
 //! Synonym mappings. They apply to queries only, so a change to the source needs no reindexing.
 
-use crate::options::{LIST_LENGTH_MAX, OptionValue};
 use crate::terms::query_budget;
 use parking_lot::Mutex;
 use quire_analysis::Analyzer;
+use quire_analysis::options::{LIST_LENGTH_MAX, OptionValue};
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;

@@ -2,8 +2,8 @@
 
 use super::mapping::Representation;
 use super::{SearchDefinition, conflict};
-use crate::options::{OptionValue, Options};
 use crate::terms::TermKind;
+use quire_analysis::options::{OptionValue, Options};
 use quire_errors::Result;
 use quire_vectors::{ColumnOptions, GraphOptions, Quantization, Similarity};
 

@@ -1,6 +1,6 @@
 //! Reads paths, geometries and vectors from documents, the same way for indexing and for queries.
 
-use crate::options::as_number;
+use quire_analysis::options::as_number;
 use quire_bson::{RawDoc, RawValue};
 use quire_geometry::Location;
 use quire_vectors::{ColumnOptions, Similarity, Vector};

@@ -2,8 +2,8 @@
 
 use super::columns::{self, each_document, each_term};
 use super::hits::{DocSet, Hits, Reservation};
-use crate::options::{OptionValue, Options, as_number};
 use crate::terms::TermKind;
+use quire_analysis::options::{OptionValue, Options, as_number};
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_errors::Result;
 use quire_inverted_index::IndexSegment;

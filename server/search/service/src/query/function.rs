@@ -3,8 +3,8 @@
 use super::columns;
 use super::hits::{Hits, Reservation};
 use super::plan::Aggregate;
-use crate::options::{OptionValue, Options};
 use crate::terms::TermKind;
+use quire_analysis::options::{OptionValue, Options};
 use quire_errors::Result;
 use quire_inverted_index::IndexSegment;
 use quire_query::interruption::checkpoint;

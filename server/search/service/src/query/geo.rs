@@ -1,7 +1,7 @@
 //! The shapes of `geoWithin` and `geoShape`, and distances for `near`.
 
 use crate::extraction::as_point;
-use crate::options::{OptionValue, Options};
+use quire_analysis::options::{OptionValue, Options};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::Result;
 use quire_geometry::{GeoPredicate, GeoRelation, GeometryError};

@@ -5,7 +5,7 @@ use super::hits::{DocSet, Reservation, SearchHit};
 use super::plan::{Aggregate, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::extraction::{as_vector, column_name, vector_at, vector_mismatch};
-use crate::options::{INT_MAX, OptionValue, Options, invalid};
+use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use quire_vectors::{ColumnOptions, Estimate, Quantization, Vector};

@@ -5,8 +5,8 @@
 use super::columns::SortColumn;
 use super::hits::{Hits, Reservation, SearchHit};
 use super::scope;
-use crate::options::{OptionValue, as_number};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use quire_analysis::options::{OptionValue, as_number};
 use quire_errors::Result;
 use quire_inverted_index::LiveSegment;
 use quire_query::interruption::checkpoint;

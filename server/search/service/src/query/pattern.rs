@@ -1,6 +1,6 @@
 //! Translates wildcards and Lucene's regular expressions into term automata.
 
-use crate::options::invalid;
+use quire_analysis::options::invalid;
 use quire_errors::{CommandError, Result};
 use quire_inverted_index::TermPattern;
 use quire_query::interruption::checkpoint;

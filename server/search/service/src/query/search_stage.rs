@@ -10,8 +10,8 @@ use super::plan::Plan;
 use super::planner::{OPERATORS, Planner, Target};
 use super::results::{Matches, ResultSource, SearchResults};
 use crate::definition::{IndexType, StoredSource};
-use crate::options::{INT_MAX, OptionValue, Options, invalid};
 use crate::terms::TermKind;
+use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
 use quire_bson::{DocBuilder, validate::USER_BYTES_MAX};
 use quire_errors::Result;
 

@@ -6,7 +6,7 @@ use super::planner::{Planner, Target};
 use super::results::{ResultSource, SearchResults};
 use super::scope;
 use super::search_stage::check_node_preference;
-use crate::options::{OptionValue, Options, invalid};
+use quire_analysis::options::{OptionValue, Options, invalid};
 use quire_bson::{DocBuf, RawValue};
 use quire_errors::Result;
 

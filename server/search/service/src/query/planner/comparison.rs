@@ -1,10 +1,10 @@
 //! Comparisons of whole values: `equals`, `in`, `range`, `near` and the filter of `$vectorSearch`.
 
 use super::Planner;
-use crate::options::{OptionValue, Options};
 use crate::query::geo;
 use crate::query::plan::Plan;
 use crate::terms::{self, TermKind};
+use quire_analysis::options::{OptionValue, Options};
 use quire_bson::RawValue;
 use quire_errors::Result;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};

@@ -2,11 +2,11 @@
 
 use super::{Planner, TextPath};
 use crate::extraction::child_path;
-use crate::options::{OptionValue, Options};
 use crate::query::bm25::document_frequency;
 use crate::query::plan::Plan;
 use crate::terms::query_budget;
 use crate::terms::{TermKind, truncated};
+use quire_analysis::options::{OptionValue, Options};
 use quire_bson::RawValue;
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;

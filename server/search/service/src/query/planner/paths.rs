@@ -2,10 +2,10 @@
 
 use super::{CLAUSES_MAX, Planner};
 use crate::definition::{FieldMapping, TextField};
-use crate::options::OptionValue;
 use crate::query::pattern::Pattern;
 use crate::query::plan::Plan;
 use crate::terms::{MULTI_SEPARATOR, TermKind};
+use quire_analysis::options::OptionValue;
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
 use std::collections::BTreeSet;

@@ -5,10 +5,10 @@
 use super::text::{analyze, query_text};
 use super::weights::Fuzzy;
 use super::{Planner, TextPath};
-use crate::options::{Options, invalid};
 use crate::query::function::ScoreFunction;
 use crate::query::plan::{Boolean, Plan};
 use crate::terms::truncated;
+use quire_analysis::options::{Options, invalid};
 use quire_errors::{CommandError, Result};
 use std::ops::Bound;
 

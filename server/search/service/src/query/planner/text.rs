@@ -3,12 +3,12 @@
 use super::weights::{Corpus, Fuzzy};
 use super::{CLAUSES_MAX, Planner, TextPath};
 use crate::definition::Synonyms;
-use crate::options::{INT_MAX, OptionValue, Options, invalid};
 use crate::query::pattern::Pattern;
 use crate::query::phrase::Slot;
 use crate::query::plan::{Boolean, Plan};
 use crate::terms::TermKind;
 use crate::terms::query_budget;
+use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
 use quire_errors::Result;
 use std::sync::Arc;
 

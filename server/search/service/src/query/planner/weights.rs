@@ -2,11 +2,11 @@
 
 use super::{Planner, TextPath};
 use crate::definition::TextField;
-use crate::options::{INT_MAX, OptionValue};
 use crate::query::bm25::{Scorer, Statistics, document_frequency};
 use crate::query::phrase::{Phrase, Slot};
 use crate::query::plan::Plan;
 use crate::terms::truncated;
+use quire_analysis::options::{INT_MAX, OptionValue};
 use quire_errors::Result;
 use quire_inverted_index::TermPattern;
 use quire_query::interruption::checkpoint;
