@@ -1,6 +1,6 @@
 //! `createSearchIndexes`, `updateSearchIndex`, `dropSearchIndex` and `listSearchIndexes`.
 
-use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue};
+use quire_bson::{DocBuf, FieldReader, RawDoc};
 use quire_documents::{Collection, Effect};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::IdentitySource;
@@ -10,7 +10,7 @@ use quire_request::command::PrivilegeAction::{
 use quire_request::command::{Authorization, DataUse, Resource};
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
-use quire_search::{IndexType, SearchDefinition, StoredIndex};
+use quire_search::{IndexType, SearchDefinition, StoredIndex, index_list};
 use quire_server_state::{Command, Context, Handler};
 use std::time::{Duration, Instant};
 
@@ -56,20 +56,10 @@ pub const COMMANDS: &[&Command] = &[
     ),
 ];
 
-const INDEXES_MAX: usize = 64;
-const NAME_BYTES_MAX: usize = 255;
-
-/// The limit for all definitions of a collection, which must fit into a listing several times.
-const DEFINITIONS_BYTES_MAX: usize = 2 << 20;
-
 /// Up to this size a command waits `SMALL_BUILD_WAIT` for the build, otherwise `BUILD_WAIT`.
 const SMALL_COLLECTION_BYTES: u64 = 4 << 20;
 const BUILD_WAIT: Duration = Duration::from_secs(1);
 const SMALL_BUILD_WAIT: Duration = Duration::from_secs(30);
-
-fn rejected(message: impl Into<String>) -> CommandError {
-    CommandError::new(Code::UnknownError, message)
-}
 
 /// The message must contain "Atlas", which driver tests look for.
 pub(crate) fn check_enabled(context: &Context<'_>) -> Result<()> {
@@ -138,21 +128,12 @@ impl<'a> Selector<'a> {
 /// Validates a definition and returns its stored form. Requires `find` on its synonym collections,
 /// because results reveal their content.
 fn normalize(context: &Context<'_>, kind: IndexType, definition: RawDoc<'_>) -> Result<DocBuf> {
-    check_size(definition.as_bytes().len())?;
+    index_list::check_size(definition.as_bytes().len())?;
     let definition = SearchDefinition::parse(kind, definition)?;
     for source in definition.synonym_collections() {
         context.require_on(&namespace(context.database(), source)?, &[Find])?;
     }
     Ok(definition.normalized())
-}
-
-fn check_size(bytes: usize) -> Result<()> {
-    let too_large = || {
-        rejected(format!(
-            "a collection's search index definitions must not exceed {DEFINITIONS_BYTES_MAX} bytes"
-        ))
-    };
-    (bytes <= DEFINITIONS_BYTES_MAX).then_some(()).ok_or_else(too_large)
 }
 
 /// Reads one element of `indexes`: its name, type and definition.
@@ -170,24 +151,16 @@ pub(crate) fn validate<'a>(
 ) -> Result<(&'a str, IndexType, DocBuf)> {
     let (name, kind, definition) = read_index(index)?;
     check_enabled(context)?;
-    if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
-        return Err(rejected(format!(
-            "the name of a search index must have 1 to {NAME_BYTES_MAX} bytes"
-        )));
-    }
-    let kind = IndexType::named(kind)
-        .ok_or_else(|| rejected("\"type\" must be one of [search, vectorSearch]"))?;
+    index_list::check_name(name)?;
+    let kind = index_list::parse_type(kind)?;
     Ok((name, kind, normalize(context, kind, definition)?))
 }
 
 async fn create(context: &Context<'_>) -> Result<Reply> {
-    let too_many =
-        || rejected(format!("a collection can have at most {INDEXES_MAX} search indexes"));
-    let (mut arguments, mut wanted) = (context.arguments()?, Vec::new());
-    for (n, index) in arguments.array("indexes")?.iter().map(|it| it.value()).enumerate() {
-        if n == INDEXES_MAX {
-            return Err(too_many());
-        }
+    let mut arguments = context.arguments()?;
+    let mut wanted = Vec::new();
+    for (n, index) in arguments.array("indexes")?.iter().map(|item| item.value()).enumerate() {
+        index_list::check_count(n + 1)?;
         let index = index
             .as_document()
             .ok_or_else(|| arguments.wrong_type(&format!("indexes.{n}"), index, "object"))?;
@@ -195,44 +168,27 @@ async fn create(context: &Context<'_>) -> Result<Reply> {
     }
     arguments.finish()?;
     check_enabled(context)?;
+
     let mut ids = Vec::new();
     edit(context, CreateSearchIndexes, |collection| {
         let mut indexes = StoredIndex::all(collection)?;
         ids.clear();
         for (name, kind, definition) in &wanted {
-            let (id, created_millis) = (context.server.object_id(), context.server.now_millis());
-            match indexes.iter().find(|it| it.name == *name) {
-                Some(it)
-                    if it.kind == *kind && it.definition.as_bytes() == definition.as_bytes() =>
-                {
-                    ids.push(it.id)
-                }
-                Some(_) => {
-                    return Err(CommandError::new(
-                        Code::IndexAlreadyExists,
-                        format!(
-                            "An index named \"{name}\" is already defined for collection {}",
-                            collection.namespace
-                        ),
-                    ));
-                }
-                None if indexes.len() == INDEXES_MAX => return Err(too_many()),
-                None => {
-                    ids.push(id);
-                    indexes.push(StoredIndex {
-                        id,
-                        name,
-                        kind: *kind,
-                        definition: definition.as_raw(),
-                        version: 0,
-                        created_millis,
-                    });
-                }
-            }
+            let new = StoredIndex {
+                id: context.server.object_id(),
+                name,
+                kind: *kind,
+                definition: definition.as_raw(),
+                version: 0,
+                created_millis: context.server.now_millis(),
+            };
+            let id = index_list::add(&mut indexes, new, &collection.namespace)?;
+            ids.push(id);
         }
         Ok(StoredIndex::encode_all(&indexes))
     })
     .await?;
+
     wait_for_build(context).await?;
     Ok(Reply::with(|b| {
         b.append_array("indexesCreated", |list| {
@@ -247,33 +203,24 @@ async fn update(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let definition = arguments.doc("definition")?;
     let selector = Selector::read(context, arguments)?;
-    let kind = match definition.get("fields") {
-        Some(RawValue::Array(_)) => IndexType::VectorSearch,
-        _ => IndexType::Search,
-    };
+    let kind = index_list::infer_type(definition);
+
+    // A missing collection or index is reported before an invalid definition.
     let definition = normalize(context, kind, definition);
     edit(context, UpdateSearchIndex, |collection| {
         let mut indexes = StoredIndex::all(collection)?;
         let position = selector.position(&indexes)?;
-        let (index, definition) =
-            (&mut indexes[position], definition.as_ref().map_err(Clone::clone)?.as_raw());
-        if index.kind != kind {
-            return Err(CommandError::new(
-                Code::from_number(197),
-                "the type of a search index cannot be changed",
-            ));
-        }
-        if index.definition.as_bytes() != definition.as_bytes() {
-            *index = StoredIndex {
-                definition,
-                version: index.version + 1,
-                created_millis: context.server.now_millis(),
-                ..*index
-            };
-        }
+        let definition = definition.as_ref().map_err(Clone::clone)?.as_raw();
+        index_list::redefine(
+            &mut indexes[position],
+            kind,
+            definition,
+            context.server.now_millis(),
+        )?;
         Ok(StoredIndex::encode_all(&indexes))
     })
     .await?;
+
     wait_for_build(context).await.map(|()| Reply::ok())
 }
 
@@ -322,14 +269,12 @@ async fn edit(
             .find(&namespace)
             .filter(|it| !it.is_view())
             .ok_or_else(|| not_found(&namespace))?;
-        let is_internal = namespace.is_system() || namespace.database() == "local";
-        if action == CreateSearchIndexes && (is_internal || collection.time_series().is_some()) {
-            let message = "search indexes are not supported on time series, system collections \
-                           or the local database";
-            return Err(CommandError::new(Code::CommandNotSupported, message));
+        if action == CreateSearchIndexes {
+            index_list::check_collection(collection)?;
         }
+
         let indexes = plan(collection)?;
-        check_size(indexes.as_bytes().len())?;
+        index_list::check_size(indexes.as_bytes().len())?;
         let is_changed = indexes != collection.search_indexes;
         Ok((
             is_changed

@@ -7,6 +7,7 @@ mod catalog;
 mod definition;
 mod extraction;
 mod index;
+pub mod index_list;
 mod query;
 mod service;
 mod terms;
