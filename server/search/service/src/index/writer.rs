@@ -156,7 +156,35 @@ impl Step<'_> {
         builder.add(key, fingerprint, extract(&self.index.definition, doc))
     }
 
-    /// Returns whether all keys were processed.
+    /// Brings one row up to date in the index. `doc` is `None` if the row was deleted.
+    fn update_row(
+        &mut self,
+        key: &[u8],
+        doc: Option<RawDoc<'_>>,
+        segments: &mut [LiveSegment],
+    ) -> Result<()> {
+        let fingerprint = doc.map(|doc| self.fingerprint(doc));
+
+        // Delete the row's live version, unless its indexed content is unchanged.
+        for part in segments {
+            if let Some((old_doc, old_fingerprint)) = part.segment.find_row(key)
+                && part.is_live(old_doc)
+            {
+                if fingerprint == Some(old_fingerprint) {
+                    return Ok(());
+                }
+                part.set_row(old_doc, false);
+                break;
+            }
+        }
+
+        if let (Some(doc), Some(fingerprint)) = (doc, fingerprint) {
+            self.add(key, fingerprint, doc)?;
+        }
+        Ok(())
+    }
+
+    /// Reindexes changed rows and removes them from `keys`. Returns whether all were processed.
     fn update(
         &mut self,
         view: &ReadView,
@@ -164,7 +192,8 @@ impl Step<'_> {
         segments: &mut [LiveSegment],
         effort: Effort,
     ) -> Result<bool> {
-        let (mut doc, mut bytes) = (quire_bson::DocBuf::new(), 0);
+        let mut doc = quire_bson::DocBuf::new();
+        let mut bytes = 0;
         while let Some(key) = keys.last().filter(|_| !self.is_over()) {
             let exists = view
                 .get_row(self.index.collection, key, &mut |row| doc.copy_from(row.doc))
@@ -173,44 +202,42 @@ impl Step<'_> {
             if effort == Effort::Inline && bytes > INLINE_BYTES {
                 break;
             }
-            let mut changed = exists.then(|| self.fingerprint(doc.as_raw()));
-            for part in &mut *segments {
-                if let Some((old, indexed)) =
-                    part.segment.find_row(key).filter(|(old, _)| part.is_live(*old))
-                {
-                    part.set_row(old, changed.take_if(|it| *it == indexed).is_some());
-                    break;
-                }
-            }
-            changed.map_or(Ok(()), |fingerprint| self.add(key, fingerprint, doc.as_raw()))?;
+
+            self.update_row(key, exists.then(|| doc.as_raw()), segments)?;
             keys.pop();
         }
         Ok(keys.is_empty())
     }
 
-    /// Returns whether the scan reached the end of the collection.
+    /// Indexes the rows in `range`, and advances it. A row that an `old` segment holds unchanged is
+    /// revived there instead. Returns whether the scan reached the end of the collection.
     fn scan(
         &mut self,
         view: &ReadView,
         range: &mut Range,
         old: &mut [LiveSegment],
     ) -> Result<bool> {
-        let (mut outcome, mut last) = (Ok(()), None);
+        let mut outcome = Ok(());
+        let mut last = None;
         view.scan_rows(self.index.collection, range, Direction::Forward, &mut |key, row| {
             let fingerprint = self.fingerprint(row.doc);
-            let revive = |part: &mut LiveSegment| {
-                let found =
-                    part.segment.find_row(key).filter(|(_, indexed)| *indexed == fingerprint);
-                found.map(|(doc, _)| part.set_row(doc, true)).is_some()
-            };
-            if !old.iter_mut().any(revive) {
-                outcome = self.add(key, fingerprint, row.doc);
+            let unchanged = old.iter_mut().find_map(|part| {
+                let (doc, old_fingerprint) = part.segment.find_row(key)?;
+                (old_fingerprint == fingerprint).then_some((part, doc))
+            });
+            match unchanged {
+                Some((part, doc)) => part.set_row(doc, true),
+                None => outcome = self.add(key, fingerprint, row.doc),
             }
+
             last = (outcome.is_err() || self.is_over()).then(|| key.to_vec());
             if last.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })
         .map_err(storage_error)?;
         outcome?;
-        Ok(last.map(|last| range.lower = Bound::Excluded(last)).is_none())
+
+        let Some(last) = last else { return Ok(true) };
+        range.lower = Bound::Excluded(last);
+        Ok(false)
     }
 }
