@@ -18,7 +18,7 @@ use rquickjs::context::intrinsic::{
 use rquickjs::function::Args;
 use rquickjs::{Array, Context, Ctx, Function, Object, Runtime, Value};
 
-/// Maximum stack use by scripts. The daemon's threads have 2 MiB.
+/// Maximum stack use by scripts. The calling thread must have more than this left.
 const STACK_BYTES_MAX: usize = 512 << 10;
 
 /// The built-ins available to query scripts, which exclude promises and proxies.

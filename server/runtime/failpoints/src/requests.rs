@@ -55,7 +55,8 @@ pub(crate) struct RequestFilter {
 
 impl RequestFilter {
     pub(crate) fn read(fields: &mut PointFields<'_>) -> Result<RequestFilter> {
-        // `failLocalClients` is accepted and ignored, because Quire has no in-process clients.
+        // `failLocalClients` is accepted and ignored: this filter does not distinguish in-process
+        // clients from remote ones.
         fields.flag("failLocalClients")?;
         Ok(RequestFilter {
             app_name: AppNameFilter::read(fields)?,

@@ -18,6 +18,9 @@ use quire_execution::local_failure;
 use quire_log::Timestamp;
 use std::ops::{Bound, ControlFlow};
 
+/// The name of [`CatchUpPosition::reported`] in a resume token. Clients store tokens, so it is fixed.
+const REPORTED_FIELD: &str = "told";
+
 /// Maximum documents and bytes read per step of a change stream's collection rescan.
 const STEP_ROWS: usize = 1000;
 const STEP_BYTES: usize = 256 << 10;
@@ -73,7 +76,7 @@ impl CatchUpPosition {
         let RawValue::Timestamp { time, increment } = position.get("since")? else { return None };
         let id = |name| position.get(name).and_then(RawValue::as_document).map(DocBuf::from);
         let since = Timestamp::new(time, increment);
-        Some(CatchUpPosition { since, reported: id("told"), listed: id("listed") })
+        Some(CatchUpPosition { since, reported: id(REPORTED_FIELD), listed: id("listed") })
     }
 
     /// Encodes a resume token that includes the progress of the collection rescan.
@@ -81,7 +84,7 @@ impl CatchUpPosition {
         let (time, increment) = (self.since.seconds(), self.since.increment());
         let mut b = DocBuilder::new();
         b.append("since", RawValue::Timestamp { time, increment });
-        for (name, id) in [("told", &self.reported), ("listed", &self.listed)] {
+        for (name, id) in [(REPORTED_FIELD, &self.reported), ("listed", &self.listed)] {
             if let Some(id) = id {
                 b.append_doc(name, id.as_raw());
             }

@@ -1,4 +1,7 @@
-//! Keeps the number of segments logarithmic, purges deleted documents, and builds vector graphs.
+//! Merges segments, purges deleted documents, and builds vector graphs.
+//!
+//! The number of segments is logarithmic in the size of the index until segments reach the size
+//! limit for a merge. Beyond that it grows linearly.
 //!
 //! The writer merges small segments itself. Large ones are merged on another thread, without a lock.
 

@@ -1,6 +1,7 @@
 //! The `$accumulator` operator: a user-defined accumulator in JavaScript.
 //!
-//! Quire never merges partial group states, so `merge` is compiled for validation but never called.
+//! One state receives all of a group's documents, so this operator's `merge` function is compiled
+//! for validation but never called.
 
 use super::state::{AccumulatorState, Growth};
 use crate::Constants;
