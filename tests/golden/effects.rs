@@ -180,7 +180,7 @@ impl Store {
             namespace: Namespace::parse(name).unwrap(),
             uuid: [0; 16],
             options: DocBuf::new(),
-            layout: if layout == "clustered" { Layout::ById } else { Layout::ByRevision },
+            layout: if layout == "clustered" { Layout::ById } else { Layout::ByRecordId },
             id_index: IndexId(ids.index.0),
         }
     }

@@ -93,10 +93,10 @@ impl Image {
                     keys.remove_mut(key);
                 }
                 BatchOperation::DeleteRange { from, to } => {
-                    let doomed: Vec<Vec<u8>> = in_range(keys, KeyRange::between(from, to))
+                    let deleted_keys: Vec<Vec<u8>> = in_range(keys, KeyRange::between(from, to))
                         .map(|(key, _)| key.clone())
                         .collect();
-                    for key in doomed {
+                    for key in deleted_keys {
                         keys.remove_mut(&key);
                     }
                 }

@@ -57,13 +57,13 @@ impl Overlay {
                 BatchOperation::Put { key, value } => self.change(space, key, Some(value.into())),
                 BatchOperation::Delete { key } => self.change(space, key, None),
                 BatchOperation::DeleteRange { from, to } => {
-                    let mut doomed = Vec::new();
+                    let mut deleted_keys = Vec::new();
                     let range = KeyRange::between(from, to);
                     self.scan(space, range, Direction::Forward, &mut |key, _| {
-                        doomed.push(key.to_vec());
+                        deleted_keys.push(key.to_vec());
                         ControlFlow::Continue(())
                     })?;
-                    doomed.iter().for_each(|key| self.change(space, key, None));
+                    deleted_keys.iter().for_each(|key| self.change(space, key, None));
                 }
             }
         }

@@ -65,7 +65,7 @@ impl Follower {
             namespace: Namespace::new("test", "c").map_err(|error| error.to_string())?,
             uuid: [7; 16],
             options: DocBuf::new(),
-            layout: Layout::ByRevision,
+            layout: Layout::ByRecordId,
             id_index: IndexId(1),
         }])?;
         Ok(follower)

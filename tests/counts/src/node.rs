@@ -47,14 +47,14 @@ impl CountedNode {
         let replica = Replica::open(Arc::new(log), machine, options).map_err(text)?;
         let host = Arc::new(FrozenHost);
         let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), host.clone(), applied);
-        let persona = EmulatedVersion::default();
+        let emulated_version = EmulatedVersion::default();
         let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
-        let parameters = Parameters::of(persona);
+        let parameters = Parameters::of(emulated_version);
         let parts = ServerParts::new(
             quire_dispatch::registry(),
             group,
             host,
-            server_info(persona),
+            server_info(emulated_version),
             parameters,
         );
         let client = Arc::new(Client::new(1, None));

@@ -19,7 +19,7 @@ pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let constants = constants(&mut choices);
     let documents = open(&engine());
-    let layout = if choices.one_in(4) { Layout::ById } else { Layout::ByRevision };
+    let layout = if choices.one_in(4) { Layout::ById } else { Layout::ByRecordId };
     let specs: Vec<Document> =
         (0..1 + choices.below(2)).map(|n| index(&mut choices, &constants, n)).collect();
     let written = filter(&mut choices, 2);

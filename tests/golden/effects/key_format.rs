@@ -118,7 +118,7 @@ impl KeyFormatter<'_> {
 
     fn row_key(&self, collection: &Collection, mut row_key: &[u8]) -> String {
         match row_key.try_into() {
-            Ok(time) if collection.layout == Layout::ByRevision => {
+            Ok(time) if collection.layout == Layout::ByRecordId => {
                 format!("@{}", u64::from_be_bytes(time))
             }
             _ => self.values.next(&mut row_key),

@@ -71,7 +71,7 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
         namespace: Namespace::new("sim", name).ok()?,
         uuid: [u8::try_from(id.0).unwrap_or_default(); 16],
         options: DocBuf::new(),
-        layout: Layout::ByRevision,
+        layout: Layout::ByRecordId,
         id_index,
     })
 }

@@ -120,7 +120,7 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
         None => {
             let options = DocBuf::from(&doc! { "capped": true, "size": COLLECTION_BYTES_MAX });
             let new =
-                NewCollection { namespace: namespace.clone(), options, layout: Layout::ByRevision };
+                NewCollection { namespace: namespace.clone(), options, layout: Layout::ByRecordId };
             create_collection(&group.sequencer, server, &new).await?;
         }
     }

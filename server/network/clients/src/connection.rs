@@ -285,10 +285,10 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Returns the message formats that the emulated version accepts.
     fn limits(&self) -> DecodeLimits {
-        let persona = self.server.info().emulated_version;
+        let emulated_version = self.server.info().emulated_version;
         DecodeLimits {
-            checksums: persona.has(Behaviour::Checksums),
-            legacy_op_codes: persona.has(Behaviour::OldOpCodes),
+            checksums: emulated_version.has(Behaviour::Checksums),
+            legacy_op_codes: emulated_version.has(Behaviour::LegacyOpCodes),
             ..DecodeLimits::default()
         }
     }
@@ -499,7 +499,7 @@ impl<S: Socket> ServedConnection<S> {
         // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.info().emulated_version.has(Behaviour::StopsForTheGone);
+        let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
         // For an unauthenticated client, read only enough to detect a disconnect.
         let bounds = pre_auth_limits(self.server.security(), &self.client, true);
         let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);

@@ -278,7 +278,7 @@ impl Acceptor {
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
         let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
-        if self.server.info().emulated_version.has(Behaviour::StopsForTheGone) {
+        if self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect) {
             client.watch_remote_end(remote_end);
         }
         if !self.is_quiet() {

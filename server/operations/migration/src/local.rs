@@ -110,7 +110,7 @@ impl LocalPrimary {
                     namespace: namespace.clone(),
                     uuid: mongodb::bson::Uuid::new().bytes(),
                     options: DocBuf::new(),
-                    layout: Layout::ByRevision,
+                    layout: Layout::ByRecordId,
                     id_index: catalog.next_ids().index,
                 };
                 catalog.find(namespace).is_none().then_some(create).into_iter().collect()

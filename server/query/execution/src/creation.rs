@@ -115,7 +115,7 @@ pub fn plan_collection(
     let new = NewCollection {
         namespace: namespace.clone(),
         options: DocBuf::new(),
-        layout: Layout::ByRevision,
+        layout: Layout::ByRecordId,
     };
     let effect = creation(catalog, catalog.next_ids(), random_uuid(identities), &new)?;
     let mut scratch = Catalog::default();
@@ -154,7 +154,7 @@ pub async fn ensure_collection(
         let new = NewCollection {
             namespace: namespace.clone(),
             options: DocBuf::new(),
-            layout: Layout::ByRevision,
+            layout: Layout::ByRecordId,
         };
         // Loop, because the collection may be dropped again before the next lookup.
         create_collection(sequencer, identities, &new).await?;

@@ -101,7 +101,7 @@ impl CollectionShape {
             let (options, indexes) = (DocBuf::new(), Vec::new());
             return CollectionShape {
                 options,
-                layout: Layout::ByRevision,
+                layout: Layout::ByRecordId,
                 indexes,
                 search_indexes: DocBuf::new(),
             };

@@ -66,7 +66,7 @@ impl TransactionManager {
             tracing::info!(
                 target: "COMMAND",
                 id = 7_100_110,
-                ended,
+                count = ended,
                 "Aborted transactions that exceeded transactionLifetimeLimitSeconds or were open \
                  at step-down"
             );

@@ -32,7 +32,7 @@ struct Running {
 }
 
 /// Registers an index build's commit quorum until dropped.
-pub struct QuorumOfBuild<'a> {
+pub struct BuildCommitQuorum<'a> {
     quorums: &'a CommitQuorums,
     collection: &'a Namespace,
     first: String,
@@ -44,10 +44,10 @@ impl CommitQuorums {
         collection: &'a Namespace,
         indexes: Vec<String>,
         quorum: Option<CommitQuorum>,
-    ) -> QuorumOfBuild<'a> {
+    ) -> BuildCommitQuorum<'a> {
         let first = indexes.first().cloned().unwrap_or_default();
         self.running.lock().push(Running { collection: collection.clone(), indexes, quorum });
-        QuorumOfBuild { quorums: self, collection, first }
+        BuildCommitQuorum { quorums: self, collection, first }
     }
 
     /// Changes an index build's commit quorum. Returns false unless one running build includes all
@@ -68,7 +68,7 @@ impl CommitQuorums {
     }
 }
 
-impl QuorumOfBuild<'_> {
+impl BuildCommitQuorum<'_> {
     fn position(&self, running: &[Running]) -> Option<usize> {
         let own = |one: &Running| {
             one.collection == *self.collection && one.indexes.first() == Some(&self.first)
@@ -94,7 +94,7 @@ impl QuorumOfBuild<'_> {
     }
 }
 
-impl Drop for QuorumOfBuild<'_> {
+impl Drop for BuildCommitQuorum<'_> {
     fn drop(&mut self) {
         let mut running = self.quorums.running.lock();
         if let Some(own) = self.position(&running) {

@@ -51,8 +51,8 @@ pub fn decide(configured: &Oplog, data: Option<&Path>) -> Retention {
         tracing::warn!(
             target: "REPL",
             id = 7_200_070,
-            keptBytes = kept,
-            askedBytes = configured,
+            storedBytes = kept,
+            configuredBytes = configured,
             "Ignoring the configured oplog size because a size is already stored; use \
              replSetResizeOplog to change it"
         );

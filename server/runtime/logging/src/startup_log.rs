@@ -29,12 +29,15 @@ pub fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
             },
         }),
     };
-    let place = match &log.destination {
+    let destination_name = match &log.destination {
         LogDestination::Stdout => "standard output".to_owned(),
         LogDestination::File { path, .. } => path.display().to_string(),
     };
     let failed = |error: &dyn std::fmt::Display| {
-        FatalError::new(BAD_OPTIONS, format!("Can't initialize the log at {place}: {error}"))
+        FatalError::new(
+            BAD_OPTIONS,
+            format!("Can't initialize the log at {destination_name}: {error}"),
+        )
     };
     let logging = Logging::start(destination, log.verbosity).map_err(|e| failed(&e))?;
     logging.install().map_err(|e| failed(&e))?;
@@ -59,13 +62,13 @@ pub fn panic_count() -> u64 {
 fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         PANICS.fetch_add(1, Ordering::Relaxed);
-        let place = panic.location().map(ToString::to_string).unwrap_or_default();
+        let location = panic.location().map(ToString::to_string).unwrap_or_default();
         let backtrace = std::backtrace::Backtrace::force_capture();
         tracing::error!(
             target: "CONTROL",
             id = 7_100_050,
             panic = panic.payload_as_str().unwrap_or("unknown"),
-            place,
+            location,
             backtrace = %backtrace,
             "Internal error: a task panicked"
         );
@@ -73,7 +76,7 @@ fn log_panics() {
 }
 
 /// Logs the process information, build information, options and startup warnings.
-pub fn log_startup(settings: &Settings, persona: EmulatedVersion) {
+pub fn log_startup(settings: &Settings, emulated_version: EmulatedVersion) {
     let ctx = "initandlisten";
     tracing::info!(
         target: "CONTROL",
@@ -87,7 +90,7 @@ pub fn log_startup(settings: &Settings, persona: EmulatedVersion) {
         "MongoDB starting"
     );
     let build_info = serde_json::json!({
-        "version": persona.version(),
+        "version": emulated_version.version(),
         "gitVersion": quire_process::GIT_REVISION,
         "modules": [],
         "allocator": "system",

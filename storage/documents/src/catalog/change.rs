@@ -173,10 +173,10 @@ Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collec
         }
         let storage = match layout {
             Layout::ById => Some(IndexStorage::Rows),
-            Layout::ByRevision if TimeSeries::of(options.as_raw()).is_some() => {
+            Layout::ByRecordId if TimeSeries::of(options.as_raw()).is_some() => {
                 Some(IndexStorage::NotStored)
             }
-            Layout::ByRevision => Some(IndexStorage::Entries),
+            Layout::ByRecordId => Some(IndexStorage::Entries),
             Layout::View => None,
         };
         let spec = builtin_index_spec(options.as_raw(), *layout)?;

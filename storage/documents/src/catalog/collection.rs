@@ -17,7 +17,7 @@ pub enum Layout {
     ById,
     /// Rows are keyed by record id, which is their insertion timestamp, so natural order is
     /// insertion order. Used for all other collections.
-    ByRevision,
+    ByRecordId,
     View,
 }
 
@@ -25,7 +25,7 @@ impl Layout {
     pub(crate) fn tag(self) -> u8 {
         match self {
             Layout::ById => 0,
-            Layout::ByRevision => 1,
+            Layout::ByRecordId => 1,
             Layout::View => 2,
         }
     }
@@ -33,7 +33,7 @@ impl Layout {
     pub(crate) fn from_tag(tag: u8) -> Result<Layout, MalformedRecord> {
         match tag {
             0 => Ok(Layout::ById),
-            1 => Ok(Layout::ByRevision),
+            1 => Ok(Layout::ByRecordId),
             2 => Ok(Layout::View),
             unknown => Err(MalformedRecord::Tag(unknown)),
         }
@@ -184,7 +184,7 @@ impl Collection {
     pub fn row_key(&self, doc: RawDoc<'_>, revision: Timestamp) -> Vec<u8> {
         match self.layout {
             Layout::ById | Layout::View => id_row_key(doc.get("_id").unwrap_or(RawValue::Null)),
-            Layout::ByRevision => match self.time_series() {
+            Layout::ByRecordId => match self.time_series() {
                 Some(series) => series.row_key(doc, revision).encode(),
                 None => revision.0.to_be_bytes().to_vec(),
             },

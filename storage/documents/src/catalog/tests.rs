@@ -45,7 +45,7 @@ fn database_exists_while_it_has_collections() {
 fn collections_have_id_index_views_do_not() {
     let catalog = catalog(&[
         create(1, "a.rows", Layout::ById),
-        create(2, "a.capped", Layout::ByRevision),
+        create(2, "a.capped", Layout::ByRecordId),
         create(3, "a.view", Layout::View),
     ]);
     let probe = |name: &str| {
@@ -146,7 +146,7 @@ fn cloned_catalog_is_isolated_from_changes() {
 #[test]
 fn catalog_record_round_trips() {
     let mut catalog = catalog(&[
-        create(1, "a.b", Layout::ByRevision),
+        create(1, "a.b", Layout::ByRecordId),
         create_index(1, 20, "i"),
         Effect::IndexReady { collection: CollectionId(1), index: IndexId(20) },
         create_index(1, 21, "j"),

@@ -108,7 +108,7 @@ fn row_effect() -> impl Strategy<Value = Effect> {
 }
 
 fn catalog_effect() -> impl Strategy<Value = Effect> {
-    let layout = prop_oneof![Just(Layout::ById), Just(Layout::ByRevision), Just(Layout::View)];
+    let layout = prop_oneof![Just(Layout::ById), Just(Layout::ByRecordId), Just(Layout::View)];
     prop_oneof![
         (collection(), namespace(), any::<[u8; 16]>(), document(), layout, index()).prop_map(
             |(id, namespace, uuid, options, layout, id_index)| Effect::CreateCollection {

@@ -509,7 +509,7 @@ fn partial_index_holds_only_listed_documents() {
 #[test]
 fn capped_rows_are_in_insertion_order() {
     let (_, documents) = applied(vec![
-        create(COLLECTION, "c", Layout::ByRevision),
+        create(COLLECTION, "c", Layout::ByRecordId),
         insert(1, doc! { "_id": 9 }),
         insert(2, doc! { "_id": 1 }),
         insert(3, doc! { "_id": 5 }),

@@ -225,7 +225,7 @@ impl Leader {
             namespace: Namespace::new("db", &format!("c{}", ids.collection)).unwrap(),
             uuid: [7; 16],
             options: DocBuf::new(),
-            layout: if clustered { Layout::ById } else { Layout::ByRevision },
+            layout: if clustered { Layout::ById } else { Layout::ByRecordId },
             id_index: ids.index,
         });
         self.rows.insert(ids.collection, Rows::new());

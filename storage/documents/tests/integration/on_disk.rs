@@ -139,7 +139,7 @@ fn create_measured(documents: &Documents, id: u32, is_series: bool) {
                 namespace: Namespace::new("db", &format!("c{id}")).unwrap(),
                 uuid: [id as u8; 16],
                 options: DocBuf::from(&options),
-                layout: if is_series { Layout::ByRevision } else { Layout::ById },
+                layout: if is_series { Layout::ByRecordId } else { Layout::ById },
                 id_index: IndexId(id * 2),
             },
             Effect::CreateIndex { collection, id: index, spec: DocBuf::from(&spec) },

@@ -82,7 +82,7 @@ fn signed(out: &mut Vec<u8>, negative: bool, double: f64, rest: Option<Remainder
     let start = out.len();
     write_groups(out, double, rest.is_some());
     if let Some(rest) = rest {
-        write_rest(out, double, rest);
+        write_remainder(out, double, rest);
     }
     if negative {
         invert_from(out, start);
@@ -134,7 +134,7 @@ fn read_groups(bytes: &mut impl Iterator<Item = u8>) -> Option<(f64, bool)> {
     Some((f64::from_bits(bits), true))
 }
 
-fn write_rest(out: &mut Vec<u8>, double: f64, rest: Remainder) {
+fn write_remainder(out: &mut Vec<u8>, double: f64, rest: Remainder) {
     if WIDE_INTEGERS.contains(&double) {
         let word = rest.integer << 1 | u16::from(rest.digits.is_some());
         out.extend_from_slice(&word.to_be_bytes());

@@ -11,7 +11,7 @@ use quire_documents::{
 use quire_log::Timestamp;
 
 pub fn layout(choices: &mut Choices<'_>) -> Layout {
-    choices.pick(&[Layout::ById, Layout::ByRevision, Layout::View])
+    choices.pick(&[Layout::ById, Layout::ByRecordId, Layout::View])
 }
 
 pub fn effect(choices: &mut Choices<'_>) -> Effect {

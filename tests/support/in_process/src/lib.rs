@@ -200,7 +200,7 @@ impl Rig {
         let layout = match (options.get("viewOn"), options.get("clusteredIndex")) {
             (Some(_), _) => Layout::View,
             (None, Some(_)) => Layout::ById,
-            (None, None) => Layout::ByRevision,
+            (None, None) => Layout::ByRecordId,
         };
         let namespace = Namespace::new(database, collection).unwrap();
         let new = NewCollection { namespace, options: DocBuf::from(&options), layout };

@@ -50,7 +50,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         })
         .await?;
     let Some(dropped) = dropped else {
-        return match context.server.info().emulated_version.has(Behaviour::DropOfMissing) {
+        return match context.server.info().emulated_version.has(Behaviour::IdempotentDrop) {
             true => Ok(Reply::ok()),
             false => Err(CommandError::new(Code::NamespaceNotFound, "ns not found")),
         };

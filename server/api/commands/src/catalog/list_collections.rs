@@ -83,10 +83,10 @@ pub(super) fn entries(
     database: &str,
     name_only: bool,
 ) -> Vec<DocBuf> {
-    let persona = context.server.info().emulated_version;
+    let emulated_version = context.server.info().emulated_version;
     let mut entries = Vec::new();
     for collection in catalog.collections_of(database) {
-        entries.push(listing::collection(persona, collection, name_only));
+        entries.push(listing::collection(emulated_version, collection, name_only));
         entries.extend(listing::buckets(collection, name_only));
     }
     if database == context.database() {

@@ -39,11 +39,11 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         return first_batch::cursor_reply(context, namespace.to_string(), Vec::new(), batch_size);
     }
     let catalog = context.group().documents.catalog();
-    let persona = context.server.info().emulated_version;
+    let emulated_version = context.server.info().emulated_version;
     let collection =
         target::existing(&catalog, &namespace, || format!("ns does not exist: {namespace}"))?;
     let describe = |index: &Arc<Index>| {
-        let spec = listing::index(persona, collection, index);
+        let spec = listing::index(emulated_version, collection, index);
         if !with_builds {
             return spec;
         }

@@ -20,8 +20,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         b.append_with("commands", |b| {
             let parameters = context.server.parameters();
             let all = context.server.commands().all().into_iter();
-            let persona = context.server.info().emulated_version;
-            for command in all.filter(|command| command.is_offered(persona, parameters)) {
+            let emulated_version = context.server.info().emulated_version;
+            for command in all.filter(|command| command.is_offered(emulated_version, parameters)) {
                 b.append_with(command.name, |b| describe(b, command));
             }
         });

@@ -298,12 +298,12 @@ fn describe(
     compressors: &[&'static str],
 ) {
     let server = context.server;
-    let persona = server.info().emulated_version;
+    let emulated_version = server.info().emulated_version;
     let requested = hello.hello_ok || context.request.kind() == RequestKind::Query;
-    if requested && persona.has(Behaviour::HelloCommand) {
+    if requested && emulated_version.has(Behaviour::HelloCommand) {
         b.append_bool("helloOk", true);
     }
-    if persona.has(Behaviour::TopologyVersion) {
+    if emulated_version.has(Behaviour::TopologyVersion) {
         b.append_bson("topologyVersion", &server.topology().version(version));
     }
     b.append_i32("maxBsonObjectSize", DOCUMENT_BYTES_MAX);
@@ -313,7 +313,7 @@ fn describe(
     b.append_i32("logicalSessionTimeoutMinutes", server.parameters().session_timeout_minutes());
     b.append_i32("connectionId", i32::try_from(context.client.id).unwrap_or(i32::MAX));
     b.append_i32("minWireVersion", 0);
-    b.append_i32("maxWireVersion", persona.wire_version());
+    b.append_i32("maxWireVersion", emulated_version.wire_version());
     b.append_bool("readOnly", server.info().read_only);
     if let Some(text) = server.parameters().automation_descriptor() {
         b.append_str("automationServiceDescriptor", &text);

@@ -45,8 +45,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             tracing::info!(
                 target: "REPL",
                 id = 20_497,
-                before = ?before,
-                now = ?now,
+                oldRetention = ?before,
+                newRetention = ?now,
                 "replSetResizeOplog success"
             );
             Ok(now)

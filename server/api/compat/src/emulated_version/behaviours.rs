@@ -34,7 +34,7 @@ behaviours! {
     /// The `hello` command exists, and `isMaster` reports `helloOk`.
     HelloCommand: (4, 2), NEVER;
     /// Operations are interrupted when their client disconnects.
-    StopsForTheGone: (4, 2), NEVER;
+    InterruptOnDisconnect: (4, 2), NEVER;
     /// Message checksums are verified and included in replies; earlier versions ignore them.
     Checksums: (4, 2), NEVER;
     /// Error code 100 is named `UnsatisfiableWriteConcern`.
@@ -88,7 +88,7 @@ behaviours! {
     /// The `getLastError` and `resetError` commands exist.
     LastError: FIRST, (5, 1);
     /// Legacy opcodes are supported, as is any command in an `OP_QUERY`.
-    OldOpCodes: FIRST, (5, 1);
+    LegacyOpCodes: FIRST, (5, 1);
     /// The `NoWritesPerformed` error label exists.
     NoWritesPerformed: (6, 0), NEVER;
     /// Stages may spill to disk by default (`allowDiskUseByDefault`).
@@ -98,7 +98,7 @@ behaviours! {
     /// `setFeatureCompatibilityVersion` requires `confirm: true`.
     ConfirmedFeatureVersion: (7, 0), NEVER;
     /// Dropping a nonexistent collection succeeds.
-    DropOfMissing: (7, 0), NEVER;
+    IdempotentDrop: (7, 0), NEVER;
     /// `distinct` takes a hint.
     HintOnDistinct: (7, 1), NEVER;
     /// The `bulkWrite` command exists.

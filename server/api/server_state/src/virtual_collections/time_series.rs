@@ -22,7 +22,7 @@ pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<Virtu
     let catalog = context.catalog().ok()?;
     let collection = catalog.find_by_name(requested.database(), name)?.clone();
     collection.time_series()?;
-    Some(VirtualCollection::from_makers(move || BucketMaker {
+    Some(VirtualCollection::from_makers(move || BucketGenerator {
         collection: collection.clone(),
         after: None,
         ended: false,
@@ -38,13 +38,13 @@ pub fn series_of(context: &Context<'_>, requested: &Namespace) -> Result<Option<
 }
 
 /// Scans a time series and produces one bucket per measurement.
-struct BucketMaker {
+struct BucketGenerator {
     collection: Arc<Collection>,
     after: Option<Vec<u8>>,
     ended: bool,
 }
 
-impl DocumentGenerator for BucketMaker {
+impl DocumentGenerator for BucketGenerator {
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
         let Some(series) = self.collection.time_series().filter(|_| !self.ended) else {
             return Ok(Vec::new());

@@ -100,7 +100,7 @@ impl TestMember {
             namespace: Namespace::new("db", "c").expect("a valid name"),
             uuid: [0; 16],
             options: DocBuf::new(),
-            layout: Layout::ByRevision,
+            layout: Layout::ByRecordId,
             id_index: IndexId(1),
         });
         member

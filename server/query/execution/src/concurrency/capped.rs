@@ -183,7 +183,7 @@ impl ConcurrencyControl {
     /// Returns `None` if it is within them.
     fn excess(&mut self, view: &ReadView, collection: &Collection) -> Result<Option<Excess>> {
         let Some(capped) = collection.capped() else { return Ok(None) };
-        if collection.layout != Layout::ByRevision {
+        if collection.layout != Layout::ByRecordId {
             return Ok(None);
         }
         // Drop pending writes that this snapshot already includes. Counting them twice would

@@ -55,7 +55,7 @@ impl Primary {
             namespace: Namespace::new("db", name).unwrap(),
             uuid: [7; 16],
             options: DocBuf::from(options),
-            layout: Layout::ByRevision,
+            layout: Layout::ByRecordId,
             id_index: ids.index,
         }]);
         self.apply();

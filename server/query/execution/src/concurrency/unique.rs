@@ -93,7 +93,7 @@ pub(super) fn prepare_one(
         RowChange::Insert { doc, partial } => {
             let row_key = match collection.layout {
                 Layout::ById => Some(collection.row_key(doc.as_raw(), Timestamp::ZERO)),
-                Layout::ByRevision | Layout::View => None,
+                Layout::ByRecordId | Layout::View => None,
             };
             (row_key, None, Some(doc), partial)
         }

@@ -155,7 +155,7 @@ impl WriteContext<'_> {
         transaction: &OpenTransaction,
     ) -> Result<Arc<Collection>> {
         let (namespace, options) = (self.namespace.clone(), DocBuf::new());
-        let new = NewCollection { namespace, options, layout: Layout::ByRevision };
+        let new = NewCollection { namespace, options, layout: Layout::ByRecordId };
         match transaction.create(self.deadline, self.identities, &new).await? {
             Creation::Exists(existing) => Ok(existing),
             Creation::Created => {

@@ -101,7 +101,7 @@ impl SequencingNode {
                 namespace: Namespace::new("db", name).unwrap(),
                 uuid: [7; 16],
                 options: DocBuf::from(&options),
-                layout: Layout::ByRevision,
+                layout: Layout::ByRecordId,
                 id_index: ids.index,
             };
             Ok((vec![create], ()))

@@ -101,9 +101,12 @@ pub fn write_concern(
     })
 }
 
-pub fn implicit_write_concern(persona: EmulatedVersion, config: &ReplicaSetConfig) -> WriteConcern {
+pub fn implicit_write_concern(
+    emulated_version: EmulatedVersion,
+    config: &ReplicaSetConfig,
+) -> WriteConcern {
     let is_majority =
-        config.implicit_default_is_majority() && persona.has(Behaviour::MajorityByDefault);
+        config.implicit_default_is_majority() && emulated_version.has(Behaviour::MajorityByDefault);
     let w = if is_majority { W::Majority } else { W::Count(1) };
     WriteConcern { w: Some(w), ..WriteConcern::default() }
 }

@@ -145,7 +145,7 @@ async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
             let new = NewCollection {
                 namespace: namespace.clone(),
                 options: DocBuf::new(),
-                layout: Layout::ByRevision,
+                layout: Layout::ByRecordId,
             };
             create_collection(&upkeep.groups.metadata().sequencer, upkeep.identities, &new).await?;
             continue;

@@ -150,7 +150,7 @@ impl Applier {
                 target: "STORAGE",
                 id = 7_100_004,
                 reason = fatal.reason,
-                times,
+                failures = times,
                 "Failed to apply committed log entries; retrying"
             );
         }

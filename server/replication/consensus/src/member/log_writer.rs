@@ -181,7 +181,7 @@ impl LogWriter {
                     target: "STORAGE",
                     id = 7_100_003,
                     error = %error,
-                    times,
+                    failures = times,
                     "Failed to reopen the log; will retry"
                 );
             }

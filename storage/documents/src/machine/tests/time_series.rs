@@ -12,7 +12,7 @@ pub(super) fn series(count: i32) -> (Arc<MemoryEngine>, Documents) {
         namespace: Namespace::new("db", "c").unwrap(),
         uuid: [0; 16],
         options: buf(series),
-        layout: Layout::ByRevision,
+        layout: Layout::ByRecordId,
         id_index: IndexId(1),
     };
     let index = create_index(doc! { "key": { "a": 1 }, "name": "a" });

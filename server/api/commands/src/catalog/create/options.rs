@@ -115,7 +115,7 @@ impl CreateOptions {
         match (&self.view, self.normalised.as_raw().get("clusteredIndex")) {
             (Some(_), _) => Layout::View,
             (None, Some(_)) => Layout::ById,
-            (None, None) => Layout::ByRevision,
+            (None, None) => Layout::ByRecordId,
         }
     }
 }

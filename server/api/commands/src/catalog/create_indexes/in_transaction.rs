@@ -20,7 +20,7 @@ pub(super) async fn create(
 ) -> Result<Reply> {
     let (deadline, server) = (context.concerns.deadline(), context.server.as_ref());
     let (namespace, options) = (namespace.clone(), DocBuf::new());
-    let new = NewCollection { namespace, options, layout: Layout::ByRevision };
+    let new = NewCollection { namespace, options, layout: Layout::ByRecordId };
     let creation = transaction.create(deadline, server, &new).await?;
     let created = matches!(creation, Creation::Created);
     let catalog = transaction.catalog();

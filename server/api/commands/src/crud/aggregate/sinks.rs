@@ -49,8 +49,8 @@ const SINKS: &[(&str, Parse)] = &[("$merge", merge::parse), ("$out", out::parse)
 /// Parses the final `$out` or `$merge` stage of a pipeline.
 pub(super) fn parse(sink_context: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<dyn Sink>> {
     let name = endpoint.name();
-    let persona = sink_context.context.server.info().emulated_version;
-    if name == spec::STAGE && !persona.has(Behaviour::MergeStage) {
+    let emulated_version = sink_context.context.server.info().emulated_version;
+    if name == spec::STAGE && !emulated_version.has(Behaviour::MergeStage) {
         let message = format!("Unrecognized pipeline stage name: '{name}'");
         return Err(CommandError::location(40324, message));
     }

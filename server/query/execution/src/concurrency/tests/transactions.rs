@@ -39,7 +39,7 @@ impl Primary {
             namespace: Namespace::new("db", "collated").unwrap(),
             uuid: [8; 16],
             options: DocBuf::from(&options),
-            layout: Layout::ByRevision,
+            layout: Layout::ByRecordId,
             id_index: ids.index,
         }]);
         primary.apply();
@@ -395,7 +395,7 @@ fn created_collection_gets_reserved_ids() {
         namespace: Namespace::new("db", "made").unwrap(),
         uuid: [9; 16],
         options: DocBuf::new(),
-        layout: Layout::ByRevision,
+        layout: Layout::ByRecordId,
         id_index: ids.index,
     };
     transaction.create(vec![made]).unwrap();

@@ -238,7 +238,7 @@ impl ConcurrencyControl {
         real_revisions: &HashMap<[u8; 8], Timestamp>,
     ) {
         let Some(row_key) = &mut change.row_key else { return };
-        if collection.layout == Layout::ByRevision
+        if collection.layout == Layout::ByRecordId
             && let Some(real) = real_revisions.get(row_key.as_slice())
         {
             *row_key = real.0.to_be_bytes().to_vec();
