@@ -1,8 +1,8 @@
 //! Reads a source's majority-committed changes: from the oplog of a replica set, or from a change
 //! stream of a sharded cluster.
 
+mod change_stream;
 mod oplog;
-mod stream;
 
 use crate::definition::Definition;
 use crate::error::{fatal, malformed, transient};
@@ -159,8 +159,8 @@ impl ChangeReader {
     ) -> Result<ChangeReader> {
         let (cursor, ticker) = match topology {
             DeploymentKind::Sharded => (
-                stream::open(source, after).await?,
-                Some(Background::start(stream::tick(source.clone()))),
+                change_stream::open(source, after).await?,
+                Some(Background::start(change_stream::tick(source.clone()))),
             ),
             _ => (oplog::open(source, after, "majority").await?, None),
         };

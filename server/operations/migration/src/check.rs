@@ -3,7 +3,7 @@
 use crate::definition::{self, Definition};
 use crate::error::{except, excerpt, is_transient};
 use crate::filter::{NamespaceFilter, POSITION_DATABASE};
-use crate::local::LocalPrimary;
+use crate::local_primary::LocalPrimary;
 use crate::principals::Kind;
 use crate::remote::{Deployment, DeploymentKind, Remote, documents_in};
 use crate::search_indexes;

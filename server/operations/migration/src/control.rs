@@ -5,7 +5,7 @@ use crate::check::{SourceCheck, Validator};
 use crate::cutover;
 use crate::filter::NamespaceFilter;
 use crate::follower::HEARTBEAT_MILLIS;
-use crate::local::{LocalPrimary, parse_namespace};
+use crate::local_primary::{LocalPrimary, parse_namespace};
 
 use crate::remote::{DeploymentKind, Remote};
 use crate::state::{CutoverOptions, MigrationProgress, MigrationState, Phase, encode, records};

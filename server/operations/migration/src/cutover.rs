@@ -4,7 +4,7 @@ use crate::changes::{latest_entry, log_time};
 use crate::check::{allows, missing_for_cutover, missing_for_way_back};
 use crate::error::{except, fatal};
 use crate::follower::SourceFollower;
-use crate::local::LocalPrimary;
+use crate::local_primary::LocalPrimary;
 use crate::remote::{APP_NAME, DeploymentKind, Remote, documents_in};
 use crate::state::{CutoverOptions, MigrationState};
 use quire_bson::{DocBuf, Document, RawValue, doc};

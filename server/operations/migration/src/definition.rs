@@ -2,7 +2,7 @@
 
 use crate::error::{except, malformed};
 use crate::filter::NamespaceFilter;
-use crate::local::namespace;
+use crate::local_primary::namespace;
 use crate::remote::{Remote, documents_in};
 use quire_bson::{Bson, Document, compare_bson, doc};
 use quire_documents::{Collection, Namespace};

@@ -12,7 +12,7 @@ pub(crate) use range::{RangeReader, SourceRange};
 
 use crate::changes::{ChangeReader, Commit, DocumentChange, check_size, id_of, latest_entry};
 use crate::error::transient;
-use crate::local::{Executor, LocalPrimary};
+use crate::local_primary::{Executor, LocalPrimary};
 use crate::principals;
 use crate::remote::{Deployment, DeploymentKind, Remote};
 use crate::state::{MigrationProgress, MigrationState};

@@ -2,12 +2,12 @@
 
 use crate::error::{fatal, is_transient};
 use crate::follower::SourceFollower;
-use crate::local::{Executor, LocalPrimary};
+use crate::local_primary::{Executor, LocalPrimary};
 use crate::principals::Kind;
 use crate::remote::Remote;
 use crate::reverse::Reverse;
 use crate::state::{LogPosition, MigrationProgress, MigrationState, Phase, records};
-use crate::{check, cutover, series, verify};
+use crate::{check, cutover, time_series, verify};
 use quire_bson::doc;
 use quire_errors::{CommandError, Result};
 use quire_server_state::{Server, write_block};
@@ -86,7 +86,7 @@ impl Job {
         match state.phase {
             Phase::Finishing => {
                 let records = records()?;
-                self.local.drop_all(series::all_buckets).await?;
+                self.local.drop_all(time_series::all_buckets).await?;
                 return self
                     .local
                     .drop_all(|catalog| catalog.find(&records).into_iter().collect())
@@ -143,7 +143,7 @@ impl Job {
                 next.cutover.lock = false;
             }
             Phase::Switched => {
-                self.local.drop_all(series::all_buckets).await?;
+                self.local.drop_all(time_series::all_buckets).await?;
                 if state.cutover.lock || !state.cutover.keeps_way_back {
                     return pending().await;
                 }

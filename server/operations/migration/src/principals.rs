@@ -3,7 +3,7 @@
 //! They are polled, because the change streams of a sharded cluster do not report them.
 
 use crate::error::malformed;
-use crate::local::{LocalPrimary, namespace, row_change};
+use crate::local_primary::{LocalPrimary, namespace, row_change};
 use crate::remote::Remote;
 use crate::state::MigrationState;
 use quire_bson::{DocBuf, RawDoc, RawValue, doc};

@@ -12,7 +12,7 @@ mod principals;
 use crate::error::{fatal, transient};
 use crate::filter::POSITION_DATABASE;
 use crate::follower::HEARTBEAT_MILLIS;
-use crate::local::LocalPrimary;
+use crate::local_primary::LocalPrimary;
 use crate::principals::Kind;
 use crate::remote::{Remote, RemoteTransaction};
 use crate::state::{LogPosition, MigrationProgress, MigrationState, decode, encode};

@@ -2,7 +2,7 @@
 //! copied and again before the cut-over.
 
 use crate::error::except;
-use crate::local::{Executor, LocalPrimary};
+use crate::local_primary::{Executor, LocalPrimary};
 use crate::remote::{Remote, documents_in};
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::Namespace;

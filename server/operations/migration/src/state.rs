@@ -2,7 +2,7 @@
 
 use crate::error::transient;
 use crate::filter::NamespaceFilter;
-use crate::local::{LocalPrimary, Writes, namespace, row_change};
+use crate::local_primary::{LocalPrimary, Writes, namespace, row_change};
 use quire_bson::{Binary, DocBuilder, Document, ObjectId, RawDoc, RawValue, Timestamp};
 use quire_documents::{CollectionId, Namespace};
 use quire_errors::{CommandError, Result};

@@ -11,7 +11,7 @@ use crate::definition::Definition;
 use crate::error::excerpt;
 use crate::follower::{RangeReader, SourceFollower};
 use crate::principals::Kind;
-use crate::series;
+use crate::time_series;
 use quire_bson::{Bson, DateTime, DocBuf, Document, RawDoc, compare_bson, doc};
 use quire_documents::{Collection, CollectionId, Namespace, Range, ReadView};
 use quire_errors::Result;
@@ -200,7 +200,7 @@ async fn compare_documents(
         (RangeReader::new(collection.clone(), None, false), &collection.namespace);
     while let Some(mut range) = reader.next(follower).await? {
         let view = follower.local.sequencer().documents().view();
-        let mirror = series::mirror_of(view.catalog(), collection)?;
+        let mirror = time_series::mirror_of(view.catalog(), collection)?;
         let mut theirs: BTreeMap<_, _> = range.take_documents().collect();
         report.documents += theirs.len() as i64;
         scan(&view, &mirror, &range.keys, |ours| {
@@ -249,9 +249,9 @@ async fn compare_measurements(
         let Some(last) = step.last() else { break };
         rest.lower = std::ops::Bound::Excluded(buckets.id_key(id_of(last.as_raw())?));
         for bucket in &step {
-            let measurements = series::unpack(collection, Some(bucket.as_raw()))?;
+            let measurements = time_series::unpack(collection, Some(bucket.as_raw()))?;
             expected += measurements.len() as u64;
-            if series::find_rows(view, collection, &measurements, &mut HashSet::new())?.len()
+            if time_series::find_rows(view, collection, &measurements, &mut HashSet::new())?.len()
                 != measurements.len()
             {
                 report.add_document(&collection.namespace, "changed", bucket.as_raw());

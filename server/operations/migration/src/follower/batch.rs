@@ -1,8 +1,8 @@
 //! Collects the net changes of several source transactions for one log entry.
 
 use crate::changes::{DocumentChange, Write, patch};
-use crate::local::{LocalPrimary, StoredRow, Writes, row_change};
-use crate::series::{self, Multiset, diverged};
+use crate::local_primary::{LocalPrimary, StoredRow, Writes, row_change};
+use crate::time_series::{self, Multiset, diverged};
 use quire_bson::{DocBuf, RawValue, shell_value};
 use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
@@ -26,7 +26,7 @@ pub(super) struct NetChanges {
 
 struct CollectionBatch {
     collection: Arc<Collection>,
-    /// See [`series::mirror_of`].
+    /// See [`time_series::mirror_of`].
     mirror: Arc<Collection>,
     /// The old and new state of each row. A reinserted `_id` is a new row, which preserves the
     /// natural order.
@@ -59,7 +59,7 @@ impl NetChanges {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(CollectionBatch {
                 collection: collection.clone(),
-                mirror: series::mirror_of(&local.catalog(), collection)?,
+                mirror: time_series::mirror_of(&local.catalog(), collection)?,
                 rows: Vec::new(),
                 positions: HashMap::new(),
             }),
@@ -157,12 +157,12 @@ impl CollectionBatch {
         let (mut changes, mut claimed) = (Vec::new(), HashSet::new());
         for (before, after) in &self.rows {
             let mut removed =
-                series::unpack(series, before.as_ref().map(|(_, row)| row.doc.as_raw()))?;
-            let mut added = series::unpack(series, after.as_ref().map(|doc| doc.as_raw()))?;
+                time_series::unpack(series, before.as_ref().map(|(_, row)| row.doc.as_raw()))?;
+            let mut added = time_series::unpack(series, after.as_ref().map(|doc| doc.as_raw()))?;
             let mut unmatched = Multiset::of(&removed);
             added.retain(|it| !unmatched.take(it.as_bytes()));
             removed.retain(|it| unmatched.take(it.as_bytes()));
-            let rows = series::find_rows(&view, series, &removed, &mut claimed)?;
+            let rows = time_series::find_rows(&view, series, &removed, &mut claimed)?;
             if rows.len() != removed.len() {
                 return Err(diverged(&series.namespace, "a measurement is missing"));
             }

@@ -4,7 +4,7 @@ use super::SourceFollower;
 use crate::changes::CatalogChange;
 use crate::definition::{self, Definition, physical_name};
 use crate::error::{except, transient};
-use crate::series::buckets_name;
+use crate::time_series::buckets_name;
 use quire_bson::{Document, doc};
 use quire_documents::Namespace;
 use quire_errors::{Code, Result};

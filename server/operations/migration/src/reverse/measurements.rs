@@ -7,7 +7,7 @@ use super::documents::{delete_statements, id_filters};
 use super::{LoggedWrite, Reverse, apply_diff};
 use crate::changes::key_of;
 use crate::error::fatal;
-use crate::series::Multiset;
+use crate::time_series::Multiset;
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_documents::{Namespace, TimeSeries};
 use quire_errors::Result;

@@ -2,7 +2,7 @@
 
 use crate::error::{except, excerpt, is_transient};
 use crate::follower::SourceFollower;
-use crate::local::namespace;
+use crate::local_primary::namespace;
 use crate::remote::APP_NAME;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, RawValue, doc};
 use quire_errors::{Code, Result};
@@ -206,7 +206,7 @@ pub(super) async fn replay(
     let mut reports = Vec::new();
     for ((ns, shape), commands) in collect(follower, supplied).await?.0 {
         let (mut worst, mut micros) = ((Verdict::Equal, None), [0, 0]);
-        if !follower.state.filter.selects(&crate::local::parse_namespace(&ns)?) {
+        if !follower.state.filter.selects(&crate::local_primary::parse_namespace(&ns)?) {
             continue;
         }
         for command in &commands {
@@ -258,7 +258,7 @@ async fn compare(
     ns: &str,
     mut command: Document,
 ) -> Result<(Verdict, Option<String>, [Duration; 2])> {
-    let (namespace, encoded) = (crate::local::parse_namespace(ns)?, DocBuf::from(&command));
+    let (namespace, encoded) = (crate::local_primary::parse_namespace(ns)?, DocBuf::from(&command));
     let database = namespace.database();
     let is_sorted = mentions(encoded.as_raw(), &["sort", "$sort"]);
     let reads_others = mentions(encoded.as_raw(), &["$lookup", "$graphLookup", "$unionWith"])

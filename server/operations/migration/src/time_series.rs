@@ -4,7 +4,7 @@
 //! series' buckets in a hidden collection, and writes the measurements that a patch adds or removes.
 
 use crate::error::fatal;
-use crate::local::{StoredRow, namespace};
+use crate::local_primary::{StoredRow, namespace};
 use quire_bson::{DocBuf, RawDoc};
 use quire_documents::{Catalog, Collection, Direction, Namespace, Range, ReadView};
 use quire_errors::Result;
