@@ -6,6 +6,7 @@ use super::views::ViewOperation;
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
+use quire_oplog::oplog_entry::{OplogEntry, OplogEntryKind};
 use quire_request::arguments::is_true;
 use quire_server_state::virtual_collections::views;
 
@@ -60,23 +61,23 @@ fn collect<'a>(
         return Err(CommandError::failed_to_parse("Too many nested applyOps"));
     }
     for (n, element) in operations.iter().enumerate() {
-        let entry = element.value().as_document().ok_or_else(|| {
+        let entry = element.value().as_document().map(OplogEntry::new).ok_or_else(|| {
             fields::wrong_type(&format!("applyOps.applyOps.{n}"), element.value(), "object")
         })?;
-        let kind = match text(entry, "op")? {
-            "n" => continue,
-            "i" => RowOperationKind::Insert,
-            "u" => RowOperationKind::Update,
-            "d" => RowOperationKind::Delete,
-            "c" => {
-                match document(entry, "o")?.get("applyOps") {
+        let kind = match entry.kind()? {
+            OplogEntryKind::NoOp => continue,
+            OplogEntryKind::Insert => RowOperationKind::Insert,
+            OplogEntryKind::Update => RowOperationKind::Update,
+            OplogEntryKind::Delete => RowOperationKind::Delete,
+            OplogEntryKind::Command => {
+                match entry.object()?.get("applyOps") {
                     Some(RawValue::Array(inner)) => collect(inner, depth + 1, all)?,
-                    _ if is_on_internal_collection(document(entry, "o")?) => {}
+                    _ if is_on_internal_collection(entry.object()?) => {}
                     _ => all.push(AppliedOperation::Command(change(entry)?)),
                 }
                 continue;
             }
-            other => {
+            OplogEntryKind::Unknown(other) => {
                 return Err(CommandError::bad_value(format!(
                     "Enumeration value '{other}' for field 'OplogEntry.op' is not a valid value."
                 )));
@@ -103,12 +104,12 @@ fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
     })
 }
 
-fn row(entry: RawDoc<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {
-    let name = text(entry, "ns")?;
+fn row(entry: OplogEntry<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {
+    let name = entry.namespace()?;
     let namespace = Namespace::parse(name)
         .map_err(|_| CommandError::invalid_namespace(format!("invalid ns: {name}")))?;
-    let o = document(entry, "o")?;
-    let names_id = if kind == RowOperationKind::Update { document(entry, "o2")? } else { o };
+    let o = entry.object()?;
+    let names_id = if kind == RowOperationKind::Update { entry.update_key()? } else { o };
     let id = names_id.get("_id").ok_or_else(|| {
         CommandError::new(
             Code::NoSuchKey,
@@ -116,39 +117,11 @@ fn row(entry: RawDoc<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {
         )
     })?;
     let upserts = entry.get("b").is_some_and(is_true);
-    Ok(RowOperation { kind, namespace, uuid: uuid(entry)?, id, o, upserts })
+    Ok(RowOperation { kind, namespace, uuid: entry.collection_uuid()?, id, o, upserts })
 }
 
-fn change(entry: RawDoc<'_>) -> Result<CatalogOperation<'_>> {
-    let name = text(entry, "ns")?;
+fn change(entry: OplogEntry<'_>) -> Result<CatalogOperation<'_>> {
+    let name = entry.namespace()?;
     let database = name.split_once('.').map_or(name, |(database, _)| database);
-    Ok(CatalogOperation { database, uuid: uuid(entry)?, o: document(entry, "o")? })
-}
-
-fn uuid(entry: RawDoc<'_>) -> Result<Option<[u8; 16]>> {
-    match entry.get("ui") {
-        None | Some(RawValue::Null) => Ok(None),
-        Some(RawValue::Binary { subtype: 4, bytes }) if bytes.len() == 16 => {
-            Ok(bytes.try_into().ok())
-        }
-        Some(other) => Err(wrong_type("ui", other, "binData")),
-    }
-}
-
-fn text<'a>(entry: RawDoc<'a>, name: &str) -> Result<&'a str> {
-    let value = entry.get(name).ok_or_else(|| missing(name))?;
-    value.as_str().ok_or_else(|| wrong_type(name, value, "string"))
-}
-
-fn document<'a>(entry: RawDoc<'a>, name: &str) -> Result<RawDoc<'a>> {
-    let value = entry.get(name).ok_or_else(|| missing(name))?;
-    value.as_document().ok_or_else(|| wrong_type(name, value, "object"))
-}
-
-fn missing(name: &str) -> CommandError {
-    fields::missing(&format!("OplogEntry.{name}"))
-}
-
-fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
-    fields::wrong_type(&format!("OplogEntry.{name}"), value, expected)
+    Ok(CatalogOperation { database, uuid: entry.collection_uuid()?, o: entry.object()? })
 }
