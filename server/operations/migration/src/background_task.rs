@@ -1,6 +1,7 @@
 //! The background task that starts the migration's job whenever this member is the primary.
 
 use crate::{Executor, control, job};
+use quire_errors::Result;
 use quire_execution::wait::{Either, race};
 use quire_server_state::Server;
 use std::path::{Path, PathBuf};
@@ -31,8 +32,8 @@ pub async fn run_migrations(
     }
 }
 
-/// Stops the migration, then removes the marker. After a failure the marker remains, so the caller
-/// tries again.
+/// Stops a migration that was restored from a backup, then deletes the file that marks the restore.
+/// After a failure the file remains, so the caller tries again.
 async fn stop_restored_migration(server: &Arc<Server>, marker: &Path) {
     let succeeded = match control::stop_after_restore(server).await {
         Ok(()) => std::fs::remove_file(marker).is_ok(),
@@ -47,9 +48,10 @@ async fn stop_restored_migration(server: &Arc<Server>, marker: &Path) {
 async fn run_job(server: Arc<Server>, execute: Executor) {
     // Dropping this future closes the channel, which cancels the job on its thread.
     let (_cancel_on_drop, cancelled) = oneshot::channel::<()>();
-    let work = move || Handle::current().block_on(race(cancelled, job::run(&server, execute)));
+    let work = move || run_until_cancelled(&server, execute, cancelled);
 
-    if let Ok(Either::Second(Err(error))) = tokio::task::spawn_blocking(work).await {
+    let outcome = tokio::task::spawn_blocking(work).await;
+    if let Ok(Err(error)) = outcome {
         tracing::error!(
             target: "REPL",
             id = 7_400_003,
@@ -57,5 +59,19 @@ async fn run_job(server: Arc<Server>, execute: Executor) {
             "Failed to read the migration's state"
         );
         sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Runs the migration's jobs on the current thread, until they end or `cancelled` is closed.
+///
+/// This function is not `async`, so the jobs' futures are compiled here instead of in the daemon.
+fn run_until_cancelled(
+    server: &Arc<Server>,
+    execute: Executor,
+    cancelled: oneshot::Receiver<()>,
+) -> Result<()> {
+    match Handle::current().block_on(race(cancelled, job::run(server, execute))) {
+        Either::First(_) => Ok(()),
+        Either::Second(outcome) => outcome,
     }
 }

@@ -1,216 +1,219 @@
-//! Reads a source's majority-committed changes: from the oplog of a replica set, or from a change
-//! stream of a sharded cluster.
+//! Reads MongoDB's changes, and groups them by transaction.
+//!
+//! A replica set's changes come from its oplog, and a sharded cluster's from a change stream. Both
+//! are parsed into the same types. The reader returns whole transactions in commit order. Except
+//! under the cut-over's fsync lock, it reads only majority-committed changes, which MongoDB cannot
+//! roll back.
 
 mod change_stream;
 mod oplog;
+mod reader;
+#[cfg(test)]
+mod tests;
 
-use crate::definition::Definition;
-use crate::error::{fatal, malformed, transient};
+pub(crate) use oplog::{OplogReadConcern, latest_oplog_time};
+pub(crate) use reader::{ChangeReader, check_transaction_size};
+
+use crate::definition::{Definition, portable_index_spec};
+use crate::document::{apply_diff, documents_in};
 use crate::filter::NamespaceFilter;
-use crate::remote::{Background, CursorBatch, DeploymentKind, Remote, RemoteCursor};
-use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, difference};
-use quire_documents::{Namespace, id_document};
+use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp};
+use quire_documents::Namespace;
 use quire_errors::Result;
 use quire_query::update::{Update, UpdateOutcome};
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::sync::Arc;
 
-pub(crate) use oplog::latest_entry;
+/// The collection in which MongoDB stores a database's view definitions.
+const SYSTEM_VIEWS: &str = "system.views";
 
-/// The changes that the source committed at one time: a transaction, or a single change.
+/// The commits that were parsed from one batch of oplog entries or change events.
+#[derive(Default)]
+pub(crate) struct SourceCommits {
+    pub(crate) commits: Vec<Commit>,
+    /// MongoDB's wall clock time at the batch's last change, for computing the replication lag.
+    pub(crate) wall_millis: Option<i64>,
+}
+
+/// The changes that MongoDB committed at one timestamp: a transaction, or a single write. A commit
+/// without changes only advances the replication position.
 pub(crate) struct Commit {
     pub(crate) time: Timestamp,
     pub(crate) changes: Changes,
 }
 
-/// A transaction can only create collections and indexes, so catalog changes are applied first.
+/// The catalog changes and document writes of one commit.
+///
+/// The catalog changes can be applied first, because a MongoDB transaction can only create
+/// collections and indexes, and cannot drop or rename them.
 #[derive(Default)]
 pub(crate) struct Changes {
-    pub(crate) catalog: Vec<(Namespace, CatalogChange)>,
+    pub(crate) catalog: Vec<NamespaceChange>,
     pub(crate) documents: Vec<DocumentChange>,
+    /// The approximate memory used by `documents`.
     bytes: usize,
 }
 
-/// A write to a document, or to a bucket if the namespace is a time series.
-pub(crate) struct DocumentChange {
-    pub(crate) namespace: Namespace,
-    /// Contains `_id` and, in a sharded collection, the shard key.
-    key: DocBuf,
-    pub(crate) write: Write,
-}
-
-pub(crate) enum Write {
-    Insert(Arc<DocBuf>),
-    Replace(Arc<DocBuf>),
-    /// A `$v: 2` diff, or the `$set` and `$unset` operators of MongoDB 4.4.
-    Patch(DocBuf),
-    Delete,
-}
-
-pub(crate) enum CatalogChange {
-    Create(Box<Definition>),
-    /// Replaces or removes a view.
-    View(Option<Box<Definition>>),
-    Drop,
-    Rename(Namespace),
-    Modify(Document),
-    CreateIndexes(Vec<Document>),
-    DropIndex(String),
-    /// The log does not fully describe the change, so the collection must be copied again.
-    Invalidate,
-    /// All views of the namespace's database must be read again.
-    InvalidateViews,
-    /// The namespace's database was dropped.
-    InvalidateDatabase,
-}
-
-impl DocumentChange {
-    pub(crate) fn id(&self) -> RawValue<'_> {
-        // `Changes::push_write` has checked that there is one.
-        self.key.as_raw().get("_id").unwrap_or(RawValue::Null)
-    }
-}
-
 impl Changes {
+    /// Adds a write to the document that `key` identifies. Returns `None` if `key` has no `_id`.
     fn push_write(&mut self, namespace: Namespace, key: RawDoc<'_>, write: Write) -> Option<()> {
         key.get("_id")?;
-        self.bytes += size_of::<DocumentChange>()
-            + key.as_bytes().len()
-            + match &write {
-                Write::Insert(doc) | Write::Replace(doc) => doc.as_bytes().len(),
-                Write::Patch(update) => update.as_bytes().len(),
-                Write::Delete => 0,
-            };
+
+        self.bytes += size_of::<DocumentChange>() + key.as_bytes().len() + write.bytes();
         self.documents.push(DocumentChange { namespace, key: key.into(), write });
         Some(())
     }
 
-    /// Ignores the view of a time series, because the changes to its buckets describe it.
+    fn push_catalog(&mut self, namespace: Namespace, change: CatalogChange) {
+        self.catalog.push(NamespaceChange { namespace, change });
+    }
+
+    /// Adds a change that creates or replaces a view, or drops it if `options` is `None`.
     fn push_view(&mut self, namespace: Namespace, options: Option<RawDoc<'_>>) {
-        let on = options.and_then(|it| it.get("viewOn")?.as_str()?.strip_prefix(SYSTEM_BUCKETS));
-        if on != Some(namespace.collection()) {
-            let definition = options.map(|options| {
-                let mut options = options.to_document();
-                options.remove("_id");
-                Box::new(Definition::new(namespace.clone(), options, None))
-            });
-            self.catalog.push((namespace, CatalogChange::View(definition)));
+        let Some(options) = options else {
+            return self.push_catalog(namespace, CatalogChange::View(None));
+        };
+
+        // MongoDB implements a time series as a view on a bucket collection. Skip that view: Quire
+        // creates the time series when it sees the bucket collection being created.
+        let view_on = options.get("viewOn").and_then(RawValue::as_str);
+        if view_on.and_then(|name| name.strip_prefix(SYSTEM_BUCKETS))
+            == Some(namespace.collection())
+        {
+            return;
+        }
+
+        let mut create_options = options.to_document();
+        create_options.remove("_id");
+        let definition = Definition::new(namespace.clone(), create_options, None);
+        self.push_catalog(namespace, CatalogChange::View(Some(Box::new(definition))));
+    }
+}
+
+/// A write to one document in MongoDB. In a time series, the document is a bucket.
+pub(crate) struct DocumentChange {
+    pub(crate) namespace: Namespace,
+    /// The fields that identify the document: `_id` and, in a sharded collection, the shard key.
+    key: DocBuf,
+    pub(crate) write: Write,
+}
+
+impl DocumentChange {
+    pub(crate) fn id(&self) -> RawValue<'_> {
+        let id = self.key.as_raw().get("_id");
+        debug_assert!(id.is_some(), "push_write accepts only keys with an _id");
+        id.unwrap_or(RawValue::Null)
+    }
+
+    pub(crate) fn is_insert(&self) -> bool {
+        matches!(self.write, Write::Insert(_))
+    }
+}
+
+/// The operation that MongoDB performed on a document.
+pub(crate) enum Write {
+    Insert(Arc<DocBuf>),
+    Replace(Arc<DocBuf>),
+    /// A partial update: a `$v: 2` diff, or the `$set` and `$unset` operators that MongoDB 4.4
+    /// logs.
+    Patch(DocBuf),
+    Delete,
+}
+
+impl Write {
+    fn bytes(&self) -> usize {
+        match self {
+            Write::Insert(doc) | Write::Replace(doc) => doc.as_bytes().len(),
+            Write::Patch(update) => update.as_bytes().len(),
+            Write::Delete => 0,
         }
     }
 }
 
-/// Applies a [`Write::Patch`].
-pub(crate) fn patch(doc: RawDoc<'_>, update: RawDoc<'_>) -> Result<DocBuf> {
+/// Applies a partial update from MongoDB's oplog, and returns the updated document.
+pub(crate) fn apply_patch(doc: RawDoc<'_>, update: RawDoc<'_>) -> Result<DocBuf> {
     if let Some(RawValue::Document(diff)) = update.get("diff") {
-        return difference::apply(doc, diff).map_err(|error| fatal(error.to_string()));
+        return apply_diff(doc, diff);
     }
-    Ok(match Update::from_oplog(update, &Arc::default())?.apply(doc, None)? {
-        UpdateOutcome::Changed { doc, .. } => doc,
-        UpdateOutcome::NoChange => doc.into(),
-    })
+
+    let operators = Update::from_oplog(update, &Arc::default())?;
+    match operators.apply(doc, None)? {
+        UpdateOutcome::Changed { doc: updated, .. } => Ok(updated),
+        UpdateOutcome::NoChange => Ok(doc.into()),
+    }
 }
 
-pub(crate) fn id_of(doc: RawDoc<'_>) -> Result<RawValue<'_>> {
-    doc.get("_id").ok_or_else(|| malformed("document without _id"))
+/// A catalog change and the namespace that it applies to. For a change to a whole database, the
+/// collection name is the placeholder `system.views`.
+pub(crate) struct NamespaceChange {
+    pub(crate) namespace: Namespace,
+    pub(crate) change: CatalogChange,
 }
 
-/// Returns `{_id}` of a document.
-pub(crate) fn key_of(doc: RawDoc<'_>) -> Result<DocBuf> {
-    id_document(doc).ok_or_else(|| malformed("document without _id"))
+/// A DDL operation in MongoDB.
+pub(crate) enum CatalogChange {
+    Create(Box<Definition>),
+    /// A view was created or redefined, or dropped if the definition is `None`.
+    View(Option<Box<Definition>>),
+    Drop,
+    /// The collection was renamed to the given namespace.
+    Rename(Namespace),
+    /// The collection was modified by `collMod` with the given options.
+    Modify(Document),
+    CreateIndexes(Vec<Document>),
+    DropIndex(String),
+    /// The collection changed in a way that cannot be replayed, so it must be copied again.
+    Invalidate,
+    /// The database's `system.views` was dropped, so its views must be read from MongoDB again.
+    InvalidateViews,
+    /// The database was dropped, so its collections and views must be read from MongoDB again.
+    InvalidateDatabase,
 }
 
-fn timestamp(value: RawValue<'_>) -> Option<Timestamp> {
+impl CatalogChange {
+    fn create(namespace: &Namespace, options: Document, uuid: Option<RawValue<'_>>) -> Self {
+        let definition = Definition::new(namespace.clone(), options, uuid.map(RawValue::to_bson));
+        CatalogChange::Create(Box::new(definition))
+    }
+
+    fn create_indexes(description: &Document) -> Self {
+        let specs = documents_in(description, "indexes").cloned().map(portable_index_spec);
+        CatalogChange::CreateIndexes(specs.collect())
+    }
+}
+
+/// Groups oplog entries or change events into commits. A transaction may span several batches.
+struct Parser {
+    filter: NamespaceFilter,
+    /// The timestamp up to which MongoDB's changes have been parsed.
+    time: Timestamp,
+    /// Whether the oplog cursor has returned the entry at its starting position, which proves that
+    /// the oplog has not been truncated past it.
+    has_resumed: bool,
+    /// The changes of a transaction whose end has not been read yet.
+    open_transaction: Option<Changes>,
+    /// The complete commits that have not been returned to the caller yet.
+    parsed: SourceCommits,
+}
+
+impl Parser {
+    fn new(filter: NamespaceFilter, after: Timestamp) -> Parser {
+        Parser {
+            filter,
+            time: after,
+            has_resumed: false,
+            open_transaction: None,
+            parsed: SourceCommits::default(),
+        }
+    }
+}
+
+fn as_timestamp(value: RawValue<'_>) -> Option<Timestamp> {
     let RawValue::Timestamp { time, increment } = value else { return None };
     Some(Timestamp { time, increment })
 }
 
-pub(crate) fn log_time(time: Timestamp) -> quire_log::Timestamp {
+/// Converts a BSON timestamp to the timestamp type of Quire's log.
+pub(crate) fn to_log_timestamp(time: Timestamp) -> quire_log::Timestamp {
     quire_log::Timestamp::new(time.time, time.increment)
-}
-
-/// Groups log entries into commits.
-struct Parser {
-    filter: NamespaceFilter,
-    /// The time of the last entry.
-    time: Timestamp,
-    wall_millis: Option<i64>,
-    /// Whether the oplog was found to contain the starting position.
-    has_resumed: bool,
-    /// The changes of a transaction whose end has not been read yet.
-    open: Option<Changes>,
-    commits: Vec<Commit>,
-}
-
-pub(crate) struct ChangeReader {
-    parser: Parser,
-    next: Background<(RemoteCursor, Result<Option<CursorBatch>>)>,
-    transaction_bytes_max: usize,
-    /// Only for a sharded cluster.
-    ticker: Option<Background<()>>,
-}
-
-impl ChangeReader {
-    pub(crate) async fn open(
-        source: &Remote,
-        topology: DeploymentKind,
-        filter: NamespaceFilter,
-        after: Timestamp,
-        transaction_bytes_max: usize,
-    ) -> Result<ChangeReader> {
-        let (cursor, ticker) = match topology {
-            DeploymentKind::Sharded => (
-                change_stream::open(source, after).await?,
-                Some(Background::start(change_stream::tick(source.clone()))),
-            ),
-            _ => (oplog::open(source, after, "majority").await?, None),
-        };
-        let parser = Parser {
-            filter,
-            time: after,
-            wall_millis: None,
-            has_resumed: false,
-            open: None,
-            commits: Vec::new(),
-        };
-        Ok(ChangeReader { parser, next: fetch(cursor), transaction_bytes_max, ticker })
-    }
-
-    /// Continues with the entries that a majority has not confirmed. The fsync lock also stops
-    /// MongoDB's majority commit point, which can then stay behind the last write.
-    pub(crate) async fn include_unconfirmed(&mut self, source: &Remote) -> Result<()> {
-        self.next = fetch(oplog::open(source, self.parser.time, "local").await?);
-        self.parser.has_resumed = false;
-        Ok(())
-    }
-
-    /// Returns the next commits, or none after a short wait, and the source's wall clock time at the
-    /// last of them.
-    pub(crate) async fn next(&mut self) -> Result<(Vec<Commit>, Option<i64>)> {
-        let (cursor, batch) = self.next.finish().await?;
-        self.next = fetch(cursor);
-        let batch = batch?.ok_or_else(|| transient("MongoDB closed the cursor"))?;
-        match self.ticker {
-            Some(_) => self.parser.read_events(&batch.documents()?, batch.resume_token())?,
-            None => self.parser.read_entries(&batch.documents()?)?,
-        }
-        check_size(self.parser.open.as_ref().map_or(0, |it| it.bytes), self.transaction_bytes_max)?;
-        Ok((std::mem::take(&mut self.parser.commits), self.parser.wall_millis.take()))
-    }
-}
-
-pub(crate) fn check_size(bytes: usize, bytes_max: usize) -> Result<()> {
-    match bytes <= bytes_max {
-        true => Ok(()),
-        false => Err(fatal(format!(
-            "a transaction changes more than {} MB; raise memory.requestsGB and resume",
-            bytes_max >> 20
-        ))),
-    }
-}
-
-fn fetch(mut cursor: RemoteCursor) -> Background<(RemoteCursor, Result<Option<CursorBatch>>)> {
-    Background::start(async move {
-        let batch = cursor.next().await;
-        (cursor, batch)
-    })
 }

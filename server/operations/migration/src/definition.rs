@@ -1,47 +1,59 @@
-//! The options and indexes of a collection, in a form that both Quire and MongoDB accept.
+//! Reads the options and indexes of collections, in a form that both Quire and MongoDB accept.
 
-use crate::error::{except, malformed};
+use crate::document::documents_in;
+use crate::error::{ignore_codes, malformed};
 use crate::filter::NamespaceFilter;
 use crate::local_primary::namespace;
-use crate::remote::{Remote, documents_in};
+use crate::remote::Remote;
 use quire_bson::{Bson, Document, compare_bson, doc};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, Result};
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use std::collections::BTreeSet;
 
-/// Options that describe how or when a collection was created, rather than how it behaves.
+/// The collection options that are internal to a server, and are therefore not copied.
 const INTERNAL_OPTIONS: &[&str] =
     &["create", "temp", "idIndex", "uuid", "flags", "autoIndexId", "recordIdsReplicated"];
 
-/// Options that MongoDB adds to the buckets of a time series.
+/// The options that MongoDB itself adds to a time series' bucket collection. They are not copied.
 const BUCKET_OPTIONS: &[&str] = &["validator", "clusteredIndex", "storageEngine"];
 
-/// A collection, view or time series.
+/// Everything needed to create an empty collection, view or time series.
 pub struct Definition {
     pub namespace: Namespace,
+    /// The options of the `create` command.
     pub options: Document,
-    /// Excludes the `_id` index.
+    /// The specifications of all indexes except the one on `_id`.
     pub indexes: Vec<Document>,
+    /// The collection's UUID in MongoDB, which Quire preserves if it can.
     pub(crate) uuid: Option<Bson>,
 }
 
 impl Definition {
+    /// Creates a definition without indexes, and removes the options that are specific to a server.
     pub(crate) fn new(
         namespace: Namespace,
         mut options: Document,
         uuid: Option<Bson>,
     ) -> Definition {
-        let of_buckets = if options.contains_key("timeseries") { BUCKET_OPTIONS } else { &[] };
-        INTERNAL_OPTIONS.iter().chain(of_buckets).for_each(|name| _ = options.remove(name));
+        remove_fields(&mut options, INTERNAL_OPTIONS);
+        if options.contains_key("timeseries") {
+            remove_fields(&mut options, BUCKET_OPTIONS);
+        }
         remove_collator_version(&mut options);
+
         Definition { namespace, options, indexes: Vec::new(), uuid }
     }
 
-    pub(crate) fn of(collection: &Collection) -> Definition {
-        let specs = collection.secondary_indexes().iter().map(|index| &index.spec.document);
-        let indexes = specs.map(|spec| index_spec(spec.as_raw().to_document())).collect();
+    /// Returns the options and indexes of a collection in Quire's catalog.
+    pub(crate) fn from_local(collection: &Collection) -> Definition {
         let options = collection.options.as_raw().to_document();
+        let indexes = collection
+            .secondary_indexes()
+            .iter()
+            .map(|index| portable_index_spec(index.spec.document.as_raw().to_document()))
+            .collect();
+
         Definition { indexes, ..Definition::new(collection.namespace.clone(), options, None) }
     }
 
@@ -49,6 +61,11 @@ impl Definition {
         self.options.contains_key("viewOn")
     }
 
+    pub(crate) fn is_time_series(&self) -> bool {
+        self.options.contains_key("timeseries")
+    }
+
+    /// Returns the `create` command for the collection. Its indexes must be created separately.
     pub fn create_command(&self) -> Document {
         let mut command = doc! { "create": self.namespace.collection() };
         command.extend(self.options.clone());
@@ -56,76 +73,104 @@ impl Definition {
     }
 }
 
-/// Prepares a stored index specification for `createIndexes`.
-pub(crate) fn index_spec(mut spec: Document) -> Document {
-    for name in ["createIndexes", "ns", "background"] {
-        spec.remove(name);
-    }
-    if let Some(Bson::Document(original)) = spec.get_mut("originalSpec") {
-        *original = index_spec(std::mem::take(original));
-    }
+/// Converts a stored index specification to one that `createIndexes` accepts on another server.
+pub(crate) fn portable_index_spec(mut spec: Document) -> Document {
+    remove_fields(&mut spec, &["createIndexes", "ns", "background"]);
     remove_collator_version(&mut spec);
-    // MongoDB 8.3's version is unknown to 8.0. The keys are generated again anyway.
-    if spec.get("2dsphereIndexVersion").is_some_and(|it| compare_bson(it, &3.into()).is_gt()) {
+
+    // An index on time series buckets embeds the specification that the user originally gave.
+    if let Some(Bson::Document(original)) = spec.get_mut("originalSpec") {
+        *original = portable_index_spec(original.clone());
+    }
+
+    // Cap the 2dsphere index version at 3, the newest that MongoDB 8.0 knows. This is safe because
+    // the receiving server generates the index keys itself.
+    let geo_version = spec.get("2dsphereIndexVersion");
+    if geo_version.is_some_and(|version| compare_bson(version, &3.into()).is_gt()) {
         spec.insert("2dsphereIndexVersion", 3);
     }
-    // Without a collation, the index would inherit the collection's.
-    spec.entry("collation".to_owned()).or_insert_with(|| doc! { "locale": "simple" }.into());
+
+    // A stored index without a collation compares bytes. Say so explicitly, or the new index would
+    // inherit the collection's default collation.
+    if !spec.contains_key("collation") {
+        spec.insert("collation", doc! { "locale": "simple" });
+    }
     spec
 }
 
-/// Each server accepts only the version of its own ICU library.
+/// Removes the ICU version from a `collation` option, because a server accepts only its own.
 fn remove_collator_version(options: &mut Document) {
     if let Ok(collation) = options.get_document_mut("collation") {
         collation.remove("version");
     }
 }
 
-/// Maps the name of a buckets collection to that of its time series.
-pub(crate) fn logical_name(database: &str, collection: &str) -> Result<Namespace> {
+pub(crate) fn remove_fields(doc: &mut Document, names: &[&str]) {
+    for name in names {
+        doc.remove(name);
+    }
+}
+
+/// Returns the namespace by which clients know a MongoDB collection: `system.buckets.weather`
+/// becomes the time series `weather`, and other names are unchanged.
+pub(crate) fn logical_namespace(database: &str, collection: &str) -> Result<Namespace> {
     namespace(database, collection.strip_prefix(SYSTEM_BUCKETS).unwrap_or(collection))
 }
 
-/// Returns the name of the collection that holds the documents or buckets in MongoDB.
+/// Returns the name under which MongoDB stores a collection's data: the time series `weather`
+/// becomes `system.buckets.weather`, and other names are unchanged.
 pub(crate) fn physical_name(collection: &Collection) -> String {
     let prefix = if collection.time_series().is_some() { SYSTEM_BUCKETS } else { "" };
     format!("{prefix}{}", collection.namespace.collection())
 }
 
-/// Reads the selected definitions, or only the named ones. The result is not a snapshot.
+/// The part of MongoDB's catalog to read: all migrated namespaces, or only the named ones.
+pub(crate) enum CatalogScope {
+    All,
+    Only(BTreeSet<String>),
+}
+
+impl CatalogScope {
+    pub(crate) fn contains(&self, namespace: &str) -> bool {
+        match self {
+            CatalogScope::All => true,
+            CatalogScope::Only(names) => names.contains(namespace),
+        }
+    }
+
+    fn overlaps_database(&self, database: &str) -> bool {
+        match self {
+            CatalogScope::All => true,
+            CatalogScope::Only(names) => {
+                names.iter().any(|name| name.split('.').next() == Some(database))
+            }
+        }
+    }
+}
+
+/// Reads the options and indexes of the MongoDB collections that match both `filter` and `scope`.
+/// This takes many commands, so the result is not a consistent snapshot of the catalog.
 pub(crate) async fn list(
     source: &Remote,
     filter: &NamespaceFilter,
-    only: Option<&BTreeSet<String>>,
+    scope: &CatalogScope,
 ) -> Result<Vec<Definition>> {
-    let request = doc! { "listDatabases": 1, "nameOnly": true, "authorizedDatabases": false };
-    let databases = source.run("admin", request).await?;
-    let databases: Vec<_> =
-        documents_in(&databases, "databases").flat_map(|it| it.get_str("name")).collect();
     let mut definitions = Vec::new();
-    for database in databases {
-        let is_named = |name: &String| name.split('.').next() == Some(database);
-        if !filter.selects_database(database) || only.is_some_and(|it| !it.iter().any(is_named)) {
+    for database in list_databases(source).await? {
+        if !filter.selects_database(&database) || !scope.overlaps_database(&database) {
             continue;
         }
-        for entry in source.all(database, doc! { "listCollections": 1 }).await? {
-            let entry = entry.as_raw().to_document();
-            let (Ok(name), Ok(options)) = (entry.get_str("name"), entry.get_document("options"))
-            else {
-                return Err(malformed("collection listing"));
-            };
-            let namespace = logical_name(database, name)?;
-            // A time series is also listed by its buckets.
-            if entry.get_str("type").is_ok_and(|kind| kind == "timeseries")
-                || !filter.selects(&namespace)
-                || only.is_some_and(|names| !names.contains(&namespace.to_string()))
-            {
+
+        for entry in source.fetch_all(&database, doc! { "listCollections": 1 }).await? {
+            let parsed = parse_listed_collection(&database, &entry.as_raw().to_document())?;
+            let Some(mut definition) = parsed else { continue };
+            let namespace = &definition.namespace;
+            if !filter.selects(namespace) || !scope.contains(&namespace.to_string()) {
                 continue;
             }
-            let uuid = entry.get_document("info").ok().and_then(|info| info.get("uuid")).cloned();
-            let mut definition = Definition::new(namespace, options.clone(), uuid);
+
             if !definition.is_view() {
-                definition.indexes = list_indexes(source, &definition.namespace).await?;
+                definition.indexes = list_indexes(source, namespace).await?;
             }
             definitions.push(definition);
         }
@@ -133,14 +178,42 @@ pub(crate) async fn list(
     Ok(definitions)
 }
 
-/// Omits unfinished indexes, which arrive as changes if their builds succeed.
+async fn list_databases(source: &Remote) -> Result<Vec<String>> {
+    let command = doc! { "listDatabases": 1, "nameOnly": true, "authorizedDatabases": false };
+    let reply = source.run("admin", command).await?;
+
+    let names = documents_in(&reply, "databases").flat_map(|database| database.get_str("name"));
+    Ok(names.map(str::to_owned).collect())
+}
+
+/// Parses one result of `listCollections`. MongoDB lists a time series twice, under its own name
+/// and as a bucket collection; this returns `None` for the former.
+fn parse_listed_collection(database: &str, entry: &Document) -> Result<Option<Definition>> {
+    let name = entry.get_str("name").map_err(|_| malformed("collection listing"))?;
+    let options = entry.get_document("options").map_err(|_| malformed("collection listing"))?;
+    let namespace = logical_namespace(database, name)?;
+    if entry.get_str("type").is_ok_and(|kind| kind == "timeseries") {
+        return Ok(None);
+    }
+
+    let uuid = entry.get_document("info").ok().and_then(|info| info.get("uuid")).cloned();
+    Ok(Some(Definition::new(namespace, options.clone(), uuid)))
+}
+
+/// Lists the secondary indexes of a MongoDB collection. Indexes that are still being built are
+/// omitted; they arrive through the oplog if their builds succeed.
 async fn list_indexes(source: &Remote, namespace: &Namespace) -> Result<Vec<Document>> {
-    let request = doc! { "listIndexes": namespace.collection(), "includeBuildUUIDs": true };
-    let dropped = [Code::NamespaceNotFound, Code::CommandNotSupportedOnView];
-    let specs = except(&dropped, source.all(namespace.database(), request).await)?;
-    let specs = specs.into_iter().flatten().map(|spec| spec.as_raw().to_document());
-    let is_secondary = |spec: &Document| {
+    let command = doc! { "listIndexes": namespace.collection(), "includeBuildUUIDs": true };
+    let outcome = source.fetch_all(namespace.database(), command).await;
+
+    // The collection may have been dropped, or replaced by a view, since it was listed.
+    let listed =
+        ignore_codes(&[Code::NamespaceNotFound, Code::CommandNotSupportedOnView], outcome)?;
+
+    // With `includeBuildUUIDs`, MongoDB lists an unfinished index without a top-level `name`.
+    let is_ready_secondary = |spec: &Document| {
         spec.get_str("name").is_ok_and(|name| name != "_id_") && !spec.contains_key("clustered")
     };
-    Ok(specs.filter(is_secondary).map(index_spec).collect())
+    let specs = listed.into_iter().flatten().map(|spec| spec.as_raw().to_document());
+    Ok(specs.filter(is_ready_secondary).map(portable_index_spec).collect())
 }

@@ -1,8 +1,9 @@
-//! Decides which errors are retried and which stop a migration.
+//! Classifies errors as transient, which the migration retries, or fatal, which need an operator.
 
-use quire_bson::{RawDoc, shell_text};
+use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 
+/// The MongoDB error codes after which a retry may succeed.
 const TRANSIENT_CODES: &[i32] = &[
     6, 7, 89, 9001, 384, // network failures
     24, 46, 50, 107, 112, 117, 202, 251, 262, 12586, 12587, // timeouts and conflicts
@@ -12,34 +13,37 @@ const TRANSIENT_CODES: &[i32] = &[
     146, 462, 14031, // overload or a full disk
 ];
 
-/// Returns whether a retry may succeed without an operator's help.
+/// Returns whether retrying the failed operation may succeed without an operator's help.
 pub fn is_transient(error: &CommandError) -> bool {
     TRANSIENT_CODES.contains(&error.code().number())
 }
 
+/// Creates an error after which the migration retries automatically.
 pub(crate) fn transient(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::HostUnreachable, message)
 }
 
+/// Creates an error that is reported to the operator and not retried.
 pub(crate) fn fatal(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::OperationFailed, message)
 }
 
-pub(crate) fn malformed(what: &str) -> CommandError {
-    fatal(format!("MongoDB sent a malformed {what}"))
+/// Creates the fatal error for data from MongoDB that cannot be parsed, such as an oplog entry.
+pub(crate) fn malformed(subject: &str) -> CommandError {
+    fatal(format!("MongoDB sent a malformed {subject}"))
 }
 
-/// Converts the given error codes to `None`.
-pub(crate) fn except<T>(codes: &[Code], outcome: Result<T>) -> Result<Option<T>> {
+/// Creates the fatal error for a collection whose copy in Quire no longer matches MongoDB.
+pub(crate) fn diverged(namespace: &Namespace, evidence: &str) -> CommandError {
+    fatal(format!(
+        "{namespace} differs from the source: {evidence}; resume with --recopy {namespace}"
+    ))
+}
+
+/// Turns an error with one of the given codes into `Ok(None)`. Other errors are passed on.
+pub(crate) fn ignore_codes<T>(codes: &[Code], outcome: Result<T>) -> Result<Option<T>> {
     match outcome {
         Err(error) if codes.contains(&error.code()) => Ok(None),
         outcome => outcome.map(Some),
     }
-}
-
-/// Formats a document for a message.
-pub(crate) fn excerpt(doc: RawDoc<'_>) -> String {
-    let mut text = shell_text(doc);
-    text.truncate(text.floor_char_boundary(500));
-    text
 }

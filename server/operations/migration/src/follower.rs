@@ -1,21 +1,46 @@
-//! Applies the source's changes, and copies its data in between.
+//! The follower: replicates from MongoDB, by applying its changes and copying its data in turns.
 //!
-//! Invariant: every copied document equals the source's at [`MigrationProgress::position`]. Changes to data
-//! that is not copied yet are discarded, since the copy will read a later state.
+//! | State of a collection | Meaning | Its changes from MongoDB |
+//! |---|---|---|
+//! | stale | must be created again, then copied | are discarded |
+//! | pending | is created, and waiting to be copied | are discarded |
+//! | first pending | is copied up to a stored `_id` | are applied up to that `_id` |
+//! | copied | is complete | are applied |
+//!
+//! **Invariant:** outside stale collections, every copied document equals MongoDB's at a single
+//! oplog timestamp, the follower's *position* ([`MigrationProgress::position`]).
+//!
+//! - Applying changes preserves it, because whole transactions are committed in the same log entry
+//!   as the new position. A crash loses both or neither.
+//! - Discarding a change to an uncopied document is safe, because the copy reads a later version.
+//! - Copying preserves it, because each range of documents is brought to the follower's position
+//!   before it is inserted (see [`range`]).
+//! - A catalog change needs a log entry of its own, so a crash can cause it to be repeated. The
+//!   position is committed directly before and after it, so it is only repeated on its own result,
+//!   where it has no effect.
+//!
+//! A change that contradicts the invariant, such as an update of a document that should have been
+//! copied but is missing, stops the migration.
 
 mod batch;
 mod catalog;
 mod copy;
 mod range;
+mod range_reader;
 
-pub(crate) use range::{RangeReader, SourceRange};
+pub(crate) use range::{ReadOrder, SourceRange};
+pub(crate) use range_reader::RangeReader;
 
-use crate::changes::{ChangeReader, Commit, DocumentChange, check_size, id_of, latest_entry};
+use crate::changes::{
+    ChangeReader, Commit, DocumentChange, NamespaceChange, OplogReadConcern,
+    check_transaction_size, latest_oplog_time,
+};
+use crate::document::id_of;
 use crate::error::transient;
 use crate::local_primary::{Executor, LocalPrimary};
 use crate::principals;
 use crate::remote::{Deployment, DeploymentKind, Remote};
-use crate::state::{MigrationProgress, MigrationState};
+use crate::state::{MigrationProgress, MigrationState, Phase};
 use batch::NetChanges;
 use quire_bson::Timestamp;
 use quire_documents::{Collection, Namespace};
@@ -27,70 +52,84 @@ use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often the progress is stored while there are no changes.
-pub(crate) const HEARTBEAT_MILLIS: i64 = 1000;
-const PRINCIPALS_INTERVAL: Duration = Duration::from_secs(3);
+/// How often MongoDB's users and roles are polled for changes.
+const PRINCIPALS_POLL_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A cursor that does not reach the primary's time within this period is on a stale member.
+/// How long to wait for changes that are known to exist in MongoDB before reconnecting. The cursor
+/// may be on a member that no longer replicates.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The number of log entries that the copy may have in flight.
+/// The maximum number of batches that are proposed to Raft but not yet committed.
 const IN_FLIGHT_MAX: usize = 4;
 
-/// What changed in the source between the start of a read and the follower's position.
+/// A record of the changes in MongoDB that may have overlapped a read from it.
 #[derive(Default)]
 pub(crate) struct ChangeWindow {
+    /// The namespaces in which documents were written.
     pub(crate) written: HashSet<Namespace>,
+    /// The namespaces that a DDL operation affected.
     pub(crate) redefined: BTreeSet<String>,
+    /// The databases that were dropped, or whose views were all dropped.
     redefined_databases: HashSet<String>,
+    /// Documents just read from MongoDB, which are kept up to date by replaying each change on
+    /// them.
     range: Option<SourceRange>,
 }
 
+/// Replicates from MongoDB to Quire. After an error or a cancellation it must be dropped; a new
+/// follower continues from the stored progress.
 pub(crate) struct SourceFollower<'a> {
     pub(crate) local: &'a LocalPrimary,
     pub(crate) execute: Executor,
     pub(crate) source: &'a Remote,
     pub(crate) deployment: Deployment,
     pub(crate) state: &'a MigrationState,
+    /// The progress including uncommitted work, so it may be ahead of the stored record.
     pub(crate) progress: MigrationProgress,
-    /// `None` for a standalone.
+    /// The stream of MongoDB's changes, or `None` if MongoDB is a standalone without an oplog.
     pub(crate) reader: Option<ChangeReader>,
+    /// The writes that have not been proposed to Raft yet.
     batch: NetChanges,
+    /// The Raft proposals whose commits have not been awaited yet, oldest first.
     in_flight: VecDeque<Sequenced>,
+    /// The changes applied since a read from MongoDB, or `None` if they are not being recorded.
     window: Option<ChangeWindow>,
     transaction_bytes_max: usize,
 }
 
 impl<'a> SourceFollower<'a> {
+    /// Resumes replication from the stored position. A migration that has copied nothing yet starts
+    /// at MongoDB's current time.
     pub(crate) async fn open(
         local: &'a LocalPrimary,
         execute: Executor,
         source: &'a Remote,
         state: &'a MigrationState,
     ) -> Result<SourceFollower<'a>> {
-        let (deployment, mut progress) =
-            (source.deployment().await?, MigrationProgress::read(&local.server)?);
+        debug_assert!(matches!(state.phase, Phase::Following | Phase::CuttingOver));
+        let deployment = source.deployment().await?;
+
+        let mut progress = MigrationProgress::read(&local.server)?;
+        progress.retrying = None;
         if !progress.is_listed {
-            progress.position = match deployment.topology {
-                DeploymentKind::Standalone => None,
-                DeploymentKind::ReplicaSet => Some(latest_entry(source, "majority").await?),
-                DeploymentKind::Sharded => Some(source.write_note().await?),
-            };
-        } else if deployment.topology == DeploymentKind::Standalone && !state.is_one_time_copy {
+            progress.position = initial_position(source, deployment).await?;
+        } else if deployment.is_standalone() && !state.is_one_time_copy {
             return Err(transient("the source is running as a standalone"));
         }
-        // The limit of Quire's own transactions.
-        let transaction_bytes_max =
-            (local.server.workspace().memory.bytes_max() / 4).clamp(64 << 20, 1 << 30);
-        let mut reader = None;
-        if let Some(after) = progress.position {
-            let (topology, filter) = (deployment.topology, state.filter.clone());
-            reader = Some(
-                ChangeReader::open(source, topology, filter, after, transaction_bytes_max).await?,
-            );
-        }
-        progress.retrying = None;
-        let (batch, in_flight, window) = Default::default();
+
+        // MongoDB's transactions get the same size limit as those of Quire's own clients.
+        let memory_bytes = local.server.workspace().memory.bytes_max();
+        let transaction_bytes_max = (memory_bytes / 4).clamp(64 << 20, 1 << 30);
+
+        let filter = state.filter.clone();
+        let reader = match progress.position {
+            Some(after) => Some(
+                ChangeReader::open(source, deployment, filter, after, transaction_bytes_max)
+                    .await?,
+            ),
+            None => None,
+        };
+
         Ok(SourceFollower {
             local,
             execute,
@@ -99,98 +138,138 @@ impl<'a> SourceFollower<'a> {
             state,
             progress,
             reader,
-            batch,
-            in_flight,
-            window,
+            batch: NetChanges::default(),
+            in_flight: VecDeque::new(),
+            window: None,
             transaction_bytes_max,
         })
     }
 
-    /// Returns only when a one-time copy is complete.
+    /// Copies MongoDB's data, then applies its changes until the future is dropped. If MongoDB is a
+    /// standalone, returns after the copy.
     pub(crate) async fn follow(&mut self) -> Result<()> {
         self.complete_copy().await?;
-        while self.reader.is_some() {
-            let started = Instant::now();
+        if self.reader.is_none() {
+            return Ok(());
+        }
+
+        loop {
+            let polled_at = Instant::now();
             self.synchronise_principals().await?;
             self.catch_up().await?;
             self.progress.caught_up_version = self.state.version;
             self.commit().await?;
-            while started.elapsed() < PRINCIPALS_INTERVAL {
-                self.advance().await?;
+
+            // Apply changes until users and roles are due to be polled again. Any change may
+            // require a collection to be copied again.
+            while polled_at.elapsed() < PRINCIPALS_POLL_INTERVAL {
+                self.apply_next_batch().await?;
                 self.complete_copy().await?;
             }
             self.complete_copy().await?;
         }
-        Ok(())
     }
 
+    /// Copies MongoDB's current users and roles to Quire.
     pub(crate) async fn synchronise_principals(&self) -> Result<()> {
         principals::synchronise(self.local, self.source, self.state).await
     }
 
-    /// Applies every change that an earlier read from the source can have seen.
+    /// Applies MongoDB's changes up to its current time. Afterwards, Quire's copy is at least as
+    /// recent as anything that was read from MongoDB before the call.
     pub(crate) async fn catch_up(&mut self) -> Result<()> {
-        match self.reader {
-            Some(_) => self.advance_to(Some(self.source.cluster_time().await?)).await,
-            None => self.drain().await,
+        if self.reader.is_none() {
+            return self.wait_for_all_commits().await;
         }
+
+        let now = self.source.cluster_time().await?;
+        self.advance_to(now).await
     }
 
-    /// Catches up, and returns what changed meanwhile.
-    pub(crate) async fn observe(&mut self) -> Result<ChangeWindow> {
+    /// Applies MongoDB's changes up to its current time, and returns which namespaces they
+    /// affected.
+    pub(crate) async fn catch_up_recording(&mut self) -> Result<ChangeWindow> {
+        debug_assert!(self.window.is_none(), "change windows cannot be nested");
+
         self.window = Some(ChangeWindow::default());
         self.catch_up().await?;
         Ok(self.window.take().unwrap_or_default())
     }
 
-    pub(crate) async fn advance_to(&mut self, time: Option<Timestamp>) -> Result<()> {
-        let mut moved = Instant::now();
-        while self.reader.is_some() && self.progress.position < time {
-            let before = self.progress.position;
-            self.advance().await?;
-            if self.progress.position != before {
-                moved = Instant::now();
-            } else if moved.elapsed() > STALL_TIMEOUT {
+    /// Applies MongoDB's changes up to at least `target`, both to Quire and to the documents in
+    /// `range`. Returns the updated range, or `None` if it must be read from MongoDB again.
+    async fn advance_with_range(
+        &mut self,
+        target: Option<Timestamp>,
+        range: SourceRange,
+    ) -> Result<Option<SourceRange>> {
+        debug_assert!(self.window.is_none(), "change windows cannot be nested");
+
+        self.window = Some(ChangeWindow { range: Some(range), ..ChangeWindow::default() });
+        if let Some(target) = target {
+            self.advance_to(target).await?;
+        }
+
+        let window = self.window.take().unwrap_or_default();
+        Ok(window.range.filter(|range| !range.needs_reread))
+    }
+
+    /// Applies MongoDB's changes until the follower's position is at or after `target`.
+    pub(crate) async fn advance_to(&mut self, target: Timestamp) -> Result<()> {
+        let mut advanced_at = Instant::now();
+        while self.reader.is_some() && self.progress.position < Some(target) {
+            let previous = self.progress.position;
+            self.apply_next_batch().await?;
+
+            if self.progress.position != previous {
+                advanced_at = Instant::now();
+            } else if advanced_at.elapsed() > STALL_TIMEOUT {
                 return Err(transient("the source's majority commit point does not advance"));
             }
         }
         Ok(())
     }
 
-    /// Applies one batch of changes.
-    async fn advance(&mut self) -> Result<()> {
-        self.drain().await?;
+    /// Reads one batch of changes from MongoDB, and commits them in Quire.
+    async fn apply_next_batch(&mut self) -> Result<()> {
+        // The next changes may affect documents that the copy has proposed, so wait for those.
+        self.wait_for_all_commits().await?;
         let Some(reader) = &mut self.reader else { return Ok(()) };
-        let (commits, wall_millis) = reader.next().await?;
+        let fetched = reader.next_batch().await?;
+
         let now = self.local.server.now_millis();
-        self.progress.lag_millis = wall_millis.map_or(0, |wall| now.saturating_sub(wall).max(0));
-        for commit in commits {
-            self.apply(commit).await?;
+        self.progress.lag_millis =
+            fetched.wall_millis.map_or(0, |written_at| now.saturating_sub(written_at).max(0));
+
+        for commit in fetched.commits {
+            self.apply_commit(commit).await?;
         }
-        if !self.batch.is_empty() || (now - self.progress.updated_millis).abs() >= HEARTBEAT_MILLIS
-        {
+        if !self.batch.is_empty() || self.progress.is_heartbeat_due(now) {
             self.commit().await?;
         }
         Ok(())
     }
 
-    async fn apply(&mut self, Commit { time, changes }: Commit) -> Result<()> {
-        // A catalog change has its own log entry. Storing the position before and after it ensures
-        // that it is only ever repeated on its own result, where it has no effect.
+    /// Applies one MongoDB transaction or write. Its document writes join the current batch, which
+    /// is never committed in the middle of a transaction.
+    async fn apply_commit(&mut self, Commit { time, changes }: Commit) -> Result<()> {
+        // A catalog change cannot be committed atomically with the position. Commit the position
+        // before and after it, so that after a crash only this one change is repeated.
         let changes_catalog = !changes.catalog.is_empty();
         if changes_catalog {
             self.commit().await?;
         }
-        for (namespace, change) in changes.catalog {
-            let applied = self.change_catalog(&namespace, change).await;
-            applied.map_err(|error| {
+        for NamespaceChange { namespace, change } in changes.catalog {
+            self.apply_catalog_change(&namespace, change).await.map_err(|error| {
                 error.context(&format!("cannot apply the change of {namespace} at {time}"))
             })?;
         }
+
         for change in changes.documents {
-            self.write(&change)?;
-            check_size(self.batch.bytes, self.transaction_bytes_max)?;
+            self.apply_write(&change)?;
+            check_transaction_size(self.batch.bytes(), self.transaction_bytes_max)?;
         }
+
         self.progress.position = Some(time);
         if changes_catalog || self.batch.is_full() {
             self.commit().await?;
@@ -198,84 +277,125 @@ impl<'a> SourceFollower<'a> {
         Ok(())
     }
 
-    fn write(&mut self, change: &DocumentChange) -> Result<()> {
+    /// Adds a MongoDB write to the batch, or discards it if its document has not been copied yet.
+    fn apply_write(&mut self, change: &DocumentChange) -> Result<()> {
         self.progress.changes += 1;
         if let Some(window) = &mut self.window {
             window.written.insert(change.namespace.clone());
-            window.range.iter_mut().for_each(|range| range.replay(change));
+            if let Some(range) = &mut window.range {
+                range.replay(change);
+            }
         }
-        let Some(collection) = self.tracked(&change.namespace).filter(|it| !it.is_view()) else {
-            self.invalidate(&change.namespace);
+
+        let tracked = self.tracked_collection(&change.namespace);
+        let Some(collection) = tracked.filter(|collection| !collection.is_view()) else {
+            // MongoDB wrote to a collection that Quire lacks, so make sure that it gets copied.
+            self.mark_stale(&change.namespace);
             return Ok(());
         };
+
+        if self.affects_copied_data(&collection, change)? {
+            self.batch.apply(self.local, &collection, change)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a write falls within the part of its collection that Quire already has.
+    fn affects_copied_data(
+        &self,
+        collection: &Collection,
+        change: &DocumentChange,
+    ) -> Result<bool> {
         let is_capped = collection.capped().is_some();
-        let is_copied = if !self.progress.is_pending(collection.id) {
-            let may_be_evicted = is_capped
-                && self.evicts_locally()
-                && !matches!(change.write, crate::changes::Write::Insert(_));
-            !may_be_evicted || self.batch.contains(self.local, &collection, change.id())?
-        } else if is_capped {
-            self.batch.contains(self.local, &collection, change.id())?
-        } else if let Some(last) = self.progress.last_copied_id() {
-            self.progress.first_pending() == Some(collection.id)
-                && collection.id_key(change.id()) <= collection.id_key(id_of(last)?)
-        } else {
-            false
-        };
-        if is_copied { self.batch.apply(self.local, &collection, change) } else { Ok(()) }
+        let exists_in_quire = || self.batch.document_exists(self.local, collection, change.id());
+
+        if !self.progress.is_pending(collection.id) {
+            // If MongoDB does not log evictions from capped collections, Quire evicts on its own,
+            // and may already have evicted a document that MongoDB still updates.
+            let may_be_evicted =
+                is_capped && !self.deployment.logs_capped_evictions() && !change.is_insert();
+            return if may_be_evicted { exists_in_quire() } else { Ok(true) };
+        }
+
+        // A capped collection is copied in insertion order, so a document's `_id` does not show
+        // whether it has been copied.
+        if is_capped {
+            return exists_in_quire();
+        }
+
+        let Some(last_copied) = self.progress.last_copied_id() else { return Ok(false) };
+        Ok(self.progress.first_pending() == Some(collection.id)
+            && collection.id_key(change.id()) <= collection.id_key(id_of(last_copied)?))
     }
 
-    /// MongoDB 4.4 does not log evictions from capped collections.
-    fn evicts_locally(&self) -> bool {
-        self.deployment.version < (5, 0)
-    }
-
-    /// Returns the collection if it is migrated and has the source's definition.
-    pub(crate) fn tracked(&self, namespace: &Namespace) -> Option<Arc<Collection>> {
+    /// Returns Quire's collection or view, unless it is excluded or waiting to be recreated.
+    fn tracked_collection(&self, namespace: &Namespace) -> Option<Arc<Collection>> {
         self.local.find(namespace).filter(|_| self.is_tracked(namespace))
     }
 
+    /// Returns whether the namespace is part of the migration and not waiting to be recreated.
     fn is_tracked(&self, namespace: &Namespace) -> bool {
         self.state.filter.selects(namespace) && !self.progress.is_stale(namespace)
     }
 
-    /// Schedules a namespace to be copied again.
-    fn invalidate(&mut self, namespace: &Namespace) {
+    /// Schedules a migrated namespace to be dropped in Quire and copied from MongoDB again.
+    fn mark_stale(&mut self, namespace: &Namespace) {
         if self.is_tracked(namespace) {
             self.progress.stale.insert(namespace.to_string());
         }
     }
 
-    /// Proposes the batch and the progress as one atomic write.
+    /// Proposes the batched writes and the progress record to Raft as one atomic write, without
+    /// waiting for its commit.
     async fn propose(&mut self) -> Result<()> {
         self.progress.updated_millis = self.local.server.now_millis();
         self.progress.has_completed_copy |= self.progress.is_copied();
-        let mut writes = std::mem::take(&mut self.batch).into_writes(self.local)?;
-        writes.extend(self.progress.writes(self.local)?);
-        self.wait_for_commits(IN_FLIGHT_MAX - 1).await?;
-        self.in_flight.push_back(self.local.propose(writes).await?);
+
+        let batch = std::mem::take(&mut self.batch);
+        let mut writes = batch.into_writes(self.local)?;
+        writes.push(self.progress.to_write(self.local)?);
+
+        self.limit_in_flight(IN_FLIGHT_MAX - 1).await?;
+        let proposal = self.local.propose(writes).await?;
+        self.in_flight.push_back(proposal);
+        debug_assert!(self.in_flight.len() <= IN_FLIGHT_MAX);
         Ok(())
     }
 
+    /// Atomically commits the batched writes and the progress record.
     pub(crate) async fn commit(&mut self) -> Result<()> {
-        let trims = self.evicts_locally() && self.batch.writes_capped();
+        let must_evict = !self.deployment.logs_capped_evictions() && self.batch.writes_capped();
         self.propose().await?;
-        self.drain().await?;
-        if trims {
+        self.wait_for_all_commits().await?;
+
+        // MongoDB 4.4 does not log evictions from capped collections, so Quire trims them on its
+        // own.
+        if must_evict {
             trim_capped(self.local.sequencer(), &BackgroundWork(&self.local.server)).await?;
         }
         Ok(())
     }
 
-    async fn drain(&mut self) -> Result<()> {
-        self.wait_for_commits(0).await
+    async fn wait_for_all_commits(&mut self) -> Result<()> {
+        self.limit_in_flight(0).await
     }
 
-    async fn wait_for_commits(&mut self, remaining: usize) -> Result<()> {
-        let count = self.in_flight.len().saturating_sub(remaining);
-        for proposal in self.in_flight.drain(..count) {
+    /// Waits for the oldest Raft proposals to commit, until at most `limit` are outstanding.
+    async fn limit_in_flight(&mut self, limit: usize) -> Result<()> {
+        let excess = self.in_flight.len().saturating_sub(limit);
+        for proposal in self.in_flight.drain(..excess) {
             proposal.committed(self.local.sequencer()).await?;
         }
         Ok(())
     }
+}
+
+/// Returns the oplog timestamp at which a new migration starts, or `None` for a standalone.
+async fn initial_position(source: &Remote, deployment: Deployment) -> Result<Option<Timestamp>> {
+    let position = match deployment.topology {
+        DeploymentKind::Standalone => return Ok(None),
+        DeploymentKind::ReplicaSet => latest_oplog_time(source, OplogReadConcern::Majority).await?,
+        DeploymentKind::Sharded => source.append_oplog_note().await?,
+    };
+    Ok(Some(position))
 }

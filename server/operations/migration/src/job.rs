@@ -1,29 +1,60 @@
-//! Runs the job for the migration's current phase on the primary, and handles its failures.
+//! Runs the job for the migration's current phase on Quire's primary, and handles its failures.
+//!
+//! | Phase | Writable | Job | Next phase | After a fatal error |
+//! |---|---|---|---|---|
+//! | `Following` | MongoDB | copy data, apply changes | `CuttingOver`, on request | stop |
+//! | `CuttingOver` | MongoDB at first | block and drain MongoDB | `Switched` | `Aborting` |
+//! | `Aborting` | MongoDB at the end | unblock MongoDB | `Following` | stop |
+//! | `Switched` | Quire | replicate to MongoDB | `CatchingUp`, on request | stop |
+//! | `CatchingUp` | Quire | reduce MongoDB's lag | `Returning` | `Switched` |
+//! | `Returning` | neither | send the last changes | `Unblocking` | `Switched` |
+//! | `Unblocking` | MongoDB at the end | unblock MongoDB | `Returned` | stop |
+//! | `Returned` | MongoDB | none | | |
+//! | `Finishing` | Quire | delete the records | | stop |
+//!
+//! The operator enters `Finishing` to end or abandon the migration. The copy of a standalone goes
+//! directly from `Following` to `Switched`, and relies on the operator to stop MongoDB's writers.
+//!
+//! **Invariant:** until a live migration is finished, at most one side accepts the applications'
+//! writes, and that side has all earlier writes. This assumes that MongoDB stays blocked; see
+//! [`crate::cutover`]. Before 6.0, nothing blocks it once the operator releases the fsync lock.
+//!
+//! - Quire's write block is committed in the same log entry as the phase, so they always agree.
+//! - Quire first accepts writes in `Switched`, after MongoDB was blocked and drained.
+//! - MongoDB is unblocked only in `Aborting`, when Quire has accepted no write, and in
+//!   `Unblocking`, when MongoDB has all of Quire's writes. Quire is blocked in both.
+//! - A phase is committed before its job acts on MongoDB, so a new primary knows what to complete
+//!   or undo. The commit is a compare-and-swap, so an outdated job cannot overwrite a newer state.
 
 use crate::error::{fatal, is_transient};
 use crate::follower::SourceFollower;
 use crate::local_primary::{Executor, LocalPrimary};
-use crate::principals::Kind;
+use crate::principals::PrincipalType;
 use crate::remote::Remote;
-use crate::reverse::Reverse;
-use crate::state::{LogPosition, MigrationProgress, MigrationState, Phase, records};
+use crate::reverse::ReverseReplicator;
+use crate::state::{
+    LogPosition, MigrationProgress, MigrationState, Phase, RECOPY_ALL, records_namespace,
+};
 use crate::{check, cutover, time_series, verify};
 use quire_bson::doc;
 use quire_errors::{CommandError, Result};
 use quire_server_state::{Server, write_block};
-use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-const IDLE_INTERVAL: Duration = Duration::from_millis(200);
-const WATCH_INTERVAL: Duration = Duration::from_millis(10);
+/// How often an idle member checks whether it has a migration to run.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How often the primary checks whether the running job must be cancelled.
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// Waits until this member is the primary and there is a migration.
-pub async fn wait_until_needed(server: &Server) {
+pub(crate) async fn wait_until_needed(server: &Server) {
     loop {
-        sleep(IDLE_INTERVAL).await;
+        sleep(IDLE_POLL_INTERVAL).await;
         if server.groups().accepts_writes()
             && matches!(MigrationState::stored_version(server), Ok(Some(_)))
         {
@@ -32,217 +63,327 @@ pub async fn wait_until_needed(server: &Server) {
     }
 }
 
-/// Runs until the migration ends or this member steps down. Needs a thread that may block.
-pub async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
-    let mut job = Job { local: LocalPrimary::new(server), execute, connection: None };
-    while job.local.check_primary().is_ok() {
-        // A cancelled job may have left proposals.
-        job.local.sequencer().caught_up().await;
+/// Runs the migration's jobs until it ends or this member steps down. Jobs read the disk
+/// synchronously, so the calling thread must be allowed to block.
+pub(crate) async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
+    let local = LocalPrimary::new(server);
+    let mut runner = JobRunner { local: local.clone(), execute, connection: None };
+
+    while local.is_primary() {
+        // Wait for any writes that the previous job proposed, so that the next job sees them.
+        local.sequencer().caught_up().await;
         let Some(state) = MigrationState::read(server)? else { break };
-        let local = job.local.clone();
-        let superseded = async {
-            while local.check_primary().is_ok()
-                && MigrationState::stored_version(server).is_ok_and(|it| it == Some(state.version))
-            {
-                sleep(WATCH_INTERVAL).await;
-            }
-        };
+
         let outcome = tokio::select! {
             biased;
-            () = superseded => Ok(()),
-            outcome = Box::pin(job.run(&state)) => outcome,
+            () = wait_until_superseded(&local, state.version) => Ok(()),
+            outcome = Box::pin(runner.run_job(state.clone())) => outcome,
         };
+
         if let Err(error) = outcome
-            && local.check_primary().is_ok()
-            && job.record_failure(state, &error).await.is_err()
+            && local.is_primary()
         {
-            sleep(RETRY_DELAY).await;
+            let recorded = runner.handle_failure(state, &error).await;
+            if recorded.is_err() {
+                sleep(RETRY_DELAY).await;
+            }
         }
     }
     Ok(())
 }
 
-struct Job {
-    local: LocalPrimary,
-    execute: Executor,
-    /// Kept between jobs, so that a cut-over does not wait for a handshake.
-    connection: Option<(String, Remote)>,
+/// Waits until this member steps down, or the stored state no longer has the given version.
+async fn wait_until_superseded(local: &LocalPrimary, version: i64) {
+    while local.is_primary()
+        && MigrationState::stored_version(&local.server).is_ok_and(|stored| stored == Some(version))
+    {
+        sleep(CANCEL_POLL_INTERVAL).await;
+    }
 }
 
-impl Job {
-    async fn connect(&mut self, state: &MigrationState) -> Result<Remote> {
-        if let Some((_, source)) =
-            self.connection.as_ref().filter(|(uri, _)| *uri == state.source_uri)
-        {
-            return Ok(source.clone());
-        }
-        let source = Remote::connect(&state.source_uri).await?;
-        self.connection = Some((state.source_uri.clone(), source.clone()));
-        Ok(source)
-    }
+/// Waits forever. A job with nothing left to do calls this, and the next state change cancels it.
+async fn idle<T>() -> T {
+    std::future::pending().await
+}
 
-    async fn run(&mut self, state: &MigrationState) -> Result<()> {
-        let mut next = state.clone();
-        match state.phase {
-            Phase::Finishing => {
-                let records = records()?;
-                self.local.drop_all(time_series::all_buckets).await?;
-                return self
-                    .local
-                    .drop_all(|catalog| catalog.find(&records).into_iter().collect())
-                    .await;
-            }
-            _ if state.stopped.is_some() => pending().await,
-            Phase::Following if !state.is_started => {
-                // A client may have created a collection between the check and the write block.
-                write_block::drain(&self.local.server, |it| it.is_write).await;
-                if let Some(conflict) = check::occupied(&self.local, &state.filter).pop() {
-                    return Err(fatal(conflict));
-                }
-                for kind in Kind::ALL {
-                    next.own_principals
-                        .extend(kind.read_local(&self.local)?.keys().map(|id| kind.label(id)));
-                }
-                next.is_started = true;
-            }
+/// The resources that consecutive jobs share while this member is the primary.
+struct JobRunner {
+    local: LocalPrimary,
+    execute: Executor,
+    /// The connection to MongoDB. It is reused so that a cut-over does not wait for a handshake.
+    connection: Option<CachedConnection>,
+}
+
+struct CachedConnection {
+    uri: String,
+    remote: Remote,
+}
+
+impl JobRunner {
+    /// Does the work that the migration's state calls for, then commits the next state.
+    async fn run_job(&mut self, state: MigrationState) -> Result<()> {
+        let next = match state.phase {
+            Phase::Finishing => return self.delete_records().await,
+            _ if state.stopped.is_some() => idle().await,
+            Phase::Following if !state.is_started => self.initialise(state).await?,
             Phase::Following if !state.recopy.is_empty() => {
-                return self.schedule_recopy(next).await;
+                return self.schedule_recopy(state).await;
             }
-            Phase::Following => {
-                let source = self.connect(state).await?;
-                let mut follower =
-                    SourceFollower::open(&self.local, self.execute, &source, state).await?;
-                let Some(queries) = next.verifying.take() else {
-                    follower.follow().await?;
-                    return pending().await;
-                };
-                next.verification = Some(verify::run(&mut follower, &queries).await?);
-            }
-            Phase::CuttingOver => {
-                let source = self.connect(state).await?;
-                let blocked = self.before_deadline(state, async {
-                    cutover::drain(
-                        &mut SourceFollower::open(&self.local, self.execute, &source, state)
-                            .await?,
-                    )
-                    .await
-                });
-                next.pause_millis = Some(blocked.await?.elapsed().as_millis() as i64);
-                let applied = self.local.sequencer().replica().applied();
-                next.switched_at =
-                    LogPosition { index: applied.index.0, term: applied.term.0, step: 0 };
-                next.phase = Phase::Switched;
-            }
-            Phase::Aborting | Phase::Unblocking => {
-                cutover::unblock(&self.connect(state).await?, state).await?;
-                next.phase =
-                    if state.phase == Phase::Aborting { Phase::Following } else { Phase::Returned };
-            }
+            Phase::Following => self.follow_or_verify(state).await?,
+            Phase::CuttingOver => self.cut_over(state).await?,
+            Phase::Aborting => self.unblock_source(state, Phase::Following).await?,
             Phase::Switched if state.cutover.lock && state.may_unlock => {
-                cutover::discard_writes_and_unlock(&self.connect(state).await?).await?;
-                next.cutover.lock = false;
+                self.unlock_source(state).await?
             }
-            Phase::Switched => {
-                self.local.drop_all(time_series::all_buckets).await?;
-                if state.cutover.lock || !state.cutover.keeps_way_back {
-                    return pending().await;
-                }
-                let source = self.connect(state).await?;
-                return Reverse::open(&self.local, &source, state).await?.follow().await;
-            }
-            Phase::CatchingUp => {
-                let source = self.connect(state).await?;
-                let mut reverse = Reverse::open(&self.local, &source, state).await?;
-                for _ in 0..cutover::CATCH_UP_ROUNDS {
-                    let started = Instant::now();
-                    reverse.catch_up().await?;
-                    if started.elapsed() < cutover::CATCH_UP_TIME_MAX {
-                        break;
-                    }
-                }
-                next.cutover_deadline_millis =
-                    self.local.server.now_millis() + cutover::TIMEOUT_MILLIS;
-                next.phase = Phase::Returning;
-            }
-            Phase::Returning => {
-                let (blocked, source) = (Instant::now(), self.connect(state).await?);
-                self.before_deadline(state, async {
-                    write_block::drain(&self.local.server, |it| it.is_write).await;
-                    Reverse::open(&self.local, &source, state).await?.catch_up().await
-                })
-                .await?;
-                (next.phase, next.pause_millis) =
-                    (Phase::Unblocking, Some(blocked.elapsed().as_millis() as i64));
-            }
-            Phase::Returned => pending().await,
-        }
-        next.commit(&self.local, Vec::new()).await
+            Phase::Switched => return self.replicate_back(&state).await,
+            Phase::CatchingUp => self.reduce_reverse_lag(state).await?,
+            Phase::Returning => self.cut_back(state).await?,
+            Phase::Unblocking => self.unblock_source(state, Phase::Returned).await?,
+            Phase::Returned => idle().await,
+        };
+
+        next.commit(&self.local).await
     }
 
-    async fn before_deadline<T>(
+    /// Confirms that the migration will overwrite no collection in Quire, and records Quire's
+    /// existing users and roles so that they are preserved.
+    async fn initialise(&self, mut state: MigrationState) -> Result<MigrationState> {
+        // The `start` command looked for conflicting collections before Quire's writes were
+        // blocked. Look again, because a client may have created one in between.
+        self.wait_for_client_writes().await;
+        let conflicts = check::namespace_conflicts(&self.local, &state.filter);
+        if let Some(conflict) = conflicts.last() {
+            return Err(fatal(conflict));
+        }
+
+        for kind in PrincipalType::ALL {
+            let existing = kind.read_local(&self.local)?;
+            state.own_principals.extend(existing.keys().map(|id| kind.label(id)));
+        }
+
+        state.is_started = true;
+        Ok(state)
+    }
+
+    /// Moves the operator's `--recopy` requests from the state record to the progress record, where
+    /// the copy picks them up.
+    async fn schedule_recopy(&self, mut state: MigrationState) -> Result<()> {
+        let requested = std::mem::take(&mut state.recopy);
+
+        let mut progress = MigrationProgress::read(&self.local.server)?;
+        progress.stale.extend(requested);
+        if progress.stale.contains(RECOPY_ALL) {
+            progress = MigrationProgress::new(progress.total_bytes, self.local.server.now_millis());
+        }
+
+        state.commit_with_progress(&self.local, &progress).await
+    }
+
+    /// Runs a verification if the operator requested one. Otherwise replicates from MongoDB until
+    /// the job is cancelled.
+    async fn follow_or_verify(&mut self, state: MigrationState) -> Result<MigrationState> {
+        let source = self.connect(&state).await?;
+        let mut follower = SourceFollower::open(&self.local, self.execute, &source, &state).await?;
+
+        let Some(queries) = &state.verifying else {
+            follower.follow().await?;
+            return idle().await;
+        };
+
+        let report = verify::run(&mut follower, queries).await?;
+        Ok(MigrationState { verifying: None, verification: Some(report), ..state })
+    }
+
+    /// Blocks MongoDB's writes and applies the last of them, so that Quire can take over.
+    async fn cut_over(&mut self, mut state: MigrationState) -> Result<MigrationState> {
+        let source = self.connect(&state).await?;
+        let drain = async {
+            let mut follower =
+                SourceFollower::open(&self.local, self.execute, &source, &state).await?;
+            cutover::block_and_drain(&mut follower).await
+        };
+        let blocked_at = self.with_deadline(&state, drain).await?;
+        state.pause_millis = Some(blocked_at.elapsed().as_millis() as i64);
+
+        let applied = self.local.sequencer().replica().applied();
+        state.switched_at = LogPosition { index: applied.index.0, term: applied.term.0, step: 0 };
+        state.phase = Phase::Switched;
+        Ok(state)
+    }
+
+    /// Lets MongoDB accept writes again, and returns the state with the phase set to `next`.
+    async fn unblock_source(
+        &mut self,
+        state: MigrationState,
+        next: Phase,
+    ) -> Result<MigrationState> {
+        let source = self.connect(&state).await?;
+        cutover::unblock(&source, &state).await?;
+
+        Ok(MigrationState { phase: next, ..state })
+    }
+
+    /// Releases MongoDB's fsync lock after a cut-over, so that reverse replication can write there.
+    async fn unlock_source(&mut self, mut state: MigrationState) -> Result<MigrationState> {
+        let source = self.connect(&state).await?;
+        cutover::discard_writes_and_unlock(&source).await?;
+
+        state.cutover.lock = false;
+        Ok(state)
+    }
+
+    /// Replicates Quire's writes to MongoDB until the job is cancelled. Idles instead if MongoDB is
+    /// locked, or the operator has turned reverse replication off.
+    async fn replicate_back(&mut self, state: &MigrationState) -> Result<()> {
+        // The copies of MongoDB's time series buckets are only needed until the cut-over.
+        self.local.drop_collections(time_series::all_bucket_collections).await?;
+        if state.cutover.lock || !state.cutover.keeps_way_back {
+            return idle().await;
+        }
+
+        let target = self.connect(state).await?;
+        let mut replicator = ReverseReplicator::open(&self.local, &target, state).await?;
+        replicator.follow().await
+    }
+
+    /// Brings MongoDB nearly up to date while Quire still accepts writes, which shortens the write
+    /// outage of the return to MongoDB.
+    async fn reduce_reverse_lag(&mut self, state: MigrationState) -> Result<MigrationState> {
+        let target = self.connect(&state).await?;
+        let mut replicator = ReverseReplicator::open(&self.local, &target, &state).await?;
+
+        for _ in 0..cutover::CATCH_UP_ROUNDS_MAX {
+            let started = Instant::now();
+            replicator.catch_up().await?;
+            if started.elapsed() < cutover::CATCH_UP_TIME_TARGET {
+                break;
+            }
+        }
+
+        let cutover_deadline_millis = cutover::new_deadline_millis(&self.local);
+        Ok(MigrationState { phase: Phase::Returning, cutover_deadline_millis, ..state })
+    }
+
+    /// Sends Quire's last writes to MongoDB. Quire already rejects new writes in this phase.
+    async fn cut_back(&mut self, mut state: MigrationState) -> Result<MigrationState> {
+        let blocked_at = Instant::now();
+        let target = self.connect(&state).await?;
+
+        let drain = async {
+            self.wait_for_client_writes().await;
+            let mut replicator = ReverseReplicator::open(&self.local, &target, &state).await?;
+            replicator.catch_up().await
+        };
+        self.with_deadline(&state, drain).await?;
+
+        state.phase = Phase::Unblocking;
+        state.pause_millis = Some(blocked_at.elapsed().as_millis() as i64);
+        Ok(state)
+    }
+
+    /// Drops the migration's internal collections. The one with the migration's state goes last, so
+    /// that the clean-up is repeated after a crash.
+    async fn delete_records(&self) -> Result<()> {
+        let records = records_namespace()?;
+        self.local.drop_collections(time_series::all_bucket_collections).await?;
+        self.local.drop_collections(|catalog| catalog.find(&records).into_iter().collect()).await
+    }
+
+    /// Connects to MongoDB, or reuses the last connection if the connection string is unchanged.
+    async fn connect(&mut self, state: &MigrationState) -> Result<Remote> {
+        if let Some(cached) = &self.connection
+            && cached.uri == state.source_uri
+        {
+            return Ok(cached.remote.clone());
+        }
+
+        let remote = Remote::connect(&state.source_uri).await?;
+        self.connection =
+            Some(CachedConnection { uri: state.source_uri.clone(), remote: remote.clone() });
+        Ok(remote)
+    }
+
+    /// Waits for the client writes that were already running when Quire began to reject writes.
+    async fn wait_for_client_writes(&self) {
+        write_block::drain(&self.local.server, |operation| operation.is_write).await;
+    }
+
+    /// Runs `work`, and cancels it with a fatal error when the cut-over's deadline passes.
+    async fn with_deadline<T>(
         &self,
         state: &MigrationState,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let left = state.cutover_deadline_millis.saturating_sub(self.local.server.now_millis());
         let timed_out = || fatal("the cut-over timed out");
-        let left = Duration::from_millis(u64::try_from(left).map_err(|_| timed_out())?);
-        tokio::time::timeout(left, work).await.map_err(|_| timed_out())?
+        let now = self.local.server.now_millis();
+        let remaining_millis = u64::try_from(state.cutover_deadline_millis.saturating_sub(now))
+            .map_err(|_| timed_out())?;
+
+        tokio::time::timeout(Duration::from_millis(remaining_millis), work)
+            .await
+            .map_err(|_| timed_out())?
     }
 
-    async fn schedule_recopy(&self, mut state: MigrationState) -> Result<()> {
-        let mut progress = MigrationProgress::read(&self.local.server)?;
-        progress.stale.extend(state.recopy.drain(..));
-        if progress.stale.contains("*") {
-            let (total_bytes, now) = (progress.total_bytes, self.local.server.now_millis());
-            progress = MigrationProgress {
-                total_bytes,
-                started_millis: now,
-                updated_millis: now,
-                ..MigrationProgress::default()
-            };
-        }
-        state.commit(&self.local, progress.writes(&self.local)?).await
-    }
-
-    async fn record_failure(
-        &mut self,
-        mut state: MigrationState,
-        error: &CommandError,
-    ) -> Result<()> {
-        let message = Some(format!("{:.2000}", error.message()));
+    /// Records a job's error. A transient error leads to a retry, unless a cut-over has passed its
+    /// deadline; every other error is treated as fatal.
+    async fn handle_failure(&mut self, state: MigrationState, error: &CommandError) -> Result<()> {
+        let message = format!("{:.2000}", error.message());
         self.local.sequencer().caught_up().await;
+
         let has_deadline =
             matches!(state.phase, Phase::CuttingOver | Phase::CatchingUp | Phase::Returning);
         let is_overdue =
             has_deadline && self.local.server.now_millis() > state.cutover_deadline_millis;
         if is_transient(error) && !is_overdue {
-            // The driver permanently forgets a member that it has seen outside its replica set.
-            self.connection = None;
-            let progress = MigrationProgress::read(&self.local.server)?;
-            if progress.retrying != message {
-                tracing::info!(target: "REPL", id = 7_400_001, error = message, "Migration interrupted; retrying");
-                self.local
-                    .commit(
-                        MigrationProgress { retrying: message, ..progress }.writes(&self.local)?,
-                    )
-                    .await?;
-            }
-            sleep(RETRY_DELAY).await;
-            return Ok(());
+            return self.prepare_retry(message).await;
         }
+
         tracing::error!(target: "REPL", id = 7_400_002, error = message, "Migration step failed");
-        match state.phase {
-            Phase::CuttingOver => (state.phase, state.cutover_error) = (Phase::Aborting, message),
-            Phase::CatchingUp | Phase::Returning => {
-                (state.phase, state.cutover_error) = (Phase::Switched, message)
-            }
-            // If the error also concerns following, it recurs.
-            _ if state.verifying.take().is_some() => {
-                state.verification = Some(doc! { "error": message })
-            }
-            _ => state.stopped = message,
-        }
-        state.commit(&self.local, Vec::new()).await
+        state_after_fatal_error(state, message).commit(&self.local).await
     }
+
+    /// Stores a transient error's message for status reports, and waits before the next attempt.
+    async fn prepare_retry(&mut self, message: String) -> Result<()> {
+        // Reconnect for the retry. Once the driver has seen a MongoDB member running outside its
+        // replica set, as during maintenance, it never uses that member again.
+        self.connection = None;
+
+        let mut progress = MigrationProgress::read(&self.local.server)?;
+        if progress.retrying.as_ref() != Some(&message) {
+            tracing::info!(
+                target: "REPL",
+                id = 7_400_001,
+                error = message,
+                "Migration interrupted; retrying"
+            );
+            progress.retrying = Some(message);
+            progress.commit(&self.local).await?;
+        }
+
+        sleep(RETRY_DELAY).await;
+        Ok(())
+    }
+}
+
+/// Returns the state that follows a fatal error: a cut-over is undone, a verification ends with the
+/// error as its report, and any other job stops until the operator resumes it.
+fn state_after_fatal_error(mut state: MigrationState, message: String) -> MigrationState {
+    match state.phase {
+        Phase::CuttingOver => {
+            state.phase = Phase::Aborting;
+            state.cutover_error = Some(message);
+        }
+        Phase::CatchingUp | Phase::Returning => {
+            state.phase = Phase::Switched;
+            state.cutover_error = Some(message);
+        }
+        // End only the verification. If the error came from replication, the next job meets it
+        // again and stops the migration.
+        _ if state.verifying.is_some() => {
+            state.verifying = None;
+            state.verification = Some(doc! { "error": message });
+        }
+        _ => state.stopped = Some(message),
+    }
+    state
 }

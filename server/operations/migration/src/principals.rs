@@ -1,9 +1,9 @@
-//! Copies users and roles, with their password hashes.
+//! Copies users and roles (principals) from MongoDB, including password hashes.
 //!
-//! They are polled, because the change streams of a sharded cluster do not report them.
+//! They are polled and compared, because the change stream of a sharded cluster omits them.
 
 use crate::error::malformed;
-use crate::local_primary::{LocalPrimary, namespace, row_change};
+use crate::local_primary::{LocalPrimary, RowChanges, namespace};
 use crate::remote::Remote;
 use crate::state::MigrationState;
 use quire_bson::{DocBuf, RawDoc, RawValue, doc};
@@ -12,86 +12,130 @@ use quire_errors::Result;
 use quire_execution::local_failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
+/// Distinguishes roles from users. Roles sort first, so that they are written before the users that
+/// refer to them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub(crate) enum PrincipalType {
     Role,
     User,
 }
 
-/// Documents by `_id`, which is `database.name`.
-type Principals = BTreeMap<String, DocBuf>;
+/// User or role documents, keyed by their `_id`, which has the form `database.name`.
+pub(crate) type PrincipalsById = BTreeMap<String, DocBuf>;
 
-impl Kind {
-    pub(crate) const ALL: [Kind; 2] = [Kind::Role, Kind::User];
+/// A user or role that differs between MongoDB and Quire.
+#[derive(PartialEq)]
+pub(crate) struct PrincipalDifference {
+    pub(crate) id: String,
+    /// MongoDB's document, or `None` if the user or role exists only in Quire.
+    in_source: Option<DocBuf>,
+}
+
+impl PrincipalType {
+    pub(crate) const ALL: [PrincipalType; 2] = [PrincipalType::Role, PrincipalType::User];
+
+    /// Returns whether a namespace stores users or roles, or `None` if it stores neither.
+    pub(crate) fn stored_in(namespace: &Namespace) -> Option<PrincipalType> {
+        Self::ALL.into_iter().find(|kind| {
+            namespace.database() == "admin" && namespace.collection() == kind.collection()
+        })
+    }
 
     pub(crate) fn collection(self) -> &'static str {
-        if self == Kind::Role { "system.roles" } else { "system.users" }
+        match self {
+            PrincipalType::Role => "system.roles",
+            PrincipalType::User => "system.users",
+        }
     }
 
     pub(crate) fn namespace(self) -> Result<Namespace> {
         namespace("admin", self.collection())
     }
 
-    /// Returns a name such as `user admin.root`.
+    /// Returns a name such as `user admin.root`, which is used in messages and in the stored state.
     pub(crate) fn label(self, id: &str) -> String {
-        format!("{} {id}", if self == Kind::Role { "role" } else { "user" })
-    }
-
-    pub(crate) fn read_local(self, local: &LocalPrimary) -> Result<Principals> {
-        let (view, mut found) = (local.sequencer().documents().view(), Principals::new());
-        if let Some(collection) = view.catalog().find(&self.namespace()?) {
-            view.scan_by_id(collection, &Range::ALL, &mut |_, row| {
-                found.extend(entry(row.doc));
-                ControlFlow::Continue(())
-            })
-            .map_err(local_failure)?;
+        match self {
+            PrincipalType::Role => format!("role {id}"),
+            PrincipalType::User => format!("user {id}"),
         }
-        Ok(found)
     }
 
-    pub(crate) async fn read_remote(self, source: &Remote) -> Result<Principals> {
-        let all = source.all("admin", doc! { "find": self.collection() }).await?;
-        all.iter().map(|it| entry(it.as_raw()).ok_or_else(|| malformed("user or role"))).collect()
+    /// Reads all users, or all roles, from Quire.
+    pub(crate) fn read_local(self, local: &LocalPrimary) -> Result<PrincipalsById> {
+        let view = local.view();
+        let mut principals = PrincipalsById::new();
+        let Some(collection) = view.catalog().find(&self.namespace()?) else {
+            return Ok(principals);
+        };
+
+        view.scan_by_id(collection, &Range::ALL, &mut |_, row| {
+            if let Some(id) = principal_id(row.doc) {
+                principals.insert(id, row.doc.into());
+            }
+            ControlFlow::Continue(())
+        })
+        .map_err(local_failure)?;
+        Ok(principals)
     }
 
-    /// Returns the source's document, if any, for each principal that differs.
+    /// Reads all users, or all roles, from MongoDB.
+    pub(crate) async fn read_remote(self, source: &Remote) -> Result<PrincipalsById> {
+        let mut principals = PrincipalsById::new();
+        for doc in source.fetch_all("admin", doc! { "find": self.collection() }).await? {
+            let id = principal_id(doc.as_raw()).ok_or_else(|| malformed("user or role"))?;
+            principals.insert(id, doc);
+        }
+        Ok(principals)
+    }
+
+    /// Returns the users or roles that differ between MongoDB and Quire. Ignores those that the
+    /// operator excluded, and those that Quire had before the migration.
     pub(crate) async fn differences(
         self,
         local: &LocalPrimary,
         source: &Remote,
         state: &MigrationState,
-    ) -> Result<Vec<(String, Option<DocBuf>)>> {
+    ) -> Result<Vec<PrincipalDifference>> {
         if state.filter.excludes(&self.namespace()?) {
             return Ok(Vec::new());
         }
-        let (theirs, ours) = (self.read_remote(source).await?, self.read_local(local)?);
-        let mut ids: BTreeSet<_> = theirs.keys().chain(ours.keys()).collect();
-        ids.retain(|id| {
-            theirs.get(*id) != ours.get(*id) && !state.own_principals.contains(&self.label(id))
-        });
-        Ok(ids.into_iter().map(|id| (id.clone(), theirs.get(id).cloned())).collect())
+
+        let in_source = self.read_remote(source).await?;
+        let in_quire = self.read_local(local)?;
+        let ids: BTreeSet<_> = in_source.keys().chain(in_quire.keys()).collect();
+
+        let differences = ids
+            .into_iter()
+            .filter(|id| in_source.get(*id) != in_quire.get(*id))
+            .filter(|id| !state.own_principals.contains(&self.label(id)))
+            .map(|id| PrincipalDifference {
+                id: id.clone(),
+                in_source: in_source.get(id).cloned(),
+            });
+        Ok(differences.collect())
     }
 }
 
-fn entry(doc: RawDoc<'_>) -> Option<(String, DocBuf)> {
-    Some((doc.get("_id")?.as_str()?.to_owned(), doc.into()))
+/// Returns the `_id` of a user or role document, or `None` if it is not a string.
+pub(crate) fn principal_id(doc: RawDoc<'_>) -> Option<String> {
+    doc.get("_id")?.as_str().map(str::to_owned)
 }
 
+/// Makes the migrated users and roles in Quire equal to MongoDB's, in one atomic write.
 pub(crate) async fn synchronise(
     local: &LocalPrimary,
     source: &Remote,
     state: &MigrationState,
 ) -> Result<()> {
     let mut writes = Vec::new();
-    for kind in Kind::ALL {
-        for (id, doc) in kind.differences(local, source, state).await? {
-            let collection = local.ensure(&kind.namespace()?).await?;
-            let before = local.row(&collection, RawValue::String(&id))?;
-            let change = row_change(&collection, before, doc.map(Arc::new))?;
-            writes.push((collection, change.into_iter().collect()));
+    for kind in PrincipalType::ALL {
+        for difference in kind.differences(local, source, state).await? {
+            let collection = local.find_or_create(&kind.namespace()?).await?;
+            let before = local.row(&collection, RawValue::String(&difference.id))?;
+            writes.push(RowChanges::single(collection, before, difference.in_source)?);
         }
     }
+
     local.commit(writes).await
 }

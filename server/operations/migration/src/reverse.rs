@@ -1,366 +1,345 @@
-//! The way back: applies Quire's log to MongoDB after the cut-over.
+//! Reverse replication, or "the way back": applies Quire's Raft log to MongoDB after the cut-over.
 //!
-//! The log position is stored in MongoDB, in the same transaction as the documents. Updating it is
-//! conditional, which fences a deposed primary. Writes that MongoDB does not allow in a transaction
-//! come first, and are idempotent.
+//! MongoDB stores the log position that it has reached, in `quire_migration.position`. Log entries
+//! are collected into a batch, which is written in these steps:
+//!
+//! | Step | Writes | After a crash |
+//! |---|---|---|
+//! | 1 | users, roles and time series, which transactions cannot write | repeated idempotently |
+//! | 2 | start a transaction, and compare-and-swap the position | rolled back |
+//! | 3 | ordinary collections, inside the transaction | rolled back |
+//! | 3 | capped and system collections, outside the transaction | repeated idempotently |
+//! | 4 | commit the transaction | the next job reads the new position |
+//!
+//! **Invariant:** MongoDB has every change up to its stored position, and any later change that it
+//! has is safe to repeat.
+//!
+//! - The new position becomes visible in step 4, after all of the batch's writes.
+//! - The compare-and-swap fences a deposed primary: its transaction fails once its successor has
+//!   advanced the position. Writes outside the transaction cannot be fenced, so the primary checks
+//!   its role directly before each.
+//! - A catalog change runs alone, between two updates of the position. After a crash it is only
+//!   repeated on its own result, where it has no effect.
 
+mod batch;
 mod catalog;
 mod documents;
 mod measurements;
 mod principals;
+mod writer;
 
 use crate::error::{fatal, transient};
 use crate::filter::POSITION_DATABASE;
-use crate::follower::HEARTBEAT_MILLIS;
 use crate::local_primary::LocalPrimary;
-use crate::principals::Kind;
+use crate::principals::PrincipalType;
 use crate::remote::{Remote, RemoteTransaction};
-use crate::state::{LogPosition, MigrationProgress, MigrationState, decode, encode};
-use documents::DocumentWrites;
-use measurements::MeasurementWrites;
-use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, doc};
-use quire_documents::{CollectionName, Effect, Effects, Namespace, UpdatedRow};
-use quire_errors::Result;
+use crate::state::{LogPosition, MigrationProgress, MigrationState, Phase, decode, encode};
+use batch::{LoggedEffect, ReverseBatch};
+use quire_bson::{DocBuf, doc};
+use quire_documents::{Effects, Namespace};
+use quire_errors::{CommandError, Result};
 use quire_log::{Entry, EntryKind, LogIndex};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use writer::TargetWriter;
 
+/// How often to look for new entries in Quire's log once MongoDB has caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The approximate size of the log entries for one transaction, and of one write command.
-const BATCH_BYTES: usize = 1 << 20;
+/// How much of Quire's log to read at a time. It normally becomes one MongoDB transaction.
+const LOG_READ_BYTES: usize = 1 << 20;
 
-pub(crate) struct Reverse<'a> {
+/// The total size of changed documents at which a batch is written early. Small log entries can
+/// update large documents, so limiting the size of log reads is not enough.
+const BATCH_BYTES_TARGET: usize = 4 << 20;
+
+/// Replicates from Quire to MongoDB. After an error or a cancellation it must be dropped; a new
+/// replicator continues from the position stored in MongoDB.
+pub(crate) struct ReverseReplicator<'a> {
     local: &'a LocalPrimary,
     target: &'a Remote,
+    writer: TargetWriter<'a>,
     state: &'a MigrationState,
     progress: MigrationProgress,
-    /// Without authentication, bypassing the write block must be requested in each command.
-    requests_bypass: bool,
-    /// The position in MongoDB, and that of the end of `batch`.
-    stored: LogPosition,
-    position: LogPosition,
-    /// An earlier job may have partly applied the entries up to this index.
-    replay_through: u64,
-    /// The entries of a transaction whose commit has not been read yet.
-    parts: Vec<Effects>,
-    batch: Batch,
+    /// The position in Quire's log that MongoDB has committed.
+    stored_position: LogPosition,
+    /// The position in Quire's log that MongoDB will reach when the current batch is written.
+    batch_position: LogPosition,
+    /// The end of Quire's log when this replicator started. An interrupted predecessor may already
+    /// have sent some of the writes up to this index to MongoDB.
+    index_at_start: u64,
+    /// The log entries read so far of a large transaction whose commit entry is still to come.
+    transaction_parts: Vec<Effects>,
+    batch: ReverseBatch,
 }
 
-#[derive(Default)]
-struct Batch {
-    documents: BTreeMap<Namespace, DocumentWrites>,
-    measurements: BTreeMap<Namespace, MeasurementWrites>,
-    principals: BTreeSet<(Kind, String)>,
-    bytes: usize,
-}
-
-impl<'a> Reverse<'a> {
+impl<'a> ReverseReplicator<'a> {
+    /// Resumes from the log position stored in MongoDB. The first run starts at the cut-over.
     pub(crate) async fn open(
         local: &'a LocalPrimary,
         target: &'a Remote,
         state: &'a MigrationState,
-    ) -> Result<Reverse<'a>> {
-        let mut reverse = Reverse {
+    ) -> Result<ReverseReplicator<'a>> {
+        debug_assert!(matches!(
+            state.phase,
+            Phase::Switched | Phase::CatchingUp | Phase::Returning
+        ));
+
+        let mut progress = MigrationProgress::read(&local.server)?;
+        progress.retrying = None;
+        let writer = TargetWriter::new(local, target).await?;
+        let index_at_start = local.sequencer().replica().applied().index.0;
+
+        writer.abort_abandoned_transactions().await?;
+        let position = load_position(&writer, state, &progress).await?;
+
+        // Remember that MongoDB now stores a position. If that is ever lost, replication must fail
+        // instead of starting again from the cut-over.
+        if !progress.has_remote_position {
+            progress.has_remote_position = true;
+            progress.commit(local).await?;
+        }
+
+        Ok(ReverseReplicator {
             local,
             target,
+            writer,
             state,
-            progress: MigrationProgress {
-                retrying: None,
-                ..MigrationProgress::read(&local.server)?
-            },
-            requests_bypass: target.login().await?.is_none()
-                && target.deployment().await?.version >= (6, 0),
-            stored: state.switched_at,
-            position: state.switched_at,
-            replay_through: local.sequencer().replica().applied().index.0,
-            parts: Vec::new(),
-            batch: Batch::default(),
-        };
-        reverse.abort_abandoned_transactions().await?;
-        let read = doc! {
-            "findAndModify": "position", "query": { "_id": state.id }, "new": true,
-            "upsert": !reverse.progress.has_remote_position,
-            "update": { "$setOnInsert": { "at": encode(&state.switched_at)? }, "$inc": { "starts": 1 } },
-        };
-        let reply = reverse.run(POSITION_DATABASE, read).await?;
-        let stored = reply.get_document("value").and_then(|it| it.get_document("at"));
-        let stored = stored
-            .map_err(|_| fatal(format!("MongoDB has lost the position in {POSITION_DATABASE}")))?;
-        reverse.stored = decode(DocBuf::from(stored).as_raw())?;
-        reverse.position = reverse.stored;
-        if !std::mem::replace(&mut reverse.progress.has_remote_position, true) {
-            local.commit(reverse.progress.writes(local)?).await?;
-        }
-        Ok(reverse)
+            progress,
+            stored_position: position,
+            batch_position: position,
+            index_at_start,
+            transaction_parts: Vec::new(),
+            batch: ReverseBatch::default(),
+        })
     }
 
-    /// The transaction of a crashed primary would keep its locks for a minute.
-    async fn abort_abandoned_transactions(&self) -> Result<()> {
-        let pipeline = vec![
-            doc! { "$currentOp": { "localOps": true } },
-            doc! { "$match": { "appName": crate::remote::APP_NAME, "transaction": { "$exists": true } } },
-            doc! { "$project": { "id": "$lsid.id" } },
-        ];
-        for session in self
-            .target
-            .all("admin", doc! { "aggregate": 1, "pipeline": pipeline, "cursor": {} })
-            .await?
-        {
-            self.target
-                .run("admin", doc! { "killSessions": [session.as_raw().to_document()] })
-                .await?;
-        }
-        Ok(())
-    }
-
+    /// Replicates Quire's writes to MongoDB until an error occurs or the future is dropped.
     pub(crate) async fn follow(&mut self) -> Result<()> {
         loop {
             self.catch_up().await?;
             self.progress.caught_up_version = self.state.version;
-            self.report(None).await?;
+            self.store_progress(None).await?;
+
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Applies the entries that Quire has applied so far.
+    /// Sends MongoDB all writes that Quire had applied when the call began.
     pub(crate) async fn catch_up(&mut self) -> Result<()> {
         let replica = self.local.sequencer().replica();
-        let (log, last) = (replica.log(), replica.applied().index.0);
-        let lost =
-            || fatal("Quire's log no longer contains MongoDB's position; use mongodump to go back");
-        let term = log.term(LogIndex(self.position.index)).map_err(|_| lost())?;
-        if term.map(|term| term.0) != Some(self.position.term) {
-            return Err(lost());
+        let log = replica.log();
+        let last_index = replica.applied().index.0;
+
+        // Check that Quire's log has not been truncated past MongoDB's position, or replaced.
+        let term = log.term(LogIndex(self.batch_position.index)).map_err(|_| position_lost())?;
+        if term.map(|term| term.0) != Some(self.batch_position.term) {
+            return Err(position_lost());
         }
-        loop {
-            let next = self.position.index + self.parts.len() as u64 + 1;
-            if next > last {
-                return Ok(());
+
+        while self.next_index() <= last_index {
+            let entries = log
+                .read(self.next_index()..=last_index, LOG_READ_BYTES)
+                .map_err(|error| transient(error.to_string()))?;
+            if entries.first().map(|entry| entry.index.0) != Some(self.next_index()) {
+                return Err(position_lost());
             }
-            let entries =
-                log.read(next..=last, BATCH_BYTES).map_err(|it| transient(it.to_string()))?;
-            if entries.first().map(|entry| entry.index.0) != Some(next) {
-                return Err(lost());
+
+            self.replicate(&entries).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the index of the first entry in Quire's log that has not been read yet.
+    fn next_index(&self) -> u64 {
+        self.batch_position.index + self.transaction_parts.len() as u64 + 1
+    }
+
+    /// Applies consecutive log entries to MongoDB. An incomplete transaction at the end is
+    /// buffered.
+    async fn replicate(&mut self, entries: &[Entry]) -> Result<()> {
+        let mut oldest_write_millis = None;
+
+        for entry in entries {
+            debug_assert_eq!(entry.index.0, self.next_index());
+            let Some(transaction) = self.assemble_transaction(entry)? else { continue };
+            let written_millis = transaction.last().map(|commit| commit.wall_millis);
+            oldest_write_millis = oldest_write_millis.or(written_millis);
+
+            self.add_transaction(&transaction).await?;
+            self.batch_position = LogPosition { index: entry.index.0, term: entry.term.0, step: 0 };
+            if self.batch.bytes >= BATCH_BYTES_TARGET {
+                self.flush().await?;
             }
-            let mut oldest = None;
-            for entry in &entries {
-                oldest = oldest.or(self.read(entry).await?);
-                if self.batch.bytes >= 4 * BATCH_BYTES {
-                    self.flush().await?;
-                }
-            }
+        }
+
+        self.flush().await?;
+        self.store_progress(oldest_write_millis).await
+    }
+
+    /// Decodes a log entry, and returns all parts of the transaction that it commits. If the entry
+    /// is an earlier part of a large transaction, buffers it and returns `None`.
+    fn assemble_transaction(&mut self, entry: &Entry) -> Result<Option<Vec<Effects>>> {
+        if entry.kind != EntryKind::Effects {
+            self.transaction_parts.clear();
+            return Ok(Some(Vec::new()));
+        }
+
+        let mut content =
+            Effects::decode(&entry.payload).map_err(|error| fatal(error.to_string()))?;
+        content.names.add_created(&content.effects);
+        if content.part().is_some() {
+            self.transaction_parts.push(content);
+            return Ok(None);
+        }
+
+        // A large transaction is logged as several parts and a commit entry that counts them.
+        // Discard any older buffered parts, which belong to a transaction that never committed.
+        let mut parts = std::mem::take(&mut self.transaction_parts);
+        let own_count = content.published_parts().unwrap_or(0) as usize;
+        parts.drain(..parts.len().saturating_sub(own_count));
+        parts.push(content);
+        Ok(Some(parts))
+    }
+
+    /// Applies a transaction's catalog changes to MongoDB, and adds its document writes to the
+    /// batch.
+    async fn add_transaction(&mut self, parts: &[Effects]) -> Result<()> {
+        let effects = || parts.iter().flat_map(LoggedEffect::all_in);
+
+        // Store the position before and after each catalog change, so that at most one is repeated
+        // after a crash. Skip those that were completed before a crash.
+        let catalog_changes = effects().filter(|logged| logged.effect().changes_catalog());
+        for change in catalog_changes.skip(self.batch_position.step) {
             self.flush().await?;
-            self.report(oldest).await?;
-        }
-    }
-
-    async fn report(&mut self, written_millis: Option<i64>) -> Result<()> {
-        let now = self.local.server.now_millis();
-        if (now - self.progress.updated_millis).abs() < HEARTBEAT_MILLIS {
-            return Ok(());
-        }
-        self.progress.lag_millis = written_millis.map_or(0, |then| (now - then).max(0));
-        self.progress.updated_millis = now;
-        self.local.commit(self.progress.writes(self.local)?).await
-    }
-
-    /// Adds an entry to the batch, after applying its catalog changes. Returns its wall clock time.
-    async fn read(&mut self, entry: &Entry) -> Result<Option<i64>> {
-        let (mut committed, mut wall_millis) = (Vec::new(), None);
-        if entry.kind == EntryKind::Effects {
-            let mut content =
-                Effects::decode(&entry.payload).map_err(|it| fatal(it.to_string()))?;
-            content.names.add_created(&content.effects);
-            if content.part().is_some() {
-                self.parts.push(content);
-                return Ok(None);
-            }
-            let count = content.published_parts().unwrap_or(0) as usize;
-            committed = self.parts.split_off(self.parts.len().saturating_sub(count));
-            wall_millis = Some(content.wall_millis);
-            committed.push(content);
-        }
-        self.parts.clear();
-        let effects =
-            || committed.iter().flat_map(|it| (0..it.effects.len()).map(move |n| (it, n)));
-        let catalog_changes = effects().filter(|(it, n)| it.effects[*n].changes_catalog());
-        for (content, n) in catalog_changes.skip(self.position.step) {
-            self.flush().await?;
-            self.change_catalog(content, n).await?;
-            self.position.step += 1;
+            self.apply_catalog_change(change).await?;
+            self.batch_position.step += 1;
             self.flush().await?;
         }
-        effects().try_for_each(|(content, n)| self.add_write(content, n))?;
-        self.position = LogPosition { index: entry.index.0, term: entry.term.0, step: 0 };
-        Ok(wall_millis)
+
+        for logged in effects() {
+            self.add_write(logged)?;
+        }
+        Ok(())
     }
 
-    /// Temporary collections are included, because they may be renamed to a selected name.
-    fn selects(&self, namespace: &Namespace) -> bool {
-        let filter = &self.state.filter;
-        filter.selects(namespace)
-            || filter.selects_database(namespace.database())
-                && namespace.collection().starts_with("tmp.agg_out.")
-    }
+    /// Adds a logged change to the batch if it writes a migrated document, user or role.
+    fn add_write(&mut self, logged: LoggedEffect<'_>) -> Result<()> {
+        let Some(write) = logged.as_write() else { return Ok(()) };
+        let collection = logged.collection()?;
 
-    fn add_write(&mut self, content: &Effects, position: usize) -> Result<()> {
-        let effect = &content.effects[position];
-        let (id, write) = match effect {
-            Effect::InsertRow { doc, .. } => (doc.as_raw(), LoggedWrite::Insert(doc.as_raw())),
-            Effect::ReplaceRow { doc, .. }
-            | Effect::UpdateRow { row: UpdatedRow::Full { doc, .. }, .. } => {
-                (doc.as_raw(), LoggedWrite::Replace(doc.as_raw()))
-            }
-            Effect::UpdateRow { difference, row: UpdatedRow::Patched { id, .. }, .. } => {
-                (id.as_raw(), LoggedWrite::Patch(difference.as_raw()))
-            }
-            Effect::DeleteRow { id, .. } => {
-                (id.as_ref().map_or(RawDoc::EMPTY, DocBuf::as_raw), LoggedWrite::Delete)
-            }
-            _ => return Ok(()),
-        };
-        let name = name_of(content, effect)?;
-        let namespace = &name.namespace;
-        let is_stored_in = |kind: &Kind| {
-            (namespace.database(), namespace.collection()) == ("admin", kind.collection())
-        };
-        if let Some(kind) = Kind::ALL
-            .into_iter()
-            .find(is_stored_in)
-            .filter(|_| !self.state.filter.excludes(namespace))
+        if let Some(kind) = PrincipalType::stored_in(&collection.namespace)
+            && !self.state.filter.excludes(&collection.namespace)
         {
-            self.batch
-                .principals
-                .extend(id.get("_id").and_then(|id| Some((kind, id.as_str()?.to_owned()))));
+            self.batch.add_principal(kind, write);
         }
-        if !self.selects(namespace) {
-            return Ok(());
+
+        if self.replicates(&collection.namespace) {
+            self.progress.changes += 1;
+            self.batch.add_write(collection, logged, write)?;
         }
-        self.progress.changes += 1;
-        self.batch.bytes += effect.encoded_bytes() + effect.omitted_bytes();
-        match &name.series_fields {
-            Some(fields) => {
-                let writes = self.batch.measurements.entry(namespace.clone());
-                writes
-                    .or_insert_with(|| MeasurementWrites::new(fields.clone()))
-                    .add(content.image_before(position), write)
-            }
-            None => self.batch.documents.entry(namespace.clone()).or_default().add(id, write),
-        }
+        Ok(())
     }
 
+    /// Returns whether a collection's changes are sent to MongoDB. This includes the temporary
+    /// collections of `$out`, because they may be renamed to a migrated collection.
+    fn replicates(&self, namespace: &Namespace) -> bool {
+        let filter = &self.state.filter;
+        let is_temporary = namespace.collection().starts_with("tmp.agg_out.");
+        filter.selects(namespace) || (is_temporary && filter.selects_database(namespace.database()))
+    }
+
+    /// Writes the batch to MongoDB, and advances the log position that is stored there.
     async fn flush(&mut self) -> Result<()> {
-        if self.position == self.stored {
+        debug_assert!(self.batch_position.index >= self.stored_position.index);
+        if self.batch_position == self.stored_position {
             return Ok(());
         }
-
         let batch = std::mem::take(&mut self.batch);
-        let about = |namespace: &Namespace| format!("cannot write to {namespace} in MongoDB");
+
+        // MongoDB cannot write users, roles or time series in a transaction. Write them before the
+        // position advances, so that a crash repeats them rather than losing them.
         self.write_principals(&batch.principals).await?;
         for (namespace, writes) in batch.measurements {
             self.write_measurements(&namespace, writes)
                 .await
-                .map_err(|it| it.context(&about(&namespace)))?;
-        }
-        let mut transaction = self.target.begin().await?;
-        let update = doc! { "q": { "_id": self.state.id, "at": encode(&self.stored)? }, "u": { "$set": { "at": encode(&self.position)? } } };
-        let update = DocBuf::from(&doc! { "update": "position", "updates": [update] });
-        let reply =
-            self.run_raw(POSITION_DATABASE, update.as_raw(), Some(&mut transaction)).await?;
-        if !reply.get_i32("n").is_ok_and(|matched| matched == 1) {
-            return Err(transient("the position in MongoDB changed concurrently"));
+                .map_err(|error| write_failed(&namespace, error))?;
         }
 
+        let mut transaction = self.target.start_transaction().await?;
+        self.advance_stored_position(&mut transaction).await?;
         for (namespace, writes) in batch.documents {
             self.write_documents(&namespace, writes, &mut transaction)
                 .await
-                .map_err(|it| it.context(&about(&namespace)))?;
+                .map_err(|error| write_failed(&namespace, error))?;
         }
         transaction.commit().await?;
-        self.stored = self.position;
+
+        self.stored_position = self.batch_position;
         Ok(())
     }
 
-    async fn run(&self, database: &str, command: Document) -> Result<Document> {
-        self.run_raw(database, DocBuf::from(&command).as_raw(), None).await
-    }
+    /// Updates the log position in MongoDB by compare-and-swap. Fails with a transient error if
+    /// another Quire primary has changed it.
+    async fn advance_stored_position(&self, transaction: &mut RemoteTransaction) -> Result<()> {
+        let statement = doc! {
+            "q": { "_id": self.state.id, "at": encode(&self.stored_position)? },
+            "u": { "$set": { "at": encode(&self.batch_position)? } },
+        };
+        let update = DocBuf::from(&doc! { "update": "position", "updates": [statement] });
+        let reply =
+            self.writer.run_raw(POSITION_DATABASE, update.as_raw(), Some(transaction)).await?;
 
-    async fn run_raw(
-        &self,
-        database: &str,
-        command: RawDoc<'_>,
-        transaction: Option<&mut RemoteTransaction>,
-    ) -> Result<Document> {
-        self.local.check_primary()?;
-        let mut b = DocBuilder::new();
-        b.append_rest(&command.iter());
-        if self.requests_bypass {
-            b.append_bool("mayBypassWriteBlocking", true);
-        }
-        if transaction.is_none() {
-            b.append_bson("writeConcern", &doc! { "w": "majority" }.into());
-        }
-        self.target.run_raw(database, b.finish(), transaction).await
-    }
-
-    /// Runs `insert`, `update` or `delete` with any number of statements.
-    async fn write(
-        &self,
-        (database, collection): (&str, &str),
-        name: &str,
-        mut statements: &[DocBuf],
-        mut transaction: Option<&mut RemoteTransaction>,
-    ) -> Result<()> {
-        while !statements.is_empty() {
-            let mut command = DocBuilder::new();
-            command.append_str(name, collection);
-            // Only time series are inserted outside a transaction, and they reject this option.
-            if name == "update" || name == "insert" && transaction.is_some() {
-                command.append_bool("bypassDocumentValidation", true);
-            }
-            let chunk = take_chunk(&mut statements);
-            let is_empty_time = |it: quire_bson::RawElement<'_>| {
-                matches!(it.value(), quire_bson::RawValue::Timestamp { time: 0, increment: 0 })
-            };
-            // Older versions reject this option, so it is sent only when it matters.
-            if chunk.iter().any(|doc| doc.as_raw().iter().any(is_empty_time)) {
-                command.append_bool("bypassEmptyTsReplacement", true);
-            }
-            let field = if name == "insert" { "documents".to_owned() } else { format!("{name}s") };
-            command.append_array(&field, |list| {
-                chunk.iter().for_each(|it| _ = list.push_doc(it.as_raw()))
-            });
-            self.run_raw(database, command.finish().as_raw(), transaction.as_deref_mut()).await?;
+        if !reply.get_i32("n").is_ok_and(|matched| matched == 1) {
+            return Err(transient("the position in MongoDB changed concurrently"));
         }
         Ok(())
     }
+
+    /// Stores the progress for status reports, at most once per heartbeat interval. The reported
+    /// lag is the age of the oldest write that was just replicated, or zero if there was none.
+    async fn store_progress(&mut self, oldest_write_millis: Option<i64>) -> Result<()> {
+        let now = self.local.server.now_millis();
+        if !self.progress.is_heartbeat_due(now) {
+            return Ok(());
+        }
+
+        self.progress.lag_millis = oldest_write_millis.map_or(0, |written| (now - written).max(0));
+        self.progress.updated_millis = now;
+        self.progress.commit(self.local).await
+    }
 }
 
-#[derive(Clone, Copy)]
-enum LoggedWrite<'a> {
-    Insert(RawDoc<'a>),
-    Replace(RawDoc<'a>),
-    Patch(RawDoc<'a>),
-    Delete,
-}
-
-fn apply_diff(doc: RawDoc<'_>, diff: RawDoc<'_>) -> Result<DocBuf> {
-    quire_bson::difference::apply(doc, diff).map_err(|error| fatal(error.to_string()))
-}
-
-/// Splits off as many documents as fit into one command, and at least one.
-fn take_chunk<'d>(documents: &mut &'d [DocBuf]) -> &'d [DocBuf] {
-    let mut bytes = 0;
-    let fits = |doc: &&DocBuf| {
-        bytes += doc.as_bytes().len() + 16;
-        bytes <= BATCH_BYTES
+/// Reads the log position stored in MongoDB. The first call initialises it to the cut-over.
+async fn load_position(
+    writer: &TargetWriter<'_>,
+    state: &MigrationState,
+    progress: &MigrationProgress,
+) -> Result<LogPosition> {
+    // Increment a dummy counter while reading the position. As a write, the command waits for any
+    // open transaction on that document, and for a majority commit.
+    let command = doc! {
+        "findAndModify": "position",
+        "query": { "_id": state.id },
+        "new": true,
+        "upsert": !progress.has_remote_position,
+        "update": {
+            "$setOnInsert": { "at": encode(&state.switched_at)? },
+            "$inc": { "starts": 1 },
+        },
     };
-    let count = documents.iter().take_while(fits).count().max(1);
-    documents.split_off(..count).unwrap_or_default()
+    let reply = writer.run(POSITION_DATABASE, command).await?;
+
+    let position = reply
+        .get_document("value")
+        .and_then(|record| record.get_document("at"))
+        .map_err(|_| fatal(format!("MongoDB has lost the position in {POSITION_DATABASE}")))?;
+    decode(DocBuf::from(position).as_raw())
 }
 
-fn name_of<'c>(content: &'c Effects, effect: &Effect) -> Result<&'c CollectionName> {
-    let name = effect.collection().and_then(|id| content.names.collection(id));
-    name.ok_or_else(|| fatal("a log entry does not name its collection"))
+fn position_lost() -> CommandError {
+    fatal("Quire's log no longer contains MongoDB's position; use mongodump to go back")
+}
+
+fn write_failed(namespace: &Namespace, error: CommandError) -> CommandError {
+    error.context(&format!("cannot write to {namespace} in MongoDB"))
 }

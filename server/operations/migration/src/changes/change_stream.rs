@@ -1,24 +1,31 @@
-//! Parses a cluster-wide change stream of a sharded cluster.
+//! Reads and parses the cluster-wide change stream of a sharded MongoDB cluster.
 //!
-//! Each shard reports its own part of a catalog change, and documents that the cluster moves
-//! internally are not reported. A drop or rename is therefore not replayed: the affected names are
-//! read from the source again.
+//! Drops and renames cannot be replayed from the stream: each shard reports its own part of them,
+//! and documents that the cluster moves internally are not reported. The affected collections are
+//! copied again instead.
+//!
+//! The parsing functions return `None` for an event that is malformed or unsupported, which stops
+//! the migration.
 
-use super::{CatalogChange, Commit, DocumentChange, Parser, Write, log_time, timestamp};
-use crate::definition::{Definition, index_spec, logical_name};
+use super::{
+    CatalogChange, Changes, Commit, DocumentChange, Parser, SYSTEM_VIEWS, Write, as_timestamp,
+    to_log_timestamp,
+};
+use crate::definition::logical_namespace;
+use crate::document::documents_in;
 use crate::error::{fatal, malformed};
-use crate::remote::{Remote, RemoteCursor, documents_in};
+use crate::remote::{Remote, RemoteCursor};
 use quire_bson::{DocBuf, RawDoc, RawValue, Timestamp, doc};
 use quire_documents::{Namespace, id_row_key};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const TICK_INTERVAL: Duration = Duration::from_millis(100);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Events that change neither documents nor definitions.
-const WITHOUT_EFFECT: &[&str] = &[
+/// The change events that affect no documents, collection options or finished indexes.
+const IGNORED_EVENTS: &[&str] = &[
     "startIndexBuild",
     "abortIndexBuild",
     "shardCollection",
@@ -30,151 +37,230 @@ const WITHOUT_EFFECT: &[&str] = &[
     "endOfTransaction",
 ];
 
+/// Opens a change stream for all of the cluster's changes after the timestamp `after`.
 pub(super) async fn open(source: &Remote, after: Timestamp) -> Result<RemoteCursor> {
     let options = doc! {
-        "allChangesForCluster": true, "startAtOperationTime": from_bits(log_time(after).next().0),
-        "showExpandedEvents": true, "showSystemEvents": true, "showRawUpdateDescription": true,
+        "allChangesForCluster": true,
+        "startAtOperationTime": timestamp_from_bits(to_log_timestamp(after).next().0),
+        "showExpandedEvents": true,
+        "showSystemEvents": true,
+        "showRawUpdateDescription": true,
     };
     let command = doc! { "aggregate": 1, "pipeline": [{ "$changeStream": options }], "cursor": {} };
-    source.open("admin", DocBuf::from(&command)).await
+    source.open_cursor("admin", DocBuf::from(&command)).await
 }
 
-/// `mongos` holds back an event until every shard and the config server have passed its time, which
-/// an idle one does only every ten seconds. This task advances them; a failure only adds lag.
-pub(super) async fn tick(source: Remote) {
+/// Periodically writes a no-op on every shard and the config server, to keep the stream's lag low.
+///
+/// `mongos` holds back an event until all of their oplogs have passed its timestamp, and an idle
+/// oplog advances only every ten seconds. Errors are ignored, because they only increase the lag.
+pub(super) async fn advance_idle_shards(source: Remote) {
     loop {
-        if let Ok(time) = source.write_note().await {
-            // The config server writes a no-op in order to serve this read.
+        if let Ok(time) = source.append_oplog_note().await {
+            // `appendOplogNote` does not reach the config server. A read with a newer
+            // `afterClusterTime` makes that server write a no-op too.
             let concern = doc! { "level": "majority", "afterClusterTime": time };
             let _ = source.run("config", doc! { "find": "version", "readConcern": concern }).await;
         }
-        tokio::time::sleep(TICK_INTERVAL).await;
+
+        tokio::time::sleep(HEARTBEAT_INTERVAL).await;
     }
 }
 
-fn from_bits(bits: u64) -> Timestamp {
-    let time = quire_log::Timestamp(bits);
-    Timestamp { time: time.seconds(), increment: time.increment() }
-}
-
 impl Parser {
-    pub(super) fn read_events(&mut self, events: &[RawDoc<'_>], token: Option<&str>) -> Result<()> {
+    /// Parses a batch of change events into commits. `resume_token` marks the end of the batch.
+    pub(super) fn parse_events(
+        &mut self,
+        events: &[RawDoc<'_>],
+        resume_token: Option<&str>,
+    ) -> Result<()> {
         for &event in events {
             let time = event
                 .get("clusterTime")
-                .and_then(timestamp)
+                .and_then(as_timestamp)
                 .ok_or_else(|| malformed("change event"))?;
-            self.close_before(time);
+
+            self.close_transaction_before(time);
             self.time = time;
-            self.read_event(event).ok_or_else(|| {
-                let kind =
-                    event.get("operationType").and_then(RawValue::as_str).unwrap_or_default();
-                fatal(format!(
-                    "unsupported change event '{kind}' at {time}; resume with --recopy '*'"
-                ))
-            })?;
+            self.parse_event(event).ok_or_else(|| unsupported_event(event, time))?;
         }
-        // A resume token starts with a type byte and a time. More events may have that time.
-        let bits = token.and_then(|it| u64::from_str_radix(it.get(2..18)?, 16).ok());
-        let bits = bits.ok_or_else(|| malformed("resume token"))?;
-        self.close_before(from_bits(bits));
-        let passed = from_bits(bits.saturating_sub(1));
-        if passed > self.time {
-            self.time = passed;
-            self.commits.push(Commit { time: passed, changes: Default::default() });
+
+        let token_bits =
+            resume_token.and_then(token_timestamp_bits).ok_or_else(|| malformed("resume token"))?;
+        self.close_transaction_before(timestamp_from_bits(token_bits));
+
+        // Advance the position with an empty commit, even if the cluster is idle. Stop just before
+        // the resume token's timestamp, because more events with that timestamp may follow.
+        let complete_through = timestamp_from_bits(token_bits.saturating_sub(1));
+        if complete_through > self.time {
+            debug_assert!(self.open_transaction.is_none());
+            self.time = complete_through;
+            self.parsed.commits.push(Commit { time: self.time, changes: Changes::default() });
         }
         Ok(())
     }
 
-    /// All events of a transaction have the same time, even across shards.
-    fn close_before(&mut self, time: Timestamp) {
-        if let Some(mut changes) = self.open.take_if(|_| self.time < time) {
-            order_moves(&mut changes.documents);
-            self.commits.push(Commit { time: self.time, changes });
+    /// Emits the buffered events as a commit if they are older than `time`. All events of a
+    /// transaction have the same timestamp, even across shards, so a later one marks its end.
+    fn close_transaction_before(&mut self, time: Timestamp) {
+        if time <= self.time {
+            return;
         }
+
+        let Some(mut changes) = self.open_transaction.take() else { return };
+        order_shard_moves(&mut changes.documents);
+        self.parsed.commits.push(Commit { time: self.time, changes });
     }
 
-    fn read_event(&mut self, event: RawDoc<'_>) -> Option<()> {
-        let changes = self.open.get_or_insert_default();
+    /// Adds an event to the open transaction, unless it affects nothing that is migrated.
+    fn parse_event(&mut self, event: RawDoc<'_>) -> Option<()> {
+        let changes = self.open_transaction.get_or_insert_default();
         let kind = event.get("operationType")?.as_str()?;
         if let Some(RawValue::DateTime(millis)) = event.get("wallTime") {
-            self.wall_millis = Some(millis);
+            self.parsed.wall_millis = Some(millis);
         }
-        if WITHOUT_EFFECT.contains(&kind) {
+        if IGNORED_EVENTS.contains(&kind) {
             return Some(());
         }
-        let part = |name| event.get(name).and_then(RawValue::as_document);
-        let namespace = name_in(part("ns")?)?;
-        let (description, uuid) = (part("operationDescription"), event.get("collectionUUID"));
-        let change = match kind {
-            "dropDatabase" => CatalogChange::InvalidateDatabase,
-            "drop" if namespace.collection() == "system.views" => CatalogChange::InvalidateViews,
+
+        let namespace = namespace_in(event, "ns")?;
+        match kind {
+            "dropDatabase" => changes.push_catalog(namespace, CatalogChange::InvalidateDatabase),
+            "drop" if namespace.collection() == SYSTEM_VIEWS => {
+                changes.push_catalog(namespace, CatalogChange::InvalidateViews);
+            }
             "rename" => {
-                changes.catalog.push((name_in(part("to")?)?, CatalogChange::Invalidate));
-                CatalogChange::Invalidate
+                changes.push_catalog(namespace_in(event, "to")?, CatalogChange::Invalidate);
+                changes.push_catalog(namespace, CatalogChange::Invalidate);
             }
-            _ if !self.filter.selects(&namespace) => return Some(()),
+            _ if !self.filter.selects(&namespace) => {}
             "insert" | "replace" | "update" | "delete" => {
-                let write = match kind {
-                    "insert" => Write::Insert(Arc::new(part("fullDocument")?.into())),
-                    "replace" => Write::Replace(Arc::new(part("fullDocument")?.into())),
-                    "update" => Write::Patch(part("rawUpdateDescription")?.into()),
-                    _ => Write::Delete,
-                };
-                return changes.push_write(namespace, part("documentKey")?, write);
+                let key = subdocument(event, "documentKey")?;
+                changes.push_write(namespace, key, parse_write(event, kind)?)?;
             }
-            "create" | "modify" | "drop" if uuid.is_none() => {
-                changes.push_view(namespace, description);
-                return Some(());
-            }
-            "drop" | "reshardCollection" => CatalogChange::Invalidate,
-            "create" => {
-                let (options, uuid) = (description?.to_document(), uuid.map(RawValue::to_bson));
-                CatalogChange::Create(Box::new(Definition::new(namespace.clone(), options, uuid)))
-            }
-            "modify" => CatalogChange::Modify(description?.to_document()),
-            "createIndexes" => CatalogChange::CreateIndexes(
-                documents_in(&description?.to_document(), "indexes")
-                    .cloned()
-                    .map(index_spec)
-                    .collect(),
-            ),
-            "dropIndexes" => {
-                for index in documents_in(&description?.to_document(), "indexes") {
-                    let name = index.get_str("name").ok()?.to_owned();
-                    changes.catalog.push((namespace.clone(), CatalogChange::DropIndex(name)));
-                }
-                return Some(());
-            }
-            _ => return None,
-        };
-        changes.catalog.push((namespace, change));
+            _ => parse_catalog_event(event, kind, namespace, changes)?,
+        }
         Some(())
     }
 }
 
-fn name_in(ns: RawDoc<'_>) -> Option<Namespace> {
-    let collection = ns.get("coll").and_then(RawValue::as_str).unwrap_or("system.views");
-    logical_name(ns.get("db")?.as_str()?, collection).ok()
+fn parse_write(event: RawDoc<'_>, kind: &str) -> Option<Write> {
+    Some(match kind {
+        "insert" => Write::Insert(Arc::new(subdocument(event, "fullDocument")?.into())),
+        "replace" => Write::Replace(Arc::new(subdocument(event, "fullDocument")?.into())),
+        "update" => Write::Patch(subdocument(event, "rawUpdateDescription")?.into()),
+        "delete" => Write::Delete,
+        _ => return None,
+    })
 }
 
-/// An update of a shard key is a delete on one shard and an insert on another, and the stream can
-/// report them in either order. Moves the new shard's changes behind the delete.
-fn order_moves(changes: &mut Vec<DocumentChange>) {
-    let identity = |it: &DocumentChange| (it.namespace.clone(), id_row_key(it.id()));
-    let (mut inserted, mut moved) = (HashMap::new(), HashMap::new());
+/// Adds a DDL event for a single collection or view to `changes`.
+fn parse_catalog_event(
+    event: RawDoc<'_>,
+    kind: &str,
+    namespace: Namespace,
+    changes: &mut Changes,
+) -> Option<()> {
+    let description = subdocument(event, "operationDescription");
+    let uuid = event.get("collectionUUID");
+
+    match kind {
+        // An event without a collection UUID concerns a view.
+        "create" | "modify" | "drop" if uuid.is_none() => changes.push_view(namespace, description),
+        "drop" | "reshardCollection" => changes.push_catalog(namespace, CatalogChange::Invalidate),
+        "create" => {
+            let change = CatalogChange::create(&namespace, description?.to_document(), uuid);
+            changes.push_catalog(namespace, change);
+        }
+        "modify" => {
+            changes.push_catalog(namespace, CatalogChange::Modify(description?.to_document()));
+        }
+        "createIndexes" => {
+            let change = CatalogChange::create_indexes(&description?.to_document());
+            changes.push_catalog(namespace, change);
+        }
+        "dropIndexes" => {
+            for index in documents_in(&description?.to_document(), "indexes") {
+                let name = index.get_str("name").ok()?.to_owned();
+                changes.push_catalog(namespace.clone(), CatalogChange::DropIndex(name));
+            }
+        }
+        _ => return None,
+    }
+    Some(())
+}
+
+/// A document's namespace and encoded `_id`, which stay the same when it moves to another shard.
+#[derive(PartialEq, Eq, Hash)]
+struct DocumentIdentity {
+    namespace: Namespace,
+    id_key: Vec<u8>,
+}
+
+impl DocumentIdentity {
+    fn of(change: &DocumentChange) -> DocumentIdentity {
+        DocumentIdentity { namespace: change.namespace.clone(), id_key: id_row_key(change.id()) }
+    }
+}
+
+/// Reorders a transaction's writes so that a document that changes shards is deleted first.
+///
+/// MongoDB reports a shard key update as a delete on one shard and an insert on another, in either
+/// order. In Quire both affect the same document, so inserting first would duplicate its `_id`.
+fn order_shard_moves(changes: &mut Vec<DocumentChange>) {
+    // Find the documents that are inserted with one shard key and then deleted with another.
+    let mut inserted_keys = HashMap::new();
+    let mut destination_keys = HashMap::new();
     for change in changes.iter() {
         match change.write {
-            Write::Insert(_) => _ = inserted.insert(identity(change), change.key.clone()),
-            Write::Delete => moved.extend(
-                inserted.remove_entry(&identity(change)).filter(|(_, key)| *key != change.key),
-            ),
+            Write::Insert(_) => {
+                inserted_keys.insert(DocumentIdentity::of(change), change.key.clone());
+            }
+            Write::Delete => {
+                let identity = DocumentIdentity::of(change);
+                let inserted_key = inserted_keys.remove(&identity);
+                if let Some(key) = inserted_key.filter(|key| *key != change.key) {
+                    destination_keys.insert(identity, key);
+                }
+            }
             Write::Replace(_) | Write::Patch(_) => {}
         }
     }
-    if !moved.is_empty() {
-        let late: Vec<_> =
-            changes.extract_if(.., |it| moved.get(&identity(it)) == Some(&it.key)).collect();
-        changes.extend(late);
+    if destination_keys.is_empty() {
+        return;
     }
+
+    // Postpone the writes on each moved document's new shard to the end of the transaction.
+    let is_on_new_shard = |change: &mut DocumentChange| {
+        destination_keys.get(&DocumentIdentity::of(change)) == Some(&change.key)
+    };
+    let postponed: Vec<_> = changes.extract_if(.., is_on_new_shard).collect();
+    changes.extend(postponed);
+}
+
+/// Parses an event's `{db, coll}` field. An event for a whole database has no `coll`, and gets
+/// `system.views` as a placeholder.
+fn namespace_in(event: RawDoc<'_>, field: &str) -> Option<Namespace> {
+    let names = subdocument(event, field)?;
+    let collection = names.get("coll").and_then(RawValue::as_str).unwrap_or(SYSTEM_VIEWS);
+    logical_namespace(names.get("db")?.as_str()?, collection).ok()
+}
+
+fn subdocument<'a>(event: RawDoc<'a>, field: &str) -> Option<RawDoc<'a>> {
+    event.get(field)?.as_document()
+}
+
+/// Extracts the 64-bit timestamp that follows the first byte of a hexadecimal resume token.
+fn token_timestamp_bits(token: &str) -> Option<u64> {
+    u64::from_str_radix(token.get(2..18)?, 16).ok()
+}
+
+fn timestamp_from_bits(bits: u64) -> Timestamp {
+    let time = quire_log::Timestamp(bits);
+    Timestamp { time: time.seconds(), increment: time.increment() }
+}
+
+fn unsupported_event(event: RawDoc<'_>, time: Timestamp) -> CommandError {
+    let kind = event.get("operationType").and_then(RawValue::as_str).unwrap_or_default();
+    fatal(format!("unsupported change event '{kind}' at {time}; resume with --recopy '*'"))
 }

@@ -1,38 +1,34 @@
-//! Collects the net changes of several source transactions for one log entry.
+//! Combines the writes of several MongoDB transactions into one atomic write in Quire.
+//!
+//! Only each document's final state is kept, so a document that is updated often is written once.
 
-use crate::changes::{DocumentChange, Write, patch};
-use crate::local_primary::{LocalPrimary, StoredRow, Writes, row_change};
-use crate::time_series::{self, Multiset, diverged};
+use crate::changes::{DocumentChange, Write, apply_patch};
+use crate::error::diverged;
+use crate::local_primary::{LocalPrimary, RowChanges, StoredRow};
+use crate::multiset::MultisetDifference;
+use crate::time_series;
 use quire_bson::{DocBuf, RawValue, shell_value};
 use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
-use quire_execution::RowChange;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-const BYTES_TARGET: usize = 512 << 10;
+/// The size at which a batch should be committed. A large transaction can exceed it.
+const BATCH_BYTES_TARGET: usize = 512 << 10;
 
-/// The estimated cost of a row apart from its document, in bytes.
-const ROW_BYTES: usize = 128;
+/// The estimated size of a row's key and metadata.
+const ROW_OVERHEAD_BYTES: usize = 128;
 
-/// A bucket can unpack to a thousand measurements, however small it is.
-const BUCKET_BYTES: usize = 16 << 10;
+/// The extra size that a time series bucket counts for in a batch, because even a small compressed
+/// bucket can unpack to a thousand measurements.
+const BUCKET_OVERHEAD_BYTES: usize = 16 << 10;
 
+/// A batch of uncommitted writes to Quire, held as each document's state before and after.
 #[derive(Default)]
 pub(super) struct NetChanges {
     collections: BTreeMap<CollectionId, CollectionBatch>,
-    pub(super) bytes: usize,
-}
-
-struct CollectionBatch {
-    collection: Arc<Collection>,
-    /// See [`time_series::mirror_of`].
-    mirror: Arc<Collection>,
-    /// The old and new state of each row. A reinserted `_id` is a new row, which preserves the
-    /// natural order.
-    rows: Vec<(Option<StoredRow>, Option<Arc<DocBuf>>)>,
-    /// The last position in `rows` of each `_id` key.
-    positions: HashMap<Vec<u8>, usize>,
+    bytes: usize,
 }
 
 impl NetChanges {
@@ -40,139 +36,202 @@ impl NetChanges {
         self.collections.is_empty()
     }
 
+    /// Returns the approximate memory that the batch uses.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns whether the batch is large enough to be committed.
     pub(super) fn is_full(&self) -> bool {
-        let series = self.collections.values().filter(|it| it.mirror.id != it.collection.id);
-        self.bytes + series.map(|it| it.rows.len() * BUCKET_BYTES).sum::<usize>() >= BYTES_TARGET
+        let time_series = self.collections.values().filter(|batch| batch.is_time_series());
+        let buckets: usize = time_series.map(|batch| batch.rows.len()).sum();
+        self.bytes + buckets * BUCKET_OVERHEAD_BYTES >= BATCH_BYTES_TARGET
     }
 
+    /// Returns whether the batch writes to a capped collection.
     pub(super) fn writes_capped(&self) -> bool {
-        self.collections.values().any(|it| it.collection.capped().is_some())
+        self.collections.values().any(|batch| batch.collection.capped().is_some())
     }
 
-    fn of(
-        &mut self,
-        local: &LocalPrimary,
-        collection: &Arc<Collection>,
-    ) -> Result<&mut CollectionBatch> {
-        use std::collections::btree_map::Entry;
-        Ok(match self.collections.entry(collection.id) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(CollectionBatch {
-                collection: collection.clone(),
-                mirror: time_series::mirror_of(&local.catalog(), collection)?,
-                rows: Vec::new(),
-                positions: HashMap::new(),
-            }),
-        })
-    }
-
-    pub(super) fn contains(
+    /// Returns whether a document exists in Quire, taking the changes in this batch into account.
+    pub(super) fn document_exists(
         &self,
         local: &LocalPrimary,
         collection: &Collection,
         id: RawValue<'_>,
     ) -> Result<bool> {
-        let batch = self.collections.get(&collection.id);
-        match batch.and_then(|it| it.rows.get(*it.positions.get(&collection.id_key(id))?)) {
-            Some((_, doc)) => Ok(doc.is_some()),
-            None => Ok(local.row(collection, id)?.is_some()),
+        if let Some(batch) = self.collections.get(&collection.id)
+            && let Some(&index) = batch.latest_rows.get(&collection.id_key(id))
+        {
+            return Ok(batch.rows[index].after.is_some());
         }
+
+        Ok(local.row(collection, id)?.is_some())
     }
 
-    /// Adds a document that the batch does not otherwise change.
-    pub(super) fn insert(
+    /// Adds the insert of a copied document. The batch must not otherwise change that document.
+    pub(super) fn insert_copied(
         &mut self,
         local: &LocalPrimary,
         collection: &Arc<Collection>,
         doc: Arc<DocBuf>,
     ) -> Result<()> {
-        self.bytes += ROW_BYTES + doc.as_bytes().len();
-        self.of(local, collection)?.rows.push((None, Some(doc)));
+        let row = NetRow { before: None, after: Some(doc) };
+        self.bytes += row.bytes();
+        self.collection_batch(local, collection)?.rows.push(row);
         Ok(())
     }
 
+    /// Adds a write from MongoDB. Fails if it inserts a document that exists in Quire, or changes
+    /// one that does not, because the copy has then diverged.
     pub(super) fn apply(
         &mut self,
         local: &LocalPrimary,
         collection: &Arc<Collection>,
         change: &DocumentChange,
     ) -> Result<()> {
-        let batch = self.of(local, collection)?;
-        let key = batch.mirror.id_key(change.id());
-        let size = |doc: &Option<Arc<DocBuf>>| {
-            ROW_BYTES + doc.as_ref().map_or(0, |it| it.as_bytes().len())
-        };
-        let mut added = 0;
-        let position = match batch.positions.get(&key) {
-            Some(&position) if batch.rows[position].1.is_some() => position,
-            known => {
-                let stored =
-                    if known.is_some() { None } else { local.row(&batch.mirror, change.id())? };
-                let doc = stored.as_ref().map(|(_, row)| row.doc.clone());
-                added = size(&doc);
-                batch.positions.insert(key, batch.rows.len());
-                batch.rows.push((stored, doc));
-                batch.rows.len() - 1
-            }
-        };
-        let current = &mut batch.rows[position].1;
-        let old_size = size(current);
-        *current = match (&change.write, &*current) {
-            (Write::Insert(doc), None) | (Write::Replace(doc), Some(_)) => Some(doc.clone()),
-            (Write::Patch(update), Some(doc)) => {
-                Some(Arc::new(patch(doc.as_raw(), update.as_raw())?))
-            }
-            (Write::Delete, Some(_)) => None,
-            (_, found) => {
-                let problem = if found.is_some() { "already exists" } else { "is missing" };
-                let how =
-                    format!("the document with _id {:.200} {problem}", shell_value(change.id()));
-                return Err(diverged(&collection.namespace, &how));
-            }
-        };
-        self.bytes += added + size(current).saturating_sub(old_size);
+        let added_bytes = self.collection_batch(local, collection)?.apply(local, change)?;
+        self.bytes += added_bytes;
         Ok(())
     }
 
-    pub(super) fn into_writes(self, local: &LocalPrimary) -> Result<Writes> {
-        let mut writes = Writes::new();
+    /// Converts the batch to row changes. A change to a time series bucket also produces the
+    /// corresponding changes to its measurements.
+    pub(super) fn into_writes(self, local: &LocalPrimary) -> Result<Vec<RowChanges>> {
+        let mut writes = Vec::new();
         for batch in self.collections.into_values() {
-            if batch.mirror.id != batch.collection.id {
-                writes.push((batch.collection.clone(), batch.measurement_changes(local)?));
+            if batch.is_time_series() {
+                writes.push(batch.measurement_changes(local)?);
             }
-            let mut changes = Vec::with_capacity(batch.rows.len());
-            for (before, after) in batch.rows {
-                changes.extend(row_change(&batch.mirror, before, after)?);
+
+            let mut changes = RowChanges::new(batch.mirror);
+            for row in batch.rows {
+                changes.push(row.before, row.after)?;
             }
-            writes.push((batch.mirror, changes));
+            writes.push(changes);
         }
         Ok(writes)
     }
+
+    fn collection_batch(
+        &mut self,
+        local: &LocalPrimary,
+        collection: &Arc<Collection>,
+    ) -> Result<&mut CollectionBatch> {
+        Ok(match self.collections.entry(collection.id) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(CollectionBatch {
+                collection: collection.clone(),
+                mirror: time_series::mirror_of(&local.catalog(), collection)?,
+                rows: Vec::new(),
+                latest_rows: HashMap::new(),
+            }),
+        })
+    }
+}
+
+/// The part of a batch that writes to one collection.
+struct CollectionBatch {
+    collection: Arc<Collection>,
+    /// The collection that receives MongoDB's documents: the hidden bucket collection for a time
+    /// series, and otherwise `collection` itself.
+    mirror: Arc<Collection>,
+    /// The changed rows, in the order of their first write. A document that is deleted and inserted
+    /// again gets a second row, so that it moves to the end of the natural order as in MongoDB.
+    rows: Vec<NetRow>,
+    /// Maps each encoded `_id` to the index of its latest entry in `rows`.
+    latest_rows: HashMap<Vec<u8>, usize>,
 }
 
 impl CollectionBatch {
-    /// Measurements that are removed must have been applied, not only proposed.
-    fn measurement_changes(&self, local: &LocalPrimary) -> Result<Vec<RowChange>> {
-        let (series, view) = (&self.collection, local.sequencer().documents().view());
-        let (mut changes, mut claimed) = (Vec::new(), HashSet::new());
-        for (before, after) in &self.rows {
-            let mut removed =
-                time_series::unpack(series, before.as_ref().map(|(_, row)| row.doc.as_raw()))?;
-            let mut added = time_series::unpack(series, after.as_ref().map(|doc| doc.as_raw()))?;
-            let mut unmatched = Multiset::of(&removed);
-            added.retain(|it| !unmatched.take(it.as_bytes()));
-            removed.retain(|it| unmatched.take(it.as_bytes()));
-            let rows = time_series::find_rows(&view, series, &removed, &mut claimed)?;
-            if rows.len() != removed.len() {
+    fn is_time_series(&self) -> bool {
+        self.mirror.id != self.collection.id
+    }
+
+    /// Adds a write from MongoDB, and returns the number of bytes by which the batch grew.
+    fn apply(&mut self, local: &LocalPrimary, change: &DocumentChange) -> Result<usize> {
+        let key = self.mirror.id_key(change.id());
+        let before = match self.latest_rows.get(&key) {
+            Some(&index) if self.rows[index].after.is_some() => {
+                return self.rows[index].apply(change);
+            }
+            // An earlier write in this batch deleted the document, so ignore its stored version.
+            Some(_) => None,
+            None => local.row(&self.mirror, change.id())?,
+        };
+
+        let after = before.as_ref().map(|stored| stored.current.doc.clone());
+        let mut row = NetRow { before, after };
+        let initial_bytes = row.bytes();
+        let growth = row.apply(change)?;
+
+        self.latest_rows.insert(key, self.rows.len());
+        self.rows.push(row);
+        Ok(initial_bytes + growth)
+    }
+
+    /// Translates the changes to time series buckets into inserts and deletes of measurements.
+    ///
+    /// Measurements to delete are looked up in a snapshot, so the batches that inserted them must
+    /// already be applied.
+    fn measurement_changes(&self, local: &LocalPrimary) -> Result<RowChanges> {
+        let series = &self.collection;
+        debug_assert!(series.time_series().is_some());
+
+        let view = local.view();
+        let mut changes = RowChanges::new(series.clone());
+        let mut claimed_keys = HashSet::new();
+
+        for bucket in &self.rows {
+            let before = time_series::unpack(series, bucket.before.as_ref().map(StoredRow::doc))?;
+            let after = time_series::unpack(series, bucket.after.as_deref().map(DocBuf::as_raw))?;
+            let MultisetDifference { removed, added } = MultisetDifference::between(before, after);
+
+            let removed_rows = time_series::claim_rows(&view, series, &removed, &mut claimed_keys)?;
+            if removed_rows.len() != removed.len() {
                 return Err(diverged(&series.namespace, "a measurement is missing"));
             }
-            changes.extend(
-                rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }),
-            );
+
+            for row in removed_rows {
+                changes.push(Some(row), None)?;
+            }
             for measurement in added {
-                changes.extend(row_change(series, None, Some(Arc::new(measurement)))?);
+                changes.push(None, Some(Arc::new(measurement)))?;
             }
         }
         Ok(changes)
+    }
+}
+
+/// A document's state before and after a batch. `None` means that the document does not exist.
+struct NetRow {
+    before: Option<StoredRow>,
+    after: Option<Arc<DocBuf>>,
+}
+
+impl NetRow {
+    fn bytes(&self) -> usize {
+        ROW_OVERHEAD_BYTES + self.after.as_ref().map_or(0, |doc| doc.as_bytes().len())
+    }
+
+    /// Applies a write to the document, and returns the number of bytes by which it grew.
+    fn apply(&mut self, change: &DocumentChange) -> Result<usize> {
+        let old_bytes = self.bytes();
+
+        self.after = match (&change.write, &self.after) {
+            (Write::Insert(doc), None) | (Write::Replace(doc), Some(_)) => Some(doc.clone()),
+            (Write::Patch(update), Some(doc)) => {
+                Some(Arc::new(apply_patch(doc.as_raw(), update.as_raw())?))
+            }
+            (Write::Delete, Some(_)) => None,
+            (_, current) => {
+                let id = shell_value(change.id());
+                let problem = if current.is_some() { "already exists" } else { "is missing" };
+                let evidence = format!("the document with _id {id:.200} {problem}");
+                return Err(diverged(&change.namespace, &evidence));
+            }
+        };
+
+        Ok(self.bytes().saturating_sub(old_bytes))
     }
 }

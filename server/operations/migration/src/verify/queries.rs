@@ -1,359 +1,289 @@
-//! Replays a sample of the source's queries on both sides, and compares results and latencies.
+//! Runs a sample of the application's queries on MongoDB and on Quire, and compares their results
+//! and latencies.
 
-use crate::error::{except, excerpt, is_transient};
-use crate::follower::SourceFollower;
-use crate::local_primary::namespace;
-use crate::remote::APP_NAME;
+use super::digest::ResultDigest;
+use super::query_sample::{QuerySample, SampledShape, mentions};
+use crate::error::{ignore_codes, is_transient};
+use crate::follower::{ChangeWindow, SourceFollower};
+use crate::local_primary::parse_namespace;
+use crate::remote::{APP_NAME, Remote};
 use quire_bson::{Bson, DocBuf, Document, RawDoc, RawValue, doc};
-use quire_errors::{Code, Result};
-use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use quire_documents::Namespace;
+use quire_errors::{Code, CommandError, Result};
 use std::time::{Duration, Instant};
 
-const SHAPES_MAX: usize = 100;
-const QUERIES_PER_SHAPE: usize = 3;
-const QUERY_BYTES_MAX: usize = 16 << 10;
-const QUERY_MILLIS_MAX: i32 = 10_000;
+const QUERY_TIMEOUT_MILLIS: i32 = 10_000;
 
-/// A query is repeated this often if concurrent writes could explain a difference.
-const ATTEMPTS: usize = 3;
+/// How many times to run a query whose results differ while concurrent writes could be the cause.
+const ATTEMPTS_MAX: usize = 3;
 
-const COMMANDS: &[&str] = &["find", "aggregate", "count", "distinct"];
-const ARGUMENTS: &[&str] = &[
-    "filter",
-    "query",
-    "key",
-    "pipeline",
-    "projection",
-    "sort",
-    "skip",
-    "limit",
-    "hint",
-    "min",
-    "max",
-    "collation",
-    "let",
-    "allowDiskUse",
-];
+/// The error code with which MongoDB Atlas rejects a command that it restricts.
+const ATLAS_ERROR_CODE: i32 = 8000;
 
-/// Operators that write, never end, or return something other than a function of the data.
-const NOT_REPLAYED: &[&str] = &[
-    "$out",
-    "$merge",
-    "$changeStream",
-    "$collStats",
-    "$indexStats",
-    "$planCacheStats",
-    "$listSearchIndexes",
-    "$sample",
-    "$sampleRate",
-    "$rand",
-    "$$NOW",
-    "$$CLUSTER_TIME",
-    "$$USER_ROLES",
-    "$truncated",
-    "tailable",
-];
+/// The error codes for a query that exceeds its time limit or its memory limit.
+const LIMIT_EXCEEDED_CODES: [i32; 2] = [50, 146];
 
-/// A bounded number of read commands for each query shape.
-#[derive(Default)]
-pub struct QuerySample(BTreeMap<(String, String), Vec<Document>>);
-
-impl QuerySample {
-    /// Adds the query of a "Slow query" line in MongoDB's JSON log. Ignores other lines.
-    pub fn add_log_line(&mut self, line: &str) {
-        let parsed =
-            line.contains("\"Slow query\"").then(|| serde_json::from_str::<Document>(line));
-        if let Some(Ok(entry)) = parsed
-            && !entry.contains_key("truncated")
-            && let Ok(attributes) = entry.get_document("attr")
-        {
-            self.add(attributes);
-        }
-    }
-
-    /// Adds a profiler entry, which has the fields `ns` and `command`, if it can be replayed.
-    pub fn add(&mut self, entry: &Document) -> Option<()> {
-        let (ns, original) = (entry.get_str("ns").ok()?, entry.get_document("command").ok()?);
-        let (name, collection) = original.iter().next()?;
-        let encoded = DocBuf::from(original);
-        if !COMMANDS.contains(&name.as_str())
-            || entry.get_str("appName").is_ok_and(|name| name == APP_NAME)
-            || encoded.as_bytes().len() > QUERY_BYTES_MAX
-            || mentions(encoded.as_raw(), NOT_REPLAYED)
-            || encoded
-                .as_raw()
-                .get("pipeline")
-                .and_then(RawValue::as_array)
-                .is_some_and(may_read_system_data)
-        {
-            return None;
-        }
-        let ns = namespace(ns.split('.').next()?, collection.as_str()?)
-            .ok()
-            .filter(|it| !it.is_system() && it.database() != "admin")?;
-        let mut command = doc! { name: collection };
-        command.extend(
-            original.clone().into_iter().filter(|(name, _)| ARGUMENTS.contains(&name.as_str())),
-        );
-        let key = (ns.to_string(), excerpt(DocBuf::from(&shape(&command)).as_raw()));
-        if self.0.len() < SHAPES_MAX || self.0.contains_key(&key) {
-            let queries = self.0.entry(key).or_default();
-            queries.extend((queries.len() < QUERIES_PER_SHAPE).then_some(command));
-        }
-        Some(())
-    }
-
-    /// Returns the sample in the form of profiler entries.
-    pub fn into_entries(self) -> Vec<Document> {
-        let entries = |((ns, _), commands): ((String, String), Vec<Document>)| {
-            commands.into_iter().map(move |command| doc! { "ns": &ns, "command": command })
-        };
-        self.0.into_iter().flat_map(entries).collect()
-    }
-}
-
-/// Queries are replayed with all privileges, and their errors can quote values.
-fn may_read_system_data(pipeline: RawDoc<'_>) -> bool {
-    mentions(pipeline, &["system", "db"])
-}
-
-fn mentions(doc: RawDoc<'_>, words: &[&str]) -> bool {
-    doc.iter().any(|field| {
-        words.contains(&field.key())
-            || match field.value() {
-                RawValue::Document(inner) | RawValue::Array(inner) => mentions(inner, words),
-                RawValue::String(text) => {
-                    text.split('.').next().is_some_and(|it| words.contains(&it))
-                }
-                _ => false,
-            }
-    })
-}
-
-/// Replaces literals with `?`.
-fn shape(command: &Document) -> Document {
-    fn of(value: &Bson) -> Bson {
-        match value {
-            Bson::Document(inner) => shape(inner).into(),
-            Bson::Array(items) if items.iter().all(|it| it.as_document().is_some()) => {
-                items.iter().map(of).collect()
-            }
-            _ => "?".into(),
-        }
-    }
-    command.iter().map(|(name, value)| (name.clone(), of(value))).collect()
-}
-
-/// In increasing order of severity.
+/// How a query's results on Quire compare with those on MongoDB, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
     Equal,
-    /// The same documents in another order, which ties in the sort can explain.
+    /// A sorted query returned the same documents in another order, perhaps because of ties.
     Reordered,
-    /// The data kept changing, or the query failed on MongoDB.
+    /// No comparison was possible, because the data kept changing or the query failed on MongoDB.
     Inconclusive,
     Different,
+    /// The query succeeded on MongoDB but failed on Quire.
     Failed,
 }
 
-/// Hashes of a result, with and without its order.
-#[derive(Default)]
-struct Digest {
-    ordered: u64,
-    unordered: u64,
-    elapsed: Duration,
-}
-
-impl Digest {
-    fn add(&mut self, value: RawValue<'_>) {
-        let hash = hash_of(value);
-        self.ordered = self.ordered.rotate_left(7).wrapping_mul(31) ^ hash;
-        self.unordered = self.unordered.wrapping_add(hash);
-    }
-
-    /// Adds the result of `count` or `distinct`.
-    fn add_reply(&mut self, reply: RawDoc<'_>) {
-        let values = reply.get("values").and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
-        values.iter().map(|it| it.value()).chain(reply.get("n")).for_each(|it| self.add(it));
-    }
-}
-
-/// Ignores what MongoDB itself does not keep stable: field order, numeric types, and the last digits
-/// of a floating-point sum.
-fn hash_of(value: RawValue<'_>) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    match value {
-        RawValue::Document(fields) | RawValue::Array(fields) => {
-            let of_field = |field: quire_bson::RawElement<'_>| {
-                let mut hasher = DefaultHasher::new();
-                (field.key(), hash_of(field.value())).hash(&mut hasher);
-                hasher.finish()
-            };
-            (value.tag(), fields.iter().map(of_field).fold(0, u64::wrapping_add)).hash(&mut hasher);
+impl Verdict {
+    fn name(self) -> &'static str {
+        match self {
+            Verdict::Equal => "equal",
+            Verdict::Reordered => "reordered",
+            Verdict::Inconclusive => "inconclusive",
+            Verdict::Different => "different",
+            Verdict::Failed => "failed",
         }
-        RawValue::Double(x) if x.fract() != 0.0 => format!("{x:.10e}").hash(&mut hasher),
-        _ => quire_documents::id_row_key(value).hash(&mut hasher),
     }
-    hasher.finish()
 }
 
-/// Returns a report for each query shape.
-pub(super) async fn replay(
+/// The outcome of running one query on both MongoDB and Quire.
+struct Comparison {
+    verdict: Verdict,
+    error: Option<String>,
+    mongodb_latency: Duration,
+    quire_latency: Duration,
+}
+
+impl Comparison {
+    fn with_error(self, verdict: Verdict, error: &CommandError) -> Comparison {
+        Comparison { verdict, error: Some(format!("{:.300}", error.message())), ..self }
+    }
+}
+
+/// Runs the operator's queries, and those in MongoDB's profiler and log, on both MongoDB and Quire.
+/// Returns one report for each query shape.
+pub(super) async fn compare(
     follower: &mut SourceFollower<'_>,
     supplied: &[Document],
 ) -> Result<Vec<Document>> {
+    let sample = collect_sample(follower, supplied).await?;
+
     let mut reports = Vec::new();
-    for ((ns, shape), commands) in collect(follower, supplied).await?.0 {
-        let (mut worst, mut micros) = ((Verdict::Equal, None), [0, 0]);
-        if !follower.state.filter.selects(&crate::local_primary::parse_namespace(&ns)?) {
+    for (shape, commands) in sample.commands_by_shape {
+        let namespace = parse_namespace(&shape.namespace)?;
+        if !follower.state.filter.selects(&namespace) {
             continue;
         }
-        for command in &commands {
-            let (verdict, error, elapsed) = compare(follower, &ns, command.clone()).await?;
-            worst = worst.max((verdict, error));
-            micros = [0, 1].map(|side| {
-                micros[side] + elapsed[side].as_micros() as i64 / commands.len() as i64
-            });
+
+        let mut comparisons = Vec::new();
+        for command in commands {
+            let comparison = Query::new(follower, &namespace, command).compare(follower).await?;
+            comparisons.push(comparison);
         }
-        let result =
-            ["equal", "reordered", "inconclusive", "different", "failed"][worst.0 as usize];
-        let mut report = doc! {
-            "ns": ns, "shape": shape, "samples": commands.len() as i32, "result": result,
-            "mongodbMicros": micros[0], "quireMicros": micros[1],
-        };
-        report.extend(worst.1.map(|error| ("error".to_owned(), Bson::String(error))));
-        reports.push(report);
+        reports.push(shape_report(shape, &comparisons));
     }
     Ok(reports)
 }
 
-async fn collect(follower: &SourceFollower<'_>, supplied: &[Document]) -> Result<QuerySample> {
-    // Hosted services restrict the profiler and the log, with error 8000.
-    let unavailable = [Code::Unauthorized, Code::from_number(8000)];
+/// Summarises the queries of one shape by their worst verdict and their mean latencies.
+fn shape_report(shape: SampledShape, comparisons: &[Comparison]) -> Document {
+    debug_assert!(!comparisons.is_empty(), "every sampled shape has a query");
+
+    let worst = comparisons.iter().max_by_key(|query| (query.verdict, &query.error));
+    let count = comparisons.len() as i64;
+    let mean_micros = |latency: fn(&Comparison) -> Duration| -> i64 {
+        comparisons.iter().map(|query| latency(query).as_micros() as i64 / count).sum()
+    };
+
+    let mut report = doc! {
+        "ns": shape.namespace,
+        "shape": shape.text,
+        "samples": count as i32,
+        "result": worst.map_or(Verdict::Equal, |query| query.verdict).name(),
+        "mongodbMicros": mean_micros(|query| query.mongodb_latency),
+        "quireMicros": mean_micros(|query| query.quire_latency),
+    };
+    if let Some(error) = worst.and_then(|query| query.error.as_ref()) {
+        report.insert("error", error);
+    }
+    report
+}
+
+async fn collect_sample(
+    follower: &SourceFollower<'_>,
+    supplied: &[Document],
+) -> Result<QuerySample> {
     let mut sample = QuerySample::default();
-    supplied.iter().for_each(|entry| _ = sample.add(entry));
-    for database in
-        follower.local.catalog().databases().filter(|it| follower.state.filter.selects_database(it))
+    for entry in supplied {
+        sample.add(entry);
+    }
+
+    // Add recent queries from each database's profiler, unless MongoDB denies access to it.
+    let denied = [Code::Unauthorized, Code::from_number(ATLAS_ERROR_CODE)];
+    let catalog = follower.local.catalog();
+    for database in catalog.databases().filter(|name| follower.state.filter.selects_database(name))
     {
         let find = doc! {
-            "find": "system.profile", "filter": { "op": { "$in": ["query", "command"] }, "appName": { "$ne": APP_NAME } },
-            "projection": { "ns": 1, "command": 1 }, "sort": { "$natural": -1 }, "limit": 1000,
+            "find": "system.profile",
+            "filter": { "op": { "$in": ["query", "command"] }, "appName": { "$ne": APP_NAME } },
+            "projection": { "ns": 1, "command": 1 },
+            "sort": { "$natural": -1 },
+            "limit": 1000,
         };
-        for entry in
-            except(&unavailable, follower.source.all(database, find).await)?.unwrap_or_default()
-        {
+        let entries = ignore_codes(&denied, follower.source.fetch_all(database, find).await)?;
+        for entry in entries.unwrap_or_default() {
             sample.add(&entry.as_raw().to_document());
         }
     }
-    let log =
-        except(&unavailable, follower.source.run("admin", doc! { "getLog": "global" }).await)?;
-    let lines = log.iter().flat_map(|reply| reply.get_array("log")).flatten();
-    lines.filter_map(Bson::as_str).for_each(|line| sample.add_log_line(line));
+
+    // Add the slow queries from MongoDB's in-memory log, unless MongoDB denies access to it.
+    let outcome = follower.source.run("admin", doc! { "getLog": "global" }).await;
+    let reply = ignore_codes(&denied, outcome)?.unwrap_or_default();
+    for line in reply.get_array("log").into_iter().flatten().filter_map(Bson::as_str) {
+        sample.add_log_line(line);
+    }
     Ok(sample)
 }
 
-async fn compare(
-    follower: &mut SourceFollower<'_>,
-    ns: &str,
-    mut command: Document,
-) -> Result<(Verdict, Option<String>, [Duration; 2])> {
-    let (namespace, encoded) = (crate::local_primary::parse_namespace(ns)?, DocBuf::from(&command));
-    let database = namespace.database();
-    let is_sorted = mentions(encoded.as_raw(), &["sort", "$sort"]);
-    let reads_others = mentions(encoded.as_raw(), &["$lookup", "$graphLookup", "$unionWith"])
-        || follower.local.find(&namespace).is_some_and(|it| it.is_view());
-    command.insert("maxTimeMS", QUERY_MILLIS_MAX);
-    if command.contains_key("aggregate") {
-        command.insert("cursor", doc! {});
+/// A sampled read command, ready to run on both MongoDB and Quire.
+struct Query<'a> {
+    namespace: &'a Namespace,
+    command: Document,
+    is_sorted: bool,
+    reads_other_collections: bool,
+}
+
+/// The hashed results and the latency of one run of a query.
+struct Execution {
+    digest: ResultDigest,
+    latency: Duration,
+}
+
+impl<'a> Query<'a> {
+    fn new(follower: &SourceFollower<'_>, namespace: &'a Namespace, mut command: Document) -> Self {
+        let encoded = DocBuf::from(&command);
+        let is_sorted = mentions(encoded.as_raw(), &["sort", "$sort"]);
+        let has_join = mentions(encoded.as_raw(), &["$lookup", "$graphLookup", "$unionWith"]);
+        let is_view = follower.local.find(namespace).is_some_and(|target| target.is_view());
+
+        command.insert("maxTimeMS", QUERY_TIMEOUT_MILLIS);
+        if command.contains_key("aggregate") {
+            command.insert("cursor", doc! {});
+        }
+        Query { namespace, command, is_sorted, reads_other_collections: has_join || is_view }
     }
-    let mut elapsed = [Duration::ZERO; 2];
-    for _ in 0..ATTEMPTS {
-        follower.catch_up().await?;
-        follower.complete_copy().await?;
-        let (ours, theirs) = (
-            run_local(follower, database, command.clone()).await,
-            run_remote(follower, database, &command).await,
-        );
-        let (theirs, ours) = match (theirs, ours) {
-            (Ok(theirs), Ok(ours)) => (theirs, ours),
-            (Err(error), _) | (_, Err(error))
-                if is_transient(&error) && ![50, 146].contains(&error.code().number()) =>
-            {
-                return Err(error);
-            }
-            (Err(error), _) => {
-                return Ok((
-                    Verdict::Inconclusive,
-                    Some(format!("{:.300}", error.message())),
-                    elapsed,
-                ));
-            }
-            (_, Err(error)) => {
-                return Ok((Verdict::Failed, Some(format!("{:.300}", error.message())), elapsed));
-            }
+
+    /// Runs the query on both sides. Unequal results count as a difference only if MongoDB's data
+    /// did not change in the meantime; otherwise the query is repeated.
+    async fn compare(&self, follower: &mut SourceFollower<'_>) -> Result<Comparison> {
+        let mut comparison = Comparison {
+            verdict: Verdict::Inconclusive,
+            error: None,
+            mongodb_latency: Duration::ZERO,
+            quire_latency: Duration::ZERO,
         };
-        elapsed = [theirs.elapsed, ours.elapsed];
-        if theirs.unordered == ours.unordered {
-            let verdict = if is_sorted && theirs.ordered != ours.ordered {
-                Verdict::Reordered
-            } else {
-                Verdict::Equal
-            };
-            return Ok((verdict, None, elapsed));
-        }
-        let window = follower.observe().await?;
-        if window.redefined.is_empty()
-            && !window
-                .written
-                .iter()
-                .any(|it| *it == namespace || reads_others && it.database() == database)
-        {
-            return Ok((Verdict::Different, None, elapsed));
-        }
-    }
-    Ok((Verdict::Inconclusive, None, elapsed))
-}
 
-async fn run_remote(
-    follower: &SourceFollower<'_>,
-    database: &str,
-    command: &Document,
-) -> Result<Digest> {
-    let (mut digest, started) = (Digest::default(), Instant::now());
-    if command.contains_key("count") || command.contains_key("distinct") {
-        digest.add_reply(
-            DocBuf::from(&follower.source.run(database, command.clone()).await?).as_raw(),
-        );
-    } else {
-        let mut cursor = follower.source.open(database, command.into()).await?;
-        while let Some(batch) = cursor.next().await? {
-            batch.documents()?.into_iter().for_each(|doc| digest.add(RawValue::Document(doc)));
-        }
-    }
-    Ok(Digest { elapsed: started.elapsed(), ..digest })
-}
+        for _ in 0..ATTEMPTS_MAX {
+            follower.catch_up().await?;
+            follower.complete_copy().await?;
+            let on_quire = self.run_on_quire(follower).await;
+            let on_mongodb = self.run_on_mongodb(follower.source).await;
 
-async fn run_local(
-    follower: &SourceFollower<'_>,
-    database: &str,
-    mut command: Document,
-) -> Result<Digest> {
-    let (mut digest, started) = (Digest::default(), Instant::now());
-    let collection = command.values().next().cloned();
-    loop {
-        let reply = follower.local.run(follower.execute, database, command).await?;
-        digest.add_reply(reply.as_raw());
-        let cursor =
-            reply.as_raw().get("cursor").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
-        let batch =
-            cursor.get("firstBatch").or(cursor.get("nextBatch")).and_then(RawValue::as_array);
-        batch.into_iter().flatten().for_each(|doc| digest.add(doc.value()));
-        match cursor.get("id") {
-            Some(RawValue::Int64(id)) if id != 0 => {
-                command = doc! { "getMore": id, "collection": &collection }
+            match (on_mongodb, on_quire) {
+                (Err(error), _) | (_, Err(error)) if is_outage(&error) => return Err(error),
+                (Err(error), _) => return Ok(comparison.with_error(Verdict::Inconclusive, &error)),
+                (_, Err(error)) => return Ok(comparison.with_error(Verdict::Failed, &error)),
+                (Ok(mongodb), Ok(quire)) => {
+                    comparison.mongodb_latency = mongodb.latency;
+                    comparison.quire_latency = quire.latency;
+                    comparison.verdict = self.verdict(&mongodb.digest, &quire.digest);
+                }
             }
-            _ => return Ok(Digest { elapsed: started.elapsed(), ..digest }),
+            if comparison.verdict != Verdict::Different {
+                return Ok(comparison);
+            }
+
+            let window = follower.catch_up_recording().await?;
+            if !self.may_be_affected_by(&window) {
+                return Ok(comparison);
+            }
+        }
+
+        Ok(Comparison { verdict: Verdict::Inconclusive, ..comparison })
+    }
+
+    fn verdict(&self, mongodb: &ResultDigest, quire: &ResultDigest) -> Verdict {
+        if mongodb.unordered != quire.unordered {
+            Verdict::Different
+        } else if self.is_sorted && mongodb.ordered != quire.ordered {
+            Verdict::Reordered
+        } else {
+            Verdict::Equal
         }
     }
+
+    fn may_be_affected_by(&self, window: &ChangeWindow) -> bool {
+        let may_read = |written: &Namespace| {
+            written == self.namespace
+                || (self.reads_other_collections && written.database() == self.namespace.database())
+        };
+        !window.redefined.is_empty() || window.written.iter().any(may_read)
+    }
+
+    async fn run_on_mongodb(&self, source: &Remote) -> Result<Execution> {
+        let database = self.namespace.database();
+        let mut digest = ResultDigest::default();
+        let started = Instant::now();
+
+        if self.command.contains_key("count") || self.command.contains_key("distinct") {
+            let reply = source.run(database, self.command.clone()).await?;
+            digest.add_reply(DocBuf::from(&reply).as_raw());
+        } else {
+            let mut cursor = source.open_cursor(database, DocBuf::from(&self.command)).await?;
+            while let Some(batch) = cursor.next_batch().await? {
+                for doc in batch.documents()? {
+                    digest.add(RawValue::Document(doc));
+                }
+            }
+        }
+
+        Ok(Execution { digest, latency: started.elapsed() })
+    }
+
+    async fn run_on_quire(&self, follower: &SourceFollower<'_>) -> Result<Execution> {
+        let database = self.namespace.database();
+        let mut request = self.command.clone();
+        let mut digest = ResultDigest::default();
+        let started = Instant::now();
+
+        loop {
+            let reply = follower.local.run(follower.execute, database, request).await?;
+            digest.add_reply(reply.as_raw());
+
+            let cursor = reply
+                .as_raw()
+                .get("cursor")
+                .and_then(RawValue::as_document)
+                .unwrap_or(RawDoc::EMPTY);
+            let batch = cursor.get("firstBatch").or(cursor.get("nextBatch"));
+            for result in batch.and_then(RawValue::as_array).into_iter().flatten() {
+                digest.add(result.value());
+            }
+
+            request = match cursor.get("id") {
+                Some(RawValue::Int64(id)) if id != 0 => {
+                    doc! { "getMore": id, "collection": self.namespace.collection() }
+                }
+                _ => return Ok(Execution { digest, latency: started.elapsed() }),
+            };
+        }
+    }
+}
+
+/// Returns whether an error means that a server was unavailable, rather than that the query itself
+/// failed or was too expensive.
+fn is_outage(error: &CommandError) -> bool {
+    is_transient(error) && !LIMIT_EXCEEDED_CODES.contains(&error.code().number())
 }
