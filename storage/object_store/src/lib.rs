@@ -1,8 +1,11 @@
 //! Object storage: a directory or an S3-compatible bucket behind one blocking interface.
 //!
-//! No other crate uses `object_store`. The interface is synchronous, so that its users also run in
-//! the deterministic simulator. A worker of the async runtime hands over its other tasks while it waits.
+//! This is the only crate that depends on the `object_store` library. The [`Bucket`] interface is
+//! synchronous, so that backup and tiered storage also run in the deterministic simulator. It may
+//! be called on a Tokio worker thread, whose other tasks then move to another thread.
 
+mod directory;
+mod error;
 mod memory;
 mod s3;
 mod store;
@@ -10,34 +13,14 @@ mod store;
 mod tests;
 
 pub use bytes::Bytes;
+pub use error::{BucketError, BucketResult};
 pub use memory::{BucketFault, MemoryBucket};
 pub use store::open;
 
-use std::io;
 use std::ops::Range;
 
-/// A failed request. A write that failed may nevertheless have taken effect. The message never
-/// contains credentials.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct BucketError(pub String);
-
-pub type BucketResult<T> = Result<T, BucketError>;
-
-impl From<BucketError> for io::Error {
-    fn from(BucketError(message): BucketError) -> io::Error {
-        // `object_store` words the HTTP statuses 401 and 403 like this.
-        match message.contains("The operation lacked") {
-            true => io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                format!("check the credentials: {message}"),
-            ),
-            false => io::Error::new(io::ErrorKind::HostUnreachable, message),
-        }
-    }
-}
-
-/// Totals since the bucket was opened. Retries and the pages of a listing count as one request.
+/// Counts the requests and transferred bytes since a bucket was opened. One request includes its
+/// retries and, for a listing, all of its pages.
 #[derive(Clone, Copy, Default)]
 pub struct BucketTraffic {
     pub requests: u64,
@@ -48,34 +31,47 @@ pub struct BucketTraffic {
 
 /// A store of named objects. Writes are atomic, and durable when they return.
 pub trait Bucket: Send + Sync {
+    /// Reads a whole object. Returns `None` if the object does not exist.
     fn get(&self, name: &str) -> BucketResult<Option<Bytes>>;
 
-    /// Reads part of an object, and gives up after a few seconds, because a client is waiting. The
-    /// result is short if the object ends earlier.
+    /// Reads a byte range of an object, truncated to the object's size. Returns `None` if the
+    /// object does not exist.
+    ///
+    /// Range reads serve client queries, so they time out after a few seconds.
     fn get_range(&self, name: &str, range: Range<u64>) -> BucketResult<Option<Bytes>> {
-        Ok(self.get(name)?.map(|it| {
-            it.slice(it.len().min(range.start as usize)..it.len().min(range.end as usize))
-        }))
+        let Some(content) = self.get(name)? else { return Ok(None) };
+        let start = content.len().min(range.start as usize);
+        let end = content.len().min(range.end as usize);
+        Ok(Some(content.slice(start..end)))
     }
 
+    /// Copies an object within the bucket. Fails if the source does not exist.
     fn copy(&self, from: &str, to: &str) -> BucketResult<()> {
-        self.put(to, self.get(from)?.ok_or_else(|| BucketError(format!("{from} is missing")))?)
+        match self.get(from)? {
+            Some(content) => self.put(to, content),
+            None => Err(BucketError::Other(format!("{from} is missing"))),
+        }
     }
 
+    /// Returns the request statistics, or zeros if the implementation keeps none.
     fn traffic(&self) -> BucketTraffic {
         BucketTraffic::default()
     }
 
+    /// Creates or overwrites an object.
     fn put(&self, name: &str, content: Bytes) -> BucketResult<()>;
 
-    /// Compare-and-swap: writes the object only if its content is `expected`, or if it is absent and
-    /// `expected` is `None`. Returns whether it wrote. After an internal retry, it can return false
-    /// although the first attempt wrote.
+    /// Compare-and-swap: writes the object only if its content is `expected`, where `None` means
+    /// that the object must not exist. Returns whether the object was written.
+    ///
+    /// If a reply is lost and the request is retried internally, the result can be false although
+    /// the first attempt wrote the object.
     fn replace(&self, name: &str, expected: Option<&[u8]>, content: Bytes) -> BucketResult<bool>;
 
-    /// Returns the names of the objects in a directory, including the directory's name.
+    /// Returns the full names of all objects whose names start with `<directory>/`.
     fn list(&self, directory: &str) -> BucketResult<Vec<String>>;
 
-    /// Deletes those of the objects that exist.
+    /// Deletes objects, ignoring those that do not exist. After an error, any subset of them may
+    /// have been deleted.
     fn delete(&self, names: &[String]) -> BucketResult<()>;
 }

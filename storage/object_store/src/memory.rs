@@ -5,6 +5,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// A failure that a test injects into one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BucketFault {
     /// The request fails without any effect.
@@ -15,35 +16,39 @@ pub enum BucketFault {
 
 type Objects = BTreeMap<String, Bytes>;
 
-/// Clones share their objects.
+/// A bucket that keeps its objects in memory. All clones of it share the same objects.
 #[derive(Clone, Default)]
 pub struct MemoryBucket {
     objects: Arc<Mutex<Objects>>,
-    faults: Option<Arc<dyn Fn() -> Option<BucketFault> + Send + Sync>>,
+    next_fault: Option<Arc<dyn Fn() -> Option<BucketFault> + Send + Sync>>,
 }
 
 impl MemoryBucket {
-    /// Returns a client of the same objects that calls `faults` before each request.
+    /// Returns another handle to this bucket, which calls `next_fault` before each request to
+    /// decide whether the request fails.
     #[must_use]
     pub fn with_faults(
         &self,
-        faults: impl Fn() -> Option<BucketFault> + Send + Sync + 'static,
+        next_fault: impl Fn() -> Option<BucketFault> + Send + Sync + 'static,
     ) -> MemoryBucket {
-        MemoryBucket { objects: self.objects.clone(), faults: Some(Arc::new(faults)) }
+        MemoryBucket { objects: self.objects.clone(), next_fault: Some(Arc::new(next_fault)) }
     }
 
+    /// Returns a snapshot of all objects by name, bypassing fault injection.
     pub fn objects(&self) -> BTreeMap<String, Bytes> {
         self.objects.lock().clone()
     }
 
+    /// Executes one request atomically, subject to fault injection.
     fn request<T>(&self, execute: impl FnOnce(&mut Objects) -> T) -> BucketResult<T> {
-        let Some(fault) = self.faults.as_ref().and_then(|faults| faults()) else {
+        let Some(fault) = self.next_fault.as_ref().and_then(|next_fault| next_fault()) else {
             return Ok(execute(&mut self.objects.lock()));
         };
+
         if fault == BucketFault::ReplyLost {
             execute(&mut self.objects.lock());
         }
-        Err(BucketError(format!("injected fault: {fault:?}")))
+        Err(BucketError::Other(format!("injected fault: {fault:?}")))
     }
 }
 
@@ -53,22 +58,33 @@ impl Bucket for MemoryBucket {
     }
 
     fn put(&self, name: &str, content: Bytes) -> BucketResult<()> {
-        self.request(|objects| drop(objects.insert(name.to_owned(), content)))
+        self.request(|objects| {
+            objects.insert(name.to_owned(), content);
+        })
     }
 
     fn replace(&self, name: &str, expected: Option<&[u8]>, content: Bytes) -> BucketResult<bool> {
         self.request(|objects| {
-            let matches = objects.get(name).map(|found| &found[..]) == expected;
-            matches.then(|| objects.insert(name.to_owned(), content)).is_some()
+            let matches = objects.get(name).map(|current| &current[..]) == expected;
+            if matches {
+                objects.insert(name.to_owned(), content);
+            }
+            matches
         })
     }
 
     fn list(&self, directory: &str) -> BucketResult<Vec<String>> {
         let prefix = format!("{directory}/");
-        self.request(|all| all.keys().filter(|name| name.starts_with(&prefix)).cloned().collect())
+        self.request(|objects| {
+            objects.keys().filter(|name| name.starts_with(&prefix)).cloned().collect()
+        })
     }
 
     fn delete(&self, names: &[String]) -> BucketResult<()> {
-        self.request(|objects| names.iter().for_each(|name| drop(objects.remove(name))))
+        self.request(|objects| {
+            for name in names {
+                objects.remove(name);
+            }
+        })
     }
 }

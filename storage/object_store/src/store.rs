@@ -1,24 +1,22 @@
-//! The [`Bucket`] implementation on top of `object_store`.
+//! Implements [`Bucket`] for S3 and for directories, using the async `object_store` library.
 
+use crate::directory::BucketDirectory;
 use crate::{Bucket, BucketError, BucketResult, BucketTraffic, Bytes, s3};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
 use object_store::prefix::PrefixStore;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, UpdateVersion};
 use parking_lot::Mutex;
-use std::fs::{File, TryLockError};
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
+/// The time limit for reading a byte range of an object, including retries.
 const RANGE_TIMEOUT: Duration = Duration::from_secs(5);
-const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A separate runtime, so that transfers do not compete with client connections.
+/// The Tokio runtime for bucket requests. It is separate from the server's runtime, so that
+/// transfers do not compete with client connections.
 static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_multi_thread().worker_threads(1).thread_name("bucket").enable_all().build()
 });
@@ -26,131 +24,151 @@ static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
 /// Opens `s3://bucket/prefix`, `file:///directory` or a directory path, without accessing it. If
 /// `create` is set, the first request creates a missing directory.
 pub fn open(url: &str, create: bool) -> BucketResult<Arc<dyn Bucket>> {
-    let client = |location| Arc::new(Client { location, traffic: Mutex::default() });
-    let directory = |path: &str| -> BucketResult<Arc<dyn Bucket>> {
-        let path = std::path::absolute(path).map_err(|error| io_error(path.as_ref(), &error))?;
-        Ok(client(Location::Directory { path, create, device: OnceLock::new() }))
-    };
-    match url.split_once("://") {
-        None => directory(url),
-        Some(("file", path)) => directory(path),
-        Some(("s3", path)) => {
+    let (scheme, path) = url.split_once("://").unwrap_or(("file", url));
+    let location = match scheme {
+        "file" => Location::Directory(BucketDirectory::new(path.as_ref(), create)?),
+        "s3" => {
             let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
             let prefix = ObjectPath::parse(prefix).map_err(Error::from)?;
-            Ok(client(Location::S3(Arc::new(PrefixStore::new(s3::client(bucket)?, prefix)))))
+            Location::S3(Arc::new(PrefixStore::new(s3::client(bucket)?, prefix)))
         }
-        Some((scheme, _)) => Err(BucketError(format!(
-            "unsupported URL scheme '{scheme}': expected s3://bucket/prefix or a directory"
-        ))),
-    }
+        _ => {
+            return Err(BucketError::Other(format!(
+                "unsupported URL scheme '{scheme}': expected s3://bucket/prefix or a directory"
+            )));
+        }
+    };
+
+    Ok(Arc::new(Client { location, traffic: Mutex::default() }))
 }
 
 enum Location {
-    Directory {
-        path: PathBuf,
-        create: bool,
-        /// The file system on which the directory was first found.
-        device: OnceLock<u64>,
-    },
+    Directory(BucketDirectory),
     S3(Arc<dyn ObjectStore>),
 }
 
+/// A blocking client for one S3 bucket or directory.
 struct Client {
     location: Location,
     traffic: Mutex<BucketTraffic>,
 }
 
+/// An object's content, with the ETag that a conditional write of the object must match.
+struct VersionedObject {
+    content: Bytes,
+    version: UpdateVersion,
+}
+
 impl Client {
+    /// Sends a request, waits for the reply, and updates the request statistics.
     fn request<T>(
         &self,
         send: impl AsyncFnOnce(&dyn ObjectStore) -> Result<T, Error>,
     ) -> BucketResult<T> {
         self.traffic.lock().requests += 1;
-        self.execute(send).inspect_err(|_| self.traffic.lock().failures += 1)
-    }
-
-    fn received(&self, content: Bytes) -> Bytes {
-        self.traffic.lock().downloaded_bytes += content.len() as u64;
-        content
+        let reply = self.execute(send);
+        if reply.is_err() {
+            self.traffic.lock().failures += 1;
+        }
+        reply
     }
 
     fn execute<T>(
         &self,
         send: impl AsyncFnOnce(&dyn ObjectStore) -> Result<T, Error>,
     ) -> BucketResult<T> {
-        self.check_directory()?;
-        let store = match &self.location {
-            Location::S3(store) => store.clone(),
-            Location::Directory { path, .. } => {
-                Arc::new(LocalFileSystem::new_with_prefix(path)?.with_fsync(true))
+        match &self.location {
+            Location::S3(store) => block_on(send(&**store)),
+            Location::Directory(directory) => {
+                directory.check_available()?;
+                let reply = block_on(send(&directory.client()?))?;
+
+                // Check the directory again: if its volume was unmounted during the request, the
+                // reply may wrongly say that objects do not exist.
+                directory.check_available()?;
+                Ok(reply)
             }
-        };
-        let failed = |error| BucketError(format!("cannot start threads: {error}"));
-        let runtime = RUNTIME.as_ref().map_err(failed)?;
-        let reply = tokio::task::block_in_place(|| runtime.block_on(send(&*store)))?;
-        // If the directory vanished during the request, its objects only appeared to be missing.
-        self.check_directory().map(|()| reply)
+        }
     }
 
-    /// Fails if the directory's volume was unmounted, because writing would fill another disk.
-    fn check_directory(&self) -> BucketResult<()> {
-        let Location::Directory { path, create, device } = &self.location else { return Ok(()) };
-        let check = || {
-            if *create && device.get().is_none() {
-                std::fs::create_dir_all(path)?;
-            }
-            let (is_empty, found) = (path.read_dir()?.next().is_none(), path.metadata()?.dev());
-            match *device.get_or_init(|| found) != found && is_empty {
-                true => Err(std::io::Error::other("the volume is no longer mounted")),
-                false => Ok(()),
-            }
-        };
-        check().map_err(|error| io_error(path, &error))
+    fn count_download(&self, content: &Bytes) {
+        self.traffic.lock().downloaded_bytes += content.len() as u64;
     }
 
-    fn get_versioned(&self, name: &str) -> BucketResult<Option<(Bytes, UpdateVersion)>> {
-        self.request(async |store| match store.get(&name.into()).await {
-            Ok(found) => {
-                let version = UpdateVersion { e_tag: found.meta.e_tag.clone(), version: None };
-                Ok(Some((self.received(found.bytes().await?), version)))
-            }
-            Err(Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(error),
+    fn get_versioned(&self, name: &str) -> BucketResult<Option<VersionedObject>> {
+        self.request(async |store| {
+            let reply = match store.get(&name.into()).await {
+                Ok(reply) => reply,
+                Err(Error::NotFound { .. }) => return Ok(None),
+                Err(error) => return Err(error),
+            };
+
+            let version = UpdateVersion { e_tag: reply.meta.e_tag.clone(), version: None };
+            let content = reply.bytes().await?;
+            self.count_download(&content);
+            Ok(Some(VersionedObject { content, version }))
         })
     }
+
+    async fn read_range(
+        &self,
+        store: &dyn ObjectStore,
+        path: ObjectPath,
+        range: Range<u64>,
+    ) -> Result<Option<Bytes>, Error> {
+        match store.get_range(&path, range.clone()).await {
+            Ok(content) => {
+                self.count_download(&content);
+                Ok(Some(content))
+            }
+            Err(Error::NotFound { .. }) => Ok(None),
+            // `object_store` has no distinct error for a range that starts beyond the end of the
+            // object, so detect that case from the object's size.
+            Err(error) => match store.head(&path).await {
+                Ok(metadata) if metadata.size <= range.start => Ok(Some(Bytes::new())),
+                _ => Err(error),
+            },
+        }
+    }
+}
+
+/// Runs an async request to completion, blocking the calling thread.
+fn block_on<T>(request: impl Future<Output = Result<T, Error>>) -> BucketResult<T> {
+    let runtime = RUNTIME
+        .as_ref()
+        .map_err(|error| BucketError::Other(format!("cannot start threads: {error}")))?;
+    Ok(tokio::task::block_in_place(|| runtime.block_on(request))?)
 }
 
 impl Bucket for Client {
     fn get(&self, name: &str) -> BucketResult<Option<Bytes>> {
-        Ok(self.get_versioned(name)?.map(|(content, _)| content))
+        Ok(self.get_versioned(name)?.map(|object| object.content))
     }
 
     fn get_range(&self, name: &str, range: Range<u64>) -> BucketResult<Option<Bytes>> {
-        let (path, start) = (name.into(), range.start);
-        let read = async |store: &dyn ObjectStore| match store.get_range(&path, range).await {
-            Ok(content) => Ok(Some(self.received(content))),
-            Err(Error::NotFound { .. }) => Ok(None),
-            Err(_) if store.head(&path).await.is_ok_and(|it| it.size <= start) => {
-                Ok(Some(Bytes::new()))
-            }
-            Err(error) => Err(error),
-        };
         self.request(async |store| {
-            let timed = tokio::time::timeout(RANGE_TIMEOUT, read(store)).await;
-            timed.map_err(|_| Error::Generic {
-                store: "bucket",
-                source: "the request timed out".into(),
-            })?
+            let read = self.read_range(store, name.into(), range);
+            match tokio::time::timeout(RANGE_TIMEOUT, read).await {
+                Ok(reply) => reply,
+                Err(_) => {
+                    Err(Error::Generic { store: "bucket", source: "the request timed out".into() })
+                }
+            }
         })
     }
 
     fn copy(&self, from: &str, to: &str) -> BucketResult<()> {
-        let (from, to) = (from.into(), to.into());
+        let from = ObjectPath::from(from);
+        let to = ObjectPath::from(to);
+
         self.request(async |store| match self.location {
             Location::S3(_) => store.copy(&from, &to).await,
-            // `copy` would create a hard link, which shares any later damage.
-            Location::Directory { .. } => {
-                store.put(&to, store.get(&from).await?.bytes().await?.into()).await.map(drop)
+            // In a directory, `object_store` copies by creating a hard link, so corruption would
+            // affect both objects. Write a separate file instead.
+            Location::Directory(_) => {
+                let content = store.get(&from).await?.bytes().await?;
+                store.put(&to, content.into()).await?;
+                Ok(())
             }
         })
     }
@@ -161,20 +179,26 @@ impl Bucket for Client {
 
     fn put(&self, name: &str, content: Bytes) -> BucketResult<()> {
         self.traffic.lock().uploaded_bytes += content.len() as u64;
-        self.request(async |store| store.put(&name.into(), content.into()).await.map(drop))
+        self.request(async |store| store.put(&name.into(), content.into()).await)?;
+        Ok(())
     }
 
     fn replace(&self, name: &str, expected: Option<&[u8]>, content: Bytes) -> BucketResult<bool> {
         // A file system has no conditional write, so writers lock the directory instead.
-        let lock = match &self.location {
-            Location::Directory { path, .. } => Some(lock_directory(path)?),
+        let directory_lock = match &self.location {
+            Location::Directory(directory) => Some(directory.lock()?),
             Location::S3(_) => None,
         };
-        let (found, version) = self.get_versioned(name)?.unzip();
-        let mode = match version {
-            _ if found.as_deref() != expected => return Ok(false),
-            _ if lock.is_some() => PutMode::Overwrite,
-            Some(version) => PutMode::Update(version),
+
+        let current = self.get_versioned(name)?;
+        if current.as_ref().map(|object| &object.content[..]) != expected {
+            return Ok(false);
+        }
+
+        // On S3, make the write conditional on the object being unchanged since it was read.
+        let mode = match current {
+            _ if directory_lock.is_some() => PutMode::Overwrite,
+            Some(object) => PutMode::Update(object.version),
             None => PutMode::Create,
         };
         self.request(async |store| {
@@ -195,45 +219,16 @@ impl Bucket for Client {
 
     fn delete(&self, names: &[String]) -> BucketResult<()> {
         let paths: Vec<_> = names.iter().map(|name| Ok(name.as_str().into())).collect();
+
         self.request(async |store| {
             let mut deletions = store.delete_stream(stream::iter(paths).boxed());
-            while let Some(deleted) = deletions.next().await {
-                if !matches!(deleted, Err(Error::NotFound { .. })) {
-                    deleted?;
+            while let Some(outcome) = deletions.next().await {
+                match outcome {
+                    Ok(_) | Err(Error::NotFound { .. }) => {}
+                    Err(error) => return Err(error),
                 }
             }
             Ok(())
         })
-    }
-}
-
-fn lock_directory(path: &Path) -> BucketResult<File> {
-    let directory = File::open(path).map_err(|error| io_error(path, &error))?;
-    let started = Instant::now();
-    loop {
-        match directory.try_lock() {
-            Ok(()) => return Ok(directory),
-            Err(TryLockError::WouldBlock) if started.elapsed() < LOCK_TIMEOUT => {
-                std::thread::sleep(Duration::from_millis(5));
-            }
-            Err(error) => {
-                return Err(BucketError(format!("cannot lock {}: {error}", path.display())));
-            }
-        }
-    }
-}
-
-fn io_error(path: &Path, error: &std::io::Error) -> BucketError {
-    BucketError(format!("{}: {error}", path.display()))
-}
-
-impl From<Error> for BucketError {
-    fn from(error: Error) -> BucketError {
-        let causes = std::iter::successors(std::error::Error::source(&error), |it| it.source());
-        let text = error.to_string();
-        // Only the innermost error says why a connection failed.
-        let cause = causes.last().map(ToString::to_string).filter(|cause| !text.contains(cause));
-        let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-        BucketError(s3::redact(&format!("{text}{cause}")))
     }
 }

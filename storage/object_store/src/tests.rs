@@ -1,23 +1,36 @@
 //! Tests of the directory and in-memory buckets. The system tests cover S3.
 
 use super::*;
+use std::io::{self, ErrorKind};
+
+/// Appends one byte to an object with a compare-and-swap loop.
+fn append_byte(bucket: &dyn Bucket, name: &str) {
+    loop {
+        let old = bucket.get(name).unwrap();
+        let new = [old.as_deref().unwrap_or_default(), b"x"].concat();
+        let is_written = bucket.replace(name, old.as_deref(), new.into()).unwrap();
+        if is_written {
+            return;
+        }
+    }
+}
 
 #[test]
 fn concurrent_replacements_lose_no_update() {
     let directory = tempfile::tempdir().unwrap();
     let on_disk = open(directory.path().to_str().unwrap(), false).unwrap();
+
     for bucket in [&*on_disk, &MemoryBucket::default()] {
-        let append = || loop {
-            let old = bucket.get("a/b").unwrap();
-            let new = [old.as_deref().unwrap_or_default(), b"x"].concat();
-            if bucket.replace("a/b", old.as_deref(), new.into()).unwrap() {
-                break;
+        std::thread::scope(|scope| {
+            for _ in 0..12 {
+                scope.spawn(|| append_byte(bucket, "a/b"));
             }
-        };
-        std::thread::scope(|scope| (0..12).for_each(|_| drop(scope.spawn(append))));
+        });
         assert_eq!(bucket.get("a/b").unwrap().unwrap().len(), 12);
+
         bucket.put("ab/c", Bytes::new()).unwrap();
         assert_eq!(bucket.list("a").unwrap(), ["a/b"]);
+
         bucket.delete(&["a/missing".into(), "a/b".into()]).unwrap();
         assert_eq!(bucket.get("a/b").unwrap(), None);
     }
@@ -29,8 +42,11 @@ fn vanished_directory_is_an_error() {
     let path = parent.path().join("backup");
     let bucket = open(&format!("file://{}", path.display()), true).unwrap();
     assert_eq!(bucket.get("a").unwrap(), None);
+
     std::fs::remove_dir(&path).unwrap();
-    assert!(bucket.get("a").is_err() && bucket.put("a", Bytes::new()).is_err());
+
+    assert!(bucket.get("a").is_err());
+    assert!(bucket.put("a", Bytes::new()).is_err());
     assert!(!path.exists());
 }
 
@@ -38,7 +54,23 @@ fn vanished_directory_is_an_error() {
 fn errors_omit_credentials() {
     let message = "POST https://sts/?WebIdentityToken=secret failed: <?xml?><Error>\
                    <Code>InvalidToken</Code><Token-0>secret</Token-0></Error>";
-    assert_eq!(s3::redact(message), "POST https://sts/ failed: InvalidToken");
+    assert_eq!(error::redact(message), "POST https://sts/ failed: InvalidToken");
+}
+
+#[test]
+fn rejected_credentials_are_recognised_by_type() {
+    use object_store::Error::{self, Generic, PermissionDenied, Unauthenticated};
+    let kind_of = |error: Error| io::Error::from(BucketError::from(error)).kind();
+
+    let forbidden = PermissionDenied { path: "a".into(), source: "403".into() };
+    assert_eq!(kind_of(forbidden), ErrorKind::PermissionDenied);
+
+    let unauthenticated = Unauthenticated { path: "a".into(), source: "401".into() };
+    let wrapped = Generic { store: "S3", source: unauthenticated.into() };
+    assert_eq!(kind_of(wrapped), ErrorKind::PermissionDenied);
+
+    let similar_wording = Generic { store: "S3", source: "The operation lacked time".into() };
+    assert_eq!(kind_of(similar_wording), ErrorKind::HostUnreachable);
 }
 
 #[test]

@@ -1,8 +1,18 @@
-//! A RocksDB store that can be replaced while the server runs: by a checkpoint when a member is
-//! seeded, or by an empty store when damaged files must go without being read.
+//! A storage engine whose RocksDB store can be replaced while the server runs.
 //!
-//! A replacement is built in `data.replacement-<n>`, and committed by a marker file. The next start
-//! renames it.
+//! Seeding a new member replaces its store with the leader's checkpoint. A resynchronisation
+//! replaces it with an empty store, which discards damaged files without reading them.
+//!
+//! A replacement goes through three states:
+//!
+//! 1. **Prepared:** it is built and opened in the directory `data.replacement-<n>`.
+//! 2. **Committed:** that directory has a durable marker file, and the engine uses the new store.
+//! 3. **Finished:** the next server start has renamed the directory to `data`. This has to wait,
+//!    because a directory cannot be renamed while RocksDB has it open.
+//!
+//! Invariant: the current store is the committed replacement with the highest number, or `data` if
+//! there is none. Writing the marker switches stores atomically, and the old store is deleted only
+//! afterwards, so a crash at any point leaves one complete store.
 
 use crate::cache::TableCache;
 use crate::liveness::{Holder, HolderReport};
@@ -21,39 +31,72 @@ use std::time::Instant;
 use std::{fs, io};
 
 const COMMIT_MARKER: &str = "COMMITTED";
+const REPLACEMENT_PREFIX: &str = "replacement-";
 
-/// Moves the last committed replacement of the store at `path` into its place, and removes the others.
+/// Completes a replacement of the store at `path` that the previous server process committed, and
+/// deletes all other replacement directories. Must be called before the store is opened.
 pub fn finish_replacement(path: &Path) -> io::Result<()> {
     let mut replacements = Vec::new();
     for entry in fs::read_dir(path.with_file_name("."))? {
-        let found = entry?.path();
-        let number = found
-            .extension()
-            .and_then(|it| it.to_str()?.strip_prefix("replacement-")?.parse::<u64>().ok());
-        replacements
-            .extend(number.map(|number| (found.join(COMMIT_MARKER).exists(), number, found)));
+        replacements.extend(ReplacementDirectory::inspect(entry?.path()));
     }
     replacements.sort();
-    let committed = replacements.pop_if(|it| it.0);
-    replacements.iter().try_for_each(|it| fs::remove_dir_all(&it.2))?;
-    let Some((.., committed)) = committed else { return Ok(()) };
+    let current = replacements.pop_if(|newest| newest.is_committed);
+
+    // Delete the obsolete replacements before renaming the current one. In the other order, a crash
+    // could leave an older replacement that the next start would take for the current store.
+    for obsolete in &replacements {
+        fs::remove_dir_all(&obsolete.path)?;
+    }
+
+    let Some(current) = current else { return Ok(()) };
     if_exists(fs::remove_dir_all(path))?;
     sync_parent(path)?;
-    fs::rename(committed, path)?;
+    fs::rename(current.path, path)?;
     sync_parent(path)
 }
 
-/// A store's files, and its registration in the bucket.
+/// A `data.replacement-<n>` directory that was found at startup. The field order makes the newest
+/// committed directory sort last.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReplacementDirectory {
+    is_committed: bool,
+    number: u64,
+    path: PathBuf,
+}
+
+impl ReplacementDirectory {
+    fn inspect(path: PathBuf) -> Option<ReplacementDirectory> {
+        let number = path.extension()?.to_str()?.strip_prefix(REPLACEMENT_PREFIX)?.parse().ok()?;
+        let is_committed = path.join(COMMIT_MARKER).exists();
+        Some(ReplacementDirectory { is_committed, number, path })
+    }
+}
+
+/// A store's table files and its registration in the bucket. Background tasks can hold this without
+/// keeping RocksDB open.
 pub(crate) struct StoreFiles {
     pub cache: Arc<TableCache>,
+    /// The store's registration in the bucket, or `None` if it has yet to register. The lock is
+    /// held during uploads and during repairs, so that they exclude each other.
     pub registration: Mutex<Option<StoreRegistration>>,
 }
 
+/// A store's registration in the bucket, which protects its objects from garbage collection.
 pub(crate) struct StoreRegistration {
     pub holder: Holder,
-    pub published: Option<(HolderReport, Instant)>,
+    pub last_report: Option<PublishedReport>,
 }
 
+/// A report that the store has published, kept to decide when the next one is due.
+pub(crate) struct PublishedReport {
+    /// The report without its timestamp and sequence number, so that it can be compared for
+    /// changes.
+    pub content: HolderReport,
+    pub published_at: Instant,
+}
+
+/// An open RocksDB instance that reads its table files through a [`TableCache`].
 pub(crate) struct TieredStore {
     path: PathBuf,
     pub rocks: Arc<RocksEngine>,
@@ -61,32 +104,42 @@ pub(crate) struct TieredStore {
 }
 
 impl TieredStore {
-    fn open(options: RocksOptions, objects: &Arc<TableObjects>) -> io::Result<TieredStore> {
-        let (path, cache) =
-            (options.path.clone(), Arc::new(TableCache::load(&options.path, objects.clone())?));
-        let rocks = RocksEngine::open(RocksOptions { table_files: Some(cache.clone()), ..options })
-            .map_err(io::Error::other)?;
+    fn open(mut options: RocksOptions, objects: &Arc<TableObjects>) -> io::Result<TieredStore> {
+        let path = options.path.clone();
+        let cache = Arc::new(TableCache::load(&path, objects.clone())?);
+
+        options.table_files = Some(cache.clone());
+        let rocks = Arc::new(RocksEngine::open(options).map_err(io::Error::other)?);
+
         let files = Arc::new(StoreFiles { cache, registration: Mutex::default() });
-        Ok(TieredStore { path, rocks: Arc::new(rocks), files })
+        Ok(TieredStore { path, rocks, files })
     }
 }
 
+/// An [`Engine`] that forwards all operations to a RocksDB store, which it can swap at run time.
 pub(crate) struct TieredEngine {
     options: RocksOptions,
     objects: Arc<TableObjects>,
-    capacity: Option<u64>,
+    /// The configured size of the local cache, for statistics only.
+    cache_bytes: Option<u64>,
     store: RwLock<TieredStore>,
-    replacements: AtomicU64,
+    next_replacement_number: AtomicU64,
 }
 
 impl TieredEngine {
     pub fn open(
         options: RocksOptions,
         objects: Arc<TableObjects>,
-        capacity: Option<u64>,
+        cache_bytes: Option<u64>,
     ) -> io::Result<TieredEngine> {
         let store = RwLock::new(TieredStore::open(options.clone(), &objects)?);
-        Ok(TieredEngine { options, objects, capacity, store, replacements: AtomicU64::new(0) })
+        Ok(TieredEngine {
+            options,
+            objects,
+            cache_bytes,
+            store,
+            next_replacement_number: AtomicU64::new(0),
+        })
     }
 
     pub fn rocks(&self) -> Arc<RocksEngine> {
@@ -97,66 +150,88 @@ impl TieredEngine {
         self.store.read().files.clone()
     }
 
-    /// Opens a new store, which is empty or has the content of a checkpoint.
-    pub fn prepare(&self, checkpoint: Option<&HolderReport>) -> io::Result<TieredStore> {
-        let path = self
-            .options
-            .path
-            .with_extension(format!("replacement-{}", self.replacements.fetch_add(1, SeqCst)));
-        let created = checkpoint.map_or(Ok(()), |it| TableCache::create_from(&path, it));
-        let opened = created.and_then(|()| {
-            TieredStore::open(
-                RocksOptions { path: path.clone(), ..self.options.clone() },
-                &self.objects,
-            )
-        });
-        opened
-            .inspect(|it| it.files.cache.is_discarded.store(true, SeqCst))
-            .inspect_err(|_| _ = fs::remove_dir_all(path))
+    /// Creates a store that can replace the current one, either empty or from a checkpoint. The new
+    /// store deletes its directory if it is dropped without being committed.
+    pub fn prepare_replacement(
+        &self,
+        checkpoint: Option<&HolderReport>,
+    ) -> io::Result<TieredStore> {
+        let number = self.next_replacement_number.fetch_add(1, SeqCst);
+        let path = self.options.path.with_extension(format!("{REPLACEMENT_PREFIX}{number}"));
+
+        match self.create_store(&path, checkpoint) {
+            Ok(store) => {
+                store.files.cache.set_delete_on_close(true);
+                Ok(store)
+            }
+            Err(error) => {
+                // If deleting the directory fails, the server deletes it at its next start.
+                let _ = fs::remove_dir_all(path);
+                Err(error)
+            }
+        }
     }
 
-    pub fn commit(&self, new: TieredStore) -> EngineResult<()> {
-        sync_parent(&new.path)
-            .and_then(|()| write_file(&new.path.join(COMMIT_MARKER), &[]))
-            .map_err(engine_error)?;
-        new.files.cache.is_discarded.store(false, SeqCst);
+    fn create_store(
+        &self,
+        path: &Path,
+        checkpoint: Option<&HolderReport>,
+    ) -> io::Result<TieredStore> {
+        if let Some(checkpoint) = checkpoint {
+            TableCache::create_from(path, checkpoint)?;
+        }
+        let options = RocksOptions { path: path.to_owned(), ..self.options.clone() };
+        TieredStore::open(options, &self.objects)
+    }
+
+    /// Durably makes `new` the current store. The old store is deleted when its last user drops it.
+    pub fn commit_replacement(&self, new: TieredStore) -> EngineResult<()> {
+        debug_assert_ne!(new.path, self.options.path);
+        sync_parent(&new.path).map_err(replacement_error)?;
+        write_file(&new.path.join(COMMIT_MARKER), &[]).map_err(replacement_error)?;
+
+        new.files.cache.set_delete_on_close(false);
         let old = std::mem::replace(&mut *self.store.write(), new);
-        old.files.cache.is_discarded.store(true, SeqCst);
-        // Closing a store waits for its compactions. Without a new thread, this one closes it.
+        old.files.cache.set_delete_on_close(true);
+
+        // Close the old store in the background, because closing waits for its compactions. If no
+        // thread can be started, the store is closed here instead.
         let _ = std::thread::Builder::new().spawn(move || drop(old));
         Ok(())
     }
 
     fn bucket_stats(&self) -> BucketStats {
-        let (objects, traffic) = (&self.objects, self.objects.bucket.traffic());
+        let traffic = self.objects.bucket.traffic();
         let mut stats = BucketStats {
-            capacity_bytes: self.capacity,
-            hits: objects.hits.load(SeqCst),
-            misses: objects.misses.load(SeqCst),
+            capacity_bytes: self.cache_bytes,
+            hits: self.objects.hits.load(SeqCst),
+            misses: self.objects.misses.load(SeqCst),
             requests: traffic.requests,
             failed_requests: traffic.failures,
             downloaded_bytes: traffic.downloaded_bytes,
             uploaded_bytes: traffic.uploaded_bytes,
-            is_available: objects.outage.lock().is_none(),
+            is_available: self.objects.is_available(),
             ..BucketStats::default()
         };
+
         for table in self.files().cache.tables() {
             stats.local_bytes += table.local_bytes() as u64;
-            stats.damaged_tables += u64::from(table.is_damaged.load(SeqCst));
-            match table.object() {
-                Some(_) => stats.remote_bytes += table.bytes as u64,
-                None => stats.pending_bytes += table.bytes as u64,
+            stats.damaged_tables += u64::from(table.is_damaged());
+            if table.is_uploaded() {
+                stats.remote_bytes += table.bytes as u64;
+            } else {
+                stats.pending_bytes += table.bytes as u64;
             }
         }
         stats
     }
 }
 
-fn engine_error(error: io::Error) -> EngineError {
+fn replacement_error(error: io::Error) -> EngineError {
     EngineError::Io(format!("cannot replace the store: {error}"))
 }
 
-/// Implements methods by calling them on the current store.
+/// Implements trait methods by forwarding them to the current RocksDB store.
 macro_rules! forward {
     ($(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty;)*) => {
         $(fn $name(&self, $($argument: $type),*) -> $result {
@@ -178,13 +253,16 @@ impl Read for TieredEngine {
     }
 
     fn prefetcher(&self) -> Option<&dyn Prefetcher> {
-        self.store.read().rocks.prefetcher().is_some().then_some(self)
+        let can_prefetch = self.store.read().rocks.prefetcher().is_some();
+        can_prefetch.then_some(self)
     }
 }
 
 impl Prefetcher for TieredEngine {
     fn load(&self, misses: &[CacheMiss]) {
-        self.rocks().prefetcher().inspect(|it| it.load(misses));
+        if let Some(prefetcher) = self.rocks().prefetcher() {
+            prefetcher.load(misses);
+        }
     }
 }
 
@@ -200,9 +278,10 @@ impl Engine for TieredEngine {
     }
 
     fn reset(&self, content: &Batch) -> EngineResult<bool> {
-        let new = self.prepare(None).map_err(engine_error)?;
+        let new = self.prepare_replacement(None).map_err(replacement_error)?;
         new.rocks.write(content, Durability::Synced)?;
-        self.commit(new).map(|()| true)
+        self.commit_replacement(new)?;
+        Ok(true)
     }
 
     fn stats(&self) -> EngineStats {

@@ -1,27 +1,72 @@
-//! Decides which objects are live. This module has no threads, clock or files, so the simulator runs it.
+//! Tracks which objects in the bucket are in use, so that the leader can delete the others.
 //!
-//! A *holder* is one store in one server process. It registers before it uploads or adopts anything,
-//! and then publishes *reports* of the objects that it needs. After its first report it acquires only
-//! its own uploads, so an outdated report still covers all its needs, and garbage stays garbage.
-//! Raft's membership decides whose reports count.
+//! A *holder* is one RocksDB store in one server process. It holds references to table objects,
+//! which it has either uploaded or *adopted*: taken over from the previous process after a restart,
+//! or from the leader when the member is seeded. It lists its references in immutable *reports*.
+//!
+//! ```text
+//! holders/<holder>-0                the holder's registration
+//! reports/<holder>-<number>         a report
+//! tables/<holder>-<number>.<part>   one part of a table file that the holder has uploaded
+//! ```
+//!
+//! A holder numbers its uploads and reports from one counter, so names are never reused.
+//!
+//! # States of a holder
+//!
+//! 1. **Registered:** it has no report yet, and may adopt objects.
+//! 2. **Reporting:** it has published a report, and gains references only to its own uploads.
+//! 3. **Expired:** it has not reported for a grace period, and either a newer holder has replaced
+//!    it or its member has left the replica set. Its references no longer count.
+//!
+//! # Invariant
+//!
+//! An object is never deleted while a holder that has not expired needs it.
+//!
+//! - *Adopting* is safe because nothing is collected while any holder is in state 1.
+//! - *Uploading* is safe because a report also protects all later uploads of its holder. An
+//!   outdated report therefore protects too many objects, but never too few.
+//! - *Deleting* is safe after any delay, even by a deposed leader, because an unprotected object
+//!   can never gain a new reference.
+//! - *Expiry* cannot remove a member's newest holder, so a wrong clock or a long downtime does not
+//!   cost a member its data.
+//!
+//! The protocol needs strongly consistent listings, but no conditional writes. This module uses no
+//! threads, clock or files, so that the deterministic simulator can run it.
+
+mod garbage_collection;
+
+pub use garbage_collection::collect_garbage;
 
 use crate::records::{decode, encode};
 use quire_object_store::Bucket;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::{fmt, io};
 
 const HOLDERS: &str = "holders";
 const REPORTS: &str = "reports";
 pub(crate) const TABLES: &str = "tables";
 
+/// Identifies a holder: one store in one server process that references objects in the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HolderId {
     /// The member's Raft id.
     pub node: u64,
-    /// Orders the holders of one member.
+    /// A counter that increases each time the member registers in the bucket, as after a restart.
     pub generation: u64,
+    /// A random number that keeps the id unique if two processes choose the same generation.
     pub nonce: u64,
+}
+
+impl HolderId {
+    fn object_name(self, directory: &str, number: u64) -> String {
+        format!("{directory}/{self}-{number:010x}")
+    }
+
+    fn registration_name(self) -> String {
+        self.object_name(HOLDERS, 0)
+    }
 }
 
 impl fmt::Display for HolderId {
@@ -30,7 +75,7 @@ impl fmt::Display for HolderId {
     }
 }
 
-/// An uploaded table file. It is immutable, and its name is never used again.
+/// Identifies an uploaded table file. The upload is immutable, and its id is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableObject {
     pub uploader: HolderId,
@@ -38,39 +83,32 @@ pub struct TableObject {
 }
 
 impl TableObject {
+    /// Returns the name of the object that stores the given part of the table file.
     pub fn part(self, part: usize) -> String {
-        format!("{}.{part}", name(TABLES, self.uploader, self.number))
+        format!("{}.{part}", self.uploader.object_name(TABLES, self.number))
     }
 }
 
-fn name(directory: &str, holder: HolderId, number: u64) -> String {
-    format!("{directory}/{holder}-{number:010x}")
-}
-
-/// Returns the holder, number and name of each object, in this order. Ignores foreign objects.
-fn list(bucket: &dyn Bucket, directory: &str) -> io::Result<BTreeSet<(HolderId, u64, String)>> {
-    let parse = |name: String| {
-        let mut fields = name.split(['/', '-', '.']).skip(1);
-        let mut next = || u64::from_str_radix(fields.next()?, 16).ok();
-        Some((HolderId { node: next()?, generation: next()?, nonce: next()? }, next()?, name))
-    };
-    Ok(bucket.list(directory)?.into_iter().filter_map(parse).collect())
-}
-
+/// The list of table objects that a store needs, published to protect them from garbage collection.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HolderReport {
+    /// The Unix time at which the report was published, in milliseconds.
     pub millis: i64,
-    /// The holder's uploads from this number on are needed too.
+    /// The sequence number of the store's next upload. Garbage collection keeps all of the store's
+    /// uploads from this number on, because they are too recent to be listed in this report.
     pub next_number: u64,
     pub tables: Vec<ReportedTable>,
+    /// The Raft ids of the replica set's members at the time of the report.
     pub members: BTreeSet<u64>,
-    /// Counts the replica set's forced reconfigurations.
+    /// The number of forced reconfigurations that the replica set has had.
     pub incarnation: u64,
-    /// RocksDB's manifest, if `tables` includes all its files. The report is then a checkpoint.
+    /// RocksDB's MANIFEST file, or empty if some table files are not uploaded yet. A report that
+    /// includes the MANIFEST is a checkpoint, from which a new member can open a copy of the store.
     #[serde(skip)]
     pub manifest: Vec<u8>,
 }
 
+/// An entry of a report: the name and size of a table file, and the object that stores it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedTable {
     pub file: String,
@@ -78,136 +116,123 @@ pub struct ReportedTable {
     pub object: TableObject,
 }
 
-/// Returns `None` if the report has been collected.
-fn read_report(bucket: &dyn Bucket, name: &str) -> io::Result<Option<HolderReport>> {
-    let Some(bytes) = bucket.get(name)? else { return Ok(None) };
-    let (report, manifest) = decode(name, &bytes)?;
-    Ok(Some(HolderReport { manifest: manifest.to_vec(), ..report }))
-}
-
-/// Returns a member's newest report. A holder may adopt its tables if it registered before this call,
-/// and has not yet tried to publish a report.
-pub fn latest_report(bucket: &dyn Bucket, node: u64) -> io::Result<Option<HolderReport>> {
-    // The tables of an expired holder may be gone, even if its report is not.
-    let (reports, registered) = (list(bucket, REPORTS)?, holders_in(bucket, HOLDERS, node)?);
-    let newest =
-        reports.into_iter().rfind(|it| it.0.node == node).filter(|it| registered.contains(&it.0));
-    newest.map_or(Ok(None), |(.., name)| read_report(bucket, &name))
-}
-
-pub(crate) fn reporting_nodes(bucket: &dyn Bucket) -> io::Result<BTreeSet<u64>> {
-    Ok(list(bucket, REPORTS)?.into_iter().map(|it| it.0.node).collect())
-}
-
-/// Returns a member's holders that have objects in a directory.
-fn holders_in(bucket: &dyn Bucket, directory: &str, node: u64) -> io::Result<BTreeSet<HolderId>> {
-    Ok(list(bucket, directory)?.into_iter().map(|it| it.0).filter(|it| it.node == node).collect())
-}
-
+/// A store's handle for naming its uploads and for protecting its objects from garbage collection.
 pub struct Holder {
     id: HolderId,
     next_number: u64,
 }
 
 impl Holder {
-    /// Suspends garbage collection until the new holder publishes a report or withdraws.
+    /// Registers a new holder for the member `node`, at the Unix time `millis`. Garbage collection
+    /// is suspended until the holder publishes its first report or withdraws.
     pub fn register(bucket: &dyn Bucket, node: u64, nonce: u64, millis: i64) -> io::Result<Holder> {
-        // A report can outlive its registration, through a delayed put or an incomplete deletion.
-        let previous = &holders_in(bucket, HOLDERS, node)? | &holders_in(bucket, REPORTS, node)?;
-        let id = HolderId {
-            node,
-            generation: previous.last().map_or(0, |it| it.generation.saturating_add(1)),
-            nonce,
-        };
-        bucket.put(
-            &name(HOLDERS, id, 0),
-            encode(&HolderReport { millis, ..HolderReport::default() }, &[])?.into(),
-        )?;
+        // Choose a generation above all that this member has used. Look at the reports too, since a
+        // delayed write or an incomplete deletion can leave a report without its registration.
+        let registered = holders_in(bucket, HOLDERS, node)?;
+        let reporting = holders_in(bucket, REPORTS, node)?;
+        let previous = registered.union(&reporting).max();
+        let generation = previous.map_or(0, |holder| holder.generation.saturating_add(1));
+
+        // A registration is stored as an empty report, whose timestamp lets it expire.
+        let id = HolderId { node, generation, nonce };
+        let registration = HolderReport { millis, ..HolderReport::default() };
+        bucket.put(&id.registration_name(), encode(&registration, &[])?.into())?;
         Ok(Holder { id, next_number: 0 })
     }
 
-    /// Cancels a registration that was never used.
+    /// Deletes the registration of a holder that has neither uploaded nor reported anything.
     pub fn withdraw(self, bucket: &dyn Bucket) -> io::Result<()> {
-        Ok(bucket.delete(&[name(HOLDERS, self.id, 0)])?)
+        Ok(bucket.delete(&[self.id.registration_name()])?)
     }
 
-    /// Returns false if the holder has expired or is not its member's newest. It must then register again.
+    /// Returns whether this holder's registration still exists and is the newest of its member. If
+    /// not, the store must register again to keep its objects from being garbage collected.
     pub fn is_current(&self, bucket: &dyn Bucket) -> io::Result<bool> {
         let registered = holders_in(bucket, HOLDERS, self.id.node)?;
-        let known = &registered | &holders_in(bucket, REPORTS, self.id.node)?;
-        Ok(registered.contains(&self.id)
-            && known.iter().all(|it| *it == self.id || it.generation < self.id.generation))
+        let reporting = holders_in(bucket, REPORTS, self.id.node)?;
+
+        let is_newest = registered
+            .union(&reporting)
+            .all(|holder| *holder == self.id || holder.generation < self.id.generation);
+        Ok(registered.contains(&self.id) && is_newest)
     }
 
-    /// Names an upload. It must be finished or abandoned before the next report.
+    /// Allocates the id for a new upload. The caller must finish or abandon the upload before it
+    /// publishes the next report, because the object becomes garbage unless that report lists it.
     pub fn new_object(&mut self) -> TableObject {
+        let object = TableObject { uploader: self.id, number: self.next_number };
         self.next_number += 1;
-        TableObject { uploader: self.id, number: self.next_number - 1 }
+        object
     }
 
-    /// Releases every object that `report` does not name, possibly also if the call fails.
+    /// Publishes a report, which gives up this holder's references to all objects that the report
+    /// does not list. The report may have been stored even if this call fails.
     pub fn publish(&mut self, bucket: &dyn Bucket, mut report: HolderReport) -> io::Result<()> {
         self.next_number += 1;
         report.next_number = self.next_number;
-        Ok(bucket.put(
-            &name(REPORTS, self.id, self.next_number),
-            encode(&report, &report.manifest)?.into(),
-        )?)
+
+        let name = self.id.object_name(REPORTS, self.next_number);
+        Ok(bucket.put(&name, encode(&report, &report.manifest)?.into())?)
     }
 }
 
-/// Deletes the objects that no holder needs. Returns false if it has to be repeated later.
+/// Returns a member's newest report, or `None` if it has none or the report has expired.
 ///
-/// `confirm_members` returns the membership after a Raft read barrier. The newest holder of a member
-/// never expires. Any other holder expires if its last report is older than `expiry_millis`.
-pub fn collect_garbage(
-    bucket: &dyn Bucket,
-    expiry_millis: i64,
-    confirm_members: impl FnOnce() -> Option<BTreeSet<u64>>,
-) -> io::Result<bool> {
-    // Holders are listed last. One that registers later can adopt only from these reports or newer
-    // ones, and its uploads are not among these tables.
-    let (tables, reports, holders) =
-        (list(bucket, TABLES)?, list(bucket, REPORTS)?, list(bucket, HOLDERS)?);
-    let Some(members) = confirm_members() else { return Ok(false) };
-    let newest: BTreeMap<_, _> = reports.iter().map(|(holder, _, name)| (*holder, name)).collect();
-    // Only a registered holder supersedes others. Generations restart after all holders of a removed
-    // member have expired, so a leftover object can have a higher one than the current holder.
-    let reported = holders.iter().filter(|it| newest.contains_key(&it.0));
-    let reported: BTreeMap<_, _> = reported.map(|it| (it.0.node, it.0.generation)).collect();
-    let is_newest = |holder: &HolderId| {
-        reported.get(&holder.node).is_none_or(|last| {
-            holder.generation > *last || holder.generation == *last && newest.contains_key(holder)
-        })
-    };
-    // A member keeps its objects even if its registration was lost.
-    let unreported = tables.iter().filter(|it| !reported.contains_key(&it.0.node));
-    let known: BTreeSet<_> =
-        holders.iter().chain(&reports).chain(unreported).map(|it| it.0).collect();
-    let (mut needed, mut live) = (BTreeSet::new(), BTreeMap::new());
-    for holder in known {
-        let (registration, report) = (name(HOLDERS, holder, 0), newest.get(&holder));
-        let is_permanent = members.contains(&holder.node) && is_newest(&holder);
-        if !is_permanent && !holders.contains(&(holder, 0, registration.clone())) {
-            continue;
-        }
-        let Some(last) = read_report(bucket, report.unwrap_or(&&registration))? else {
-            return Ok(false);
-        };
-        if is_permanent || last.millis >= expiry_millis {
-            if report.is_none() {
-                return Ok(false);
-            }
-            needed.extend(last.tables.iter().map(|it| (it.object.uploader, it.object.number)));
-            live.insert(holder, last.next_number);
-        }
+/// To use the reported tables in its own store, the caller must already have registered a
+/// [`Holder`], and must not yet have tried to publish a report with it. That suspends garbage
+/// collection, which could otherwise delete the tables.
+pub fn latest_report(bucket: &dyn Bucket, node: u64) -> io::Result<Option<HolderReport>> {
+    let reports = list(bucket, REPORTS)?;
+    let registered = holders_in(bucket, HOLDERS, node)?;
+
+    // Ignore a report whose registration was garbage collected, since its tables may be gone too.
+    match reports.iter().rfind(|report| report.holder.node == node) {
+        Some(newest) if registered.contains(&newest.holder) => read_report(bucket, &newest.name),
+        _ => Ok(None),
     }
-    let is_released = |holder, number| live.get(holder).is_none_or(|next| number < next);
-    let tables = tables.iter().filter(|(holder, number, _)| {
-        is_released(holder, number) && !needed.contains(&(*holder, *number))
-    });
-    let holders = holders.iter().filter(|it| !live.contains_key(&it.0));
-    let reports = reports.iter().filter(|(holder, number, _)| is_released(holder, number));
-    bucket.delete(&Vec::from_iter(tables.chain(holders).chain(reports).map(|it| it.2.clone())))?;
-    Ok(true)
+}
+
+/// Returns the Raft ids of the members that have a report in the bucket.
+pub(crate) fn reporting_nodes(bucket: &dyn Bucket) -> io::Result<BTreeSet<u64>> {
+    Ok(list(bucket, REPORTS)?.iter().map(|report| report.holder.node).collect())
+}
+
+/// Downloads and decodes a report or a registration. Returns `None` if it does not exist.
+fn read_report(bucket: &dyn Bucket, name: &str) -> io::Result<Option<HolderReport>> {
+    let Some(bytes) = bucket.get(name)? else { return Ok(None) };
+    let record = decode(name, &bytes)?;
+    Ok(Some(HolderReport { manifest: record.payload.to_vec(), ..record.value }))
+}
+
+/// An object name from a bucket listing, with the creator and sequence number parsed from it. The
+/// field order makes each member's objects sort from oldest to newest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ListedObject {
+    holder: HolderId,
+    number: u64,
+    name: String,
+}
+
+impl ListedObject {
+    /// Parses `<directory>/<node>-<generation>-<nonce>-<number>`, ignoring a `.<part>` suffix.
+    fn parse(name: String) -> Option<ListedObject> {
+        let fields: Vec<&str> = name.split(['/', '-', '.']).collect();
+        let [_directory, node, generation, nonce, number, ..] = fields[..] else { return None };
+
+        let hex = |field: &str| u64::from_str_radix(field, 16).ok();
+        let holder =
+            HolderId { node: hex(node)?, generation: hex(generation)?, nonce: hex(nonce)? };
+        Some(ListedObject { holder, number: hex(number)?, name })
+    }
+}
+
+/// Lists a directory of the bucket, skipping objects whose names are not in Quire's format.
+fn list(bucket: &dyn Bucket, directory: &str) -> io::Result<BTreeSet<ListedObject>> {
+    Ok(bucket.list(directory)?.into_iter().filter_map(ListedObject::parse).collect())
+}
+
+/// Returns the holder ids under which the member `node` has created objects in a directory.
+fn holders_in(bucket: &dyn Bucket, directory: &str, node: u64) -> io::Result<BTreeSet<HolderId>> {
+    let objects = list(bucket, directory)?;
+    Ok(objects.iter().map(|object| object.holder).filter(|holder| holder.node == node).collect())
 }

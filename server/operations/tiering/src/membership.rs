@@ -96,7 +96,7 @@ impl SetControl for RaftMember {
         let view = replica.view();
 
         match view.leader {
-            // A leader would copy from its successor, which can be any other voter.
+            // A damaged leader resynchronises from the next leader, which can be any other voter.
             Some(leader) if leader == view.node => {
                 view.membership.voters.iter().copied().filter(|voter| *voter != leader).collect()
             }

@@ -39,7 +39,7 @@ impl ReplayBucket<'_> {
     fn request(&self, request: Request) -> BucketResult<&Reply> {
         self.replies.lock().next().ok_or_else(|| {
             assert!(self.next.lock().replace(request).is_none(), "request after a write or error");
-            BucketError(String::new())
+            BucketError::Other(String::new())
         })
     }
 

@@ -1,166 +1,240 @@
-//! The background tasks. Each has its own thread, because a request can hang during an outage.
+//! The periodic background tasks of tiered storage. Each task has its own thread, so that a request
+//! that hangs during an outage does not delay the other tasks.
 
 use super::{RETRY_DELAY, SetControl, SetView, Tiering};
-
+use crate::engine::PublishedReport;
 use crate::identity::BINDING_FILE;
 use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
-
+use crate::objects::is_outage;
+use crate::records::sync_parent;
 use quire_engine::Engine;
-
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::{fs, io, thread};
 
+/// The interval between runs of the upload, eviction and health check tasks.
 const TICK: Duration = Duration::from_millis(200);
+const STRESS_FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+const LISTING_INTERVAL_MAX: Duration = Duration::from_secs(600);
 
-/// The interval between the listings of an audit or a garbage collection, unless the grace period is short.
-const LISTING_INTERVAL: Duration = Duration::from_secs(600);
-
-/// A report names all tables, so a large store publishes fewer.
+/// The time that each table adds to the minimum interval between a store's reports. Every report
+/// lists all tables, so this keeps the report traffic constant as the store grows.
 const REPORT_DELAY_PER_TABLE: Duration = Duration::from_millis(2);
 
-/// Returns the time until its next run.
-type Task = fn(&Tiering, &dyn SetControl) -> io::Result<Duration>;
+struct Task {
+    thread_name: &'static str,
+    /// Runs the task once, and returns the delay until its next run.
+    run: fn(&Tiering, &dyn SetControl) -> io::Result<Duration>,
+}
+
+const TASKS: [Task; 6] = [
+    Task { thread_name: "bucket-transfer", run: Tiering::transfer },
+    Task { thread_name: "bucket-evict", run: Tiering::evict },
+    Task { thread_name: "bucket-probe", run: Tiering::monitor_health },
+    Task { thread_name: "bucket-audit", run: Tiering::audit },
+    Task { thread_name: "bucket-repair", run: Tiering::repair },
+    Task { thread_name: "bucket-collect", run: Tiering::collect },
+];
 
 impl Tiering {
-    /// Starts the tasks, which end when the store is closed.
+    /// Starts the background tasks. They run until the store is closed or stops using the bucket.
     pub fn start(self: &Arc<Self>, set: &Arc<dyn SetControl>) -> io::Result<()> {
-        set.view().map_or(Ok(()), |view| self.bind(&view))?;
-        let tasks: [(&str, Task); 6] = [
-            ("bucket-transfer", Tiering::transfer),
-            ("bucket-evict", Tiering::evict),
-            ("bucket-probe", Tiering::probe),
-            ("bucket-audit", Tiering::audit),
-            ("bucket-repair", Tiering::repair),
-            ("bucket-collect", Tiering::collect),
-        ];
-        for (name, task) in tasks {
-            let (tiering, set) = (self.clone(), set.clone());
+        if let Some(view) = set.view() {
+            self.bind(&view)?;
+        }
+
+        for task in TASKS {
+            let tiering = self.clone();
+            let set = set.clone();
             thread::Builder::new()
-                .name(name.to_owned())
-                .spawn(move || tiering.repeat(name, task, &*set))?;
+                .name(task.thread_name.to_owned())
+                .spawn(move || tiering.run_periodically(&task, &*set))?;
         }
         Ok(())
     }
 
-    fn repeat(&self, name: &str, task: Task, set: &dyn SetControl) {
+    fn is_running(&self) -> bool {
+        let is_store_open = self.engine.strong_count() > 0;
+        is_store_open && !self.has_left_bucket.load(SeqCst)
+    }
+
+    fn run_periodically(&self, task: &Task, set: &dyn SetControl) {
         let mut failures = 0_u64;
-        while self.engine.strong_count() > 0 && !self.has_left.load(SeqCst) {
-            let outcome = task(self, set);
-            failures = if outcome.is_ok() { 0 } else { failures + 1 };
-            if let Err(error) = &outcome
-                && failures.is_power_of_two()
-            {
-                tracing::warn!(target: "STORAGE", id = 7_600_001, task = name, failures, error = %error, "A bucket task failed; will retry");
+        while self.is_running() {
+            match (task.run)(self, set) {
+                Ok(delay) => {
+                    failures = 0;
+                    thread::sleep(delay);
+                }
+                Err(error) => {
+                    // Log consecutive failures exponentially less often, to avoid flooding the log.
+                    failures += 1;
+                    if failures.is_power_of_two() {
+                        tracing::warn!(
+                            target: "STORAGE",
+                            id = 7_600_001,
+                            task = task.thread_name,
+                            failures,
+                            error = %error,
+                            "A bucket task failed; will retry"
+                        );
+                    }
+                    thread::sleep(RETRY_DELAY);
+                }
             }
-            thread::sleep(outcome.unwrap_or(RETRY_DELAY));
         }
     }
 
+    /// Returns the interval between runs of the tasks that list the whole bucket: the check for
+    /// missing objects, and garbage collection.
     pub(super) fn listing_interval(&self) -> Duration {
-        LISTING_INTERVAL.min(self.options.grace / 2)
+        LISTING_INTERVAL_MAX.min(self.options.grace / 2)
     }
 
+    /// Uploads new table files or, if tiered storage is being turned off, downloads all of them.
     fn transfer(&self, set: &dyn SetControl) -> io::Result<Duration> {
         let Some(view) = set.view() else {
-            let donors = reporting_nodes(&*self.objects.bucket)?;
-            *self.donors.lock() = donors;
+            // Until this server joins a replica set, only track which members it could be seeded
+            // from.
+            let seed_sources = reporting_nodes(self.bucket())?;
+            *self.seed_sources.lock() = seed_sources;
             return Ok(RETRY_DELAY);
         };
 
-        if self.options.cache_bytes.is_none() {
-            return self.leave(&view).map(|()| TICK);
-        }
-        // The probe opens the circuit breaker if the failure is an outage.
-        self.upload(&view).inspect_err(|_| _ = self.objects.probe()).map(|()| TICK)
-    }
-
-    /// Uploads the new tables, and publishes a report if one is due.
-    fn upload(&self, view: &SetView) -> io::Result<()> {
-        let registering = self.registering.lock();
-        let files = self.files()?;
-        let mut registration = files.registration.lock();
-        let registration = match &mut *registration {
-            Some(registration) => registration,
-            empty => empty.insert(self.register(view)?),
-        };
-        drop(registering);
-        // Voters must not share objects, or one damaged object could affect all of them.
-        let report =
-            files.cache.upload(&mut registration.holder, view.is_voter.then_some(view.node))?;
-        let report =
-            HolderReport { members: view.members.clone(), incarnation: view.incarnation, ..report };
-        let is_due = registration.published.as_ref().is_none_or(|(last, at)| {
-            at.elapsed() > self.options.grace / 4
-                || at.elapsed() > REPORT_DELAY_PER_TABLE * last.tables.len() as u32
-                    && *last != report
-        });
-        if is_due {
-            registration.holder.publish(
-                &*self.objects.bucket,
-                HolderReport { millis: (self.options.clock)(), ..report.clone() },
-            )?;
-            registration.published = Some((report, Instant::now()));
-        }
-        Ok(())
-    }
-
-    fn leave(&self, view: &SetView) -> io::Result<()> {
-        self.files()?
-            .cache
-            .tables()
-            .iter()
-            .filter(|it| it.object().is_some())
-            .try_for_each(|it| it.detach())?;
-        // A bucket that was lost has nothing to release.
-        if let Err(error) = self
-            .register(view)
-            .and_then(|mut it| it.holder.publish(&*self.objects.bucket, HolderReport::default()))
-            && error.kind() == io::ErrorKind::HostUnreachable
-        {
+        if self.options.is_leaving_bucket() {
+            self.leave_bucket(&view)?;
+        } else if let Err(error) = self.upload(&view) {
+            // Check the bucket's health, which opens the circuit breaker if there is an outage.
+            let _ = self.objects.probe();
             return Err(error);
         }
-        let binding = self.options.data_directory.join(BINDING_FILE);
-        std::fs::remove_file(&binding)?;
-        self.has_left.store(true, SeqCst);
-        crate::records::sync_parent(&binding)?;
-        tracing::info!(target: "STORAGE", id = 7_600_002, "All data is on the local disk; this server no longer uses the bucket");
+        Ok(TICK)
+    }
+
+    /// Uploads the new table files, and publishes a report of the store's objects if one is due.
+    fn upload(&self, view: &SetView) -> io::Result<()> {
+        let registration_guard = self.registration_lock.lock();
+        let files = self.files()?;
+        let mut slot = files.registration.lock();
+        let registration = match &mut *slot {
+            Some(registration) => registration,
+            unregistered => unregistered.insert(self.register(view)?),
+        };
+        drop(registration_guard);
+
+        // Voting members must not share objects, or one damaged object could affect all of them.
+        let independent_node = view.is_voter.then_some(view.node);
+        let mut report = files.cache.upload(&mut registration.holder, independent_node)?;
+        report.members.clone_from(&view.members);
+        report.incarnation = view.incarnation;
+
+        if self.is_report_due(registration.last_report.as_ref(), &report) {
+            let timestamped = HolderReport { millis: self.now_millis(), ..report.clone() };
+            registration.holder.publish(self.bucket(), timestamped)?;
+            registration.last_report =
+                Some(PublishedReport { content: report, published_at: Instant::now() });
+        }
         Ok(())
     }
 
+    /// Returns whether to publish `report` now. Changed reports are rate-limited, and an unchanged
+    /// report is repeated as a heartbeat, so that the store's registration does not expire.
+    fn is_report_due(&self, last: Option<&PublishedReport>, report: &HolderReport) -> bool {
+        let Some(last) = last else { return true };
+        let age = last.published_at.elapsed();
+
+        let heartbeat_interval = self.options.grace / 4;
+        let change_interval = REPORT_DELAY_PER_TABLE * last.content.tables.len() as u32;
+        age > heartbeat_interval || (age > change_interval && last.content != *report)
+    }
+
+    /// Turns tiered storage off: downloads all evicted data, releases this member's objects, and
+    /// removes the data directory's reference to the bucket. Can be repeated after a failure.
+    fn leave_bucket(&self, view: &SetView) -> io::Result<()> {
+        let files = self.files()?;
+        for table in files.cache.tables().iter().filter(|table| table.is_uploaded()) {
+            table.detach()?;
+        }
+        drop(files);
+
+        // Retry the release of the objects after an outage, but ignore other errors: a bucket that
+        // was emptied or replaced has nothing to release.
+        let released = self.release_all_objects(view);
+        if released.as_ref().is_err_and(is_outage) {
+            return released;
+        }
+
+        let binding = self.options.data_directory.join(BINDING_FILE);
+        fs::remove_file(&binding)?;
+        self.has_left_bucket.store(true, SeqCst);
+        sync_parent(&binding)?;
+
+        tracing::info!(
+            target: "STORAGE",
+            id = 7_600_002,
+            "All data is on the local disk; this server no longer uses the bucket"
+        );
+        Ok(())
+    }
+
+    /// Publishes an empty report, so that garbage collection can delete all objects of this member.
+    fn release_all_objects(&self, view: &SetView) -> io::Result<()> {
+        let mut registration = self.register(view)?;
+        registration.holder.publish(self.bucket(), HolderReport::default())
+    }
+
+    /// Shrinks the local cache to its configured size. Evicts nothing during an outage, when the
+    /// data could not be downloaded again.
     fn evict(&self, _: &dyn SetControl) -> io::Result<Duration> {
-        let capacity = self.options.cache_bytes.filter(|_| self.objects.outage.lock().is_none());
-        if let Some(capacity) = capacity {
+        if let Some(capacity) = self.options.cache_bytes
+            && self.objects.is_available()
+        {
             self.files()?.cache.evict(capacity as usize)?;
         }
-        match self.options.is_stress_test {
-            true => {
-                self.engine()?.flush().map(|()| Duration::from_secs(1)).map_err(io::Error::other)
-            }
-            false => Ok(TICK),
+
+        if self.options.is_stress_test {
+            self.engine()?.flush().map_err(io::Error::other)?;
+            return Ok(STRESS_FLUSH_INTERVAL);
         }
+        Ok(TICK)
     }
 
-    fn probe(&self, _: &dyn SetControl) -> io::Result<Duration> {
-        let is_open = self.objects.outage.lock().is_some();
+    /// Keeps RocksDB accepting writes during a bucket outage, and polls the bucket until it is
+    /// back.
+    fn monitor_health(&self, _: &dyn SetControl) -> io::Result<Duration> {
+        // RocksDB stalls writes until compactions catch up. Disable the stalls while compactions
+        // cannot read their input, or writes would block indefinitely.
+        let is_available = self.objects.is_available();
         let can_compact =
-            !is_open && !self.files()?.cache.tables().iter().any(|it| it.is_damaged.load(SeqCst));
+            is_available && !self.files()?.cache.tables().iter().any(|table| table.is_damaged());
         self.engine()?.rocks().allow_write_stalls(can_compact).map_err(io::Error::other)?;
-        if is_open { self.objects.probe().map(|()| TICK) } else { Ok(TICK) }
+
+        if !is_available {
+            self.objects.probe()?;
+        }
+        Ok(TICK)
     }
 
+    /// Runs garbage collection of the bucket, if this member is the leader.
     fn collect(&self, set: &dyn SetControl) -> io::Result<Duration> {
-        if self.objects.id.get().is_none() || set.confirm_members().is_none() {
+        if !self.is_bound() || set.confirm_members().is_none() {
             return Ok(RETRY_DELAY);
         }
-        // After a change of node id, only an expired holder may protect this store's objects.
+
+        // Wait until this store has registered. If the member's Raft id has changed, its objects
+        // would otherwise appear to belong to a removed member, and could be deleted.
         if self.files()?.registration.lock().is_none() {
             return Ok(RETRY_DELAY);
         }
+
+        // Check the bucket's id, so as never to delete another replica set's objects.
         self.objects.probe()?;
-        let expiry = (self.options.clock)().saturating_sub(self.options.grace.as_millis() as i64);
-        let is_done = collect_garbage(&*self.objects.bucket, expiry, || set.confirm_members())?;
-        Ok(self.listing_interval() / if is_done { 1 } else { 4 })
+
+        let expiry_millis = self.now_millis().saturating_sub(self.options.grace.as_millis() as i64);
+        let is_done = collect_garbage(self.bucket(), expiry_millis, || set.confirm_members())?;
+
+        let interval = self.listing_interval();
+        Ok(if is_done { interval } else { interval / 4 })
     }
 }
