@@ -1,11 +1,13 @@
-//! Queryable backups: a storage engine that reads a backup in place.
+//! Queryable backups: a storage engine that reads a backup in place, without restoring it first.
 //!
-//! The base backup stays in the bucket. The archived log is replayed on top of it, and only the
-//! resulting changes are stored locally.
+//! The engine resembles a two-level LSM tree. The lower level is the base backup, which stays in
+//! the bucket and is downloaded chunk by chunk on demand. The upper level is a temporary local
+//! store with the changes from replaying the archived log. Reads merge the two levels.
 
 mod chunks;
 mod view;
 
+use crate::manifest::QualifiedKey;
 use crate::{BackupError, BackupResult, Repository, RestorePlan, RestorePoint, RestoreTarget};
 use chunks::BaseReader;
 use parking_lot::Mutex;
@@ -14,20 +16,24 @@ use quire_engine::{
     Batch, BatchOperation, Direction, DiskScheduler, Durability, Engine, EngineResult, EngineStats,
     EntryVisitor, KeyRange, Read, Space,
 };
-use rpds::RedBlackTreeMapSync;
 use std::sync::Arc;
-use view::MergedView;
+use view::{MergedView, TOMBSTONE, encode_put};
 
+/// A backup that has been opened for queries as of one point in time.
 pub struct QueryableBackup {
     pub engine: Arc<dyn Engine>,
+    /// The point in time whose data the engine returns.
     pub point: RestorePoint,
-    /// See [`RestorePlan::is_outdated`].
+    /// Whether the latest state was requested, but only an older one could be opened. See
+    /// [`RestorePlan::is_outdated`].
     pub is_outdated: bool,
 }
 
 impl QueryableBackup {
-    /// Opens the state at `target`, and never writes to `repository`. `changes` must be an empty
-    /// store, and cannot be reused afterwards. `cache_bytes` limits the memory for chunks.
+    /// Opens the backup as of `target`. Never writes to the backup.
+    ///
+    /// `changes` must be an empty store, which receives the changes of the replayed log and must be
+    /// discarded afterwards. `cache_bytes` limits the memory for downloaded chunks.
     pub fn open(
         repository: Repository,
         target: RestoreTarget,
@@ -37,26 +43,36 @@ impl QueryableBackup {
     ) -> BackupResult<QueryableBackup> {
         let repository = Arc::new(repository);
         let plan = RestorePlan::new(&repository, target)?;
-        let reader = |chunks| {
+        let base_reader = |chunks| {
             Arc::new(BaseReader::new(repository.clone(), chunks, scheduler.clone(), cache_bytes))
         };
-        // As in a restore, the store is initialised while it is empty, and then receives the chunks.
-        let deleted = RedBlackTreeMapSync::default();
-        let empty = MergedView { base: reader(Vec::new()), changes: changes.snapshot(), deleted };
+
+        // Initialise the document store on an empty engine, as an ordinary restore does.
+        let empty = MergedView::new(base_reader(Vec::new()), changes.snapshot());
         let engine = Arc::new(BackupEngine { changes, view: Mutex::new(Arc::new(empty)) });
         let documents = Documents::open(engine.clone()).map_err(BackupError::local)?;
-        Arc::make_mut(&mut engine.view.lock()).base = reader(plan.chunks()?);
-        documents.finish_base(plan.base.position.applied())?;
+
+        // Instead of loading the base backup, make the engine read it from the bucket on demand.
+        engine.set_base(base_reader(plan.read_chunk_list()?));
+        documents.finish_base(plan.base_position())?;
+
         let is_outdated = plan.is_outdated();
         let point = plan.replay_to_target(&documents, &mut |_, _| Ok(()))?;
         Ok(QueryableBackup { engine, point, is_outdated })
     }
 }
 
-/// A temporary engine: no write is durable.
+/// A storage engine that overlays local changes on a base backup. Its writes are never durable.
 struct BackupEngine {
     changes: Arc<dyn Engine>,
+    /// The current snapshot. Every write replaces it, while holding this lock.
     view: Mutex<Arc<MergedView>>,
+}
+
+impl BackupEngine {
+    fn set_base(&self, base: Arc<BaseReader>) {
+        Arc::make_mut(&mut self.view.lock()).base = base;
+    }
 }
 
 impl Read for BackupEngine {
@@ -95,22 +111,28 @@ impl Engine for BackupEngine {
     }
 
     fn write(&self, batch: &Batch, _: Durability) -> EngineResult<()> {
-        let mut view = self.view.lock();
-        let (mut next, mut encoded) = (MergedView::clone(&view), Batch::new());
+        let mut current_view = self.view.lock();
+        let mut next_view = MergedView::clone(&current_view);
+
+        // The base backup is immutable, so deletions become tombstones that hide its keys.
+        let mut encoded = Batch::new();
         for (space, operation) in batch.iter() {
             match operation {
-                BatchOperation::Put { key, value } => {
-                    encoded.put(space, key, &[&[1], value].concat());
-                }
-                BatchOperation::Delete { key } => encoded.put(space, key, &[]),
+                BatchOperation::Put { key, value } => encoded.put(space, key, &encode_put(value)),
+                BatchOperation::Delete { key } => encoded.put(space, key, TOMBSTONE),
                 BatchOperation::DeleteRange { from, to } => {
                     encoded.delete_range(space, from, to);
-                    next.delete_range((space, from.to_vec()), (space, to.to_vec()));
+                    next_view.add_range_tombstone(
+                        QualifiedKey::new(space, from),
+                        QualifiedKey::new(space, to),
+                    );
                 }
             }
         }
         self.changes.write(&encoded, Durability::Unsynced)?;
-        *view = Arc::new(MergedView { changes: self.changes.snapshot(), ..next });
+
+        next_view.changes = self.changes.snapshot();
+        *current_view = Arc::new(next_view);
         Ok(())
     }
 
@@ -130,7 +152,7 @@ impl Engine for BackupEngine {
         self.changes.compact(space, range)
     }
 
-    /// Covers the local files. A chunk is verified whenever it is downloaded.
+    /// Verifies only the local files. Chunks of the base backup are verified on every download.
     fn verify_checksums(&self) -> EngineResult<()> {
         self.changes.verify_checksums()
     }

@@ -1,26 +1,37 @@
 //! Reads and writes the objects of a backup.
 //!
 //! ```text
-//! manifest         the root; every change commits by a compare-and-swap on it
+//! manifest         the root, from which all needed objects are reachable
 //! manifest.spare   a recent copy, for an operator to use if the manifest is lost
 //! bases/<id>       the list of a base backup's chunks
-//! chunks/<id>      a range of keys and values, shared by base backups
+//! chunks/<id>      a range of keys and values, which base backups can share
 //! log/<id>         committed log entries, or a list of such objects
 //! ```
 //!
-//! Objects in the directories are immutable, and their names are never reused.
+//! Objects in the three directories are immutable, and their names are never reused. Every change
+//! to the backup has three steps:
+//!
+//! 1. Upload the new objects. Nothing references them yet.
+//! 2. Commit, by a compare-and-swap on the manifest.
+//! 3. Update the spare manifest, and then delete the objects that are no longer referenced.
+//!
+//! Invariant: all objects that the manifest references exist. A crash between any two steps leaves
+//! only unreferenced objects, which garbage collection deletes later.
 
 mod envelope;
 
 pub use envelope::BackupKey;
 
-use crate::manifest::{LIST_LEVEL, LogSegment, Manifest};
+use crate::manifest::{LogSegment, Manifest};
 use crate::{BackupError, BackupResult, BackupSummary};
 use envelope::{ObjectEnvelope, seal};
 use parking_lot::Mutex;
+use quire_documents::BaseChunk;
+use quire_log::{Entry, LogIndex, decode_entries};
 use quire_object_store::{Bucket, Bytes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const MANIFEST: &str = "manifest";
@@ -29,53 +40,79 @@ pub(crate) const BASES: &str = "bases";
 pub(crate) const CHUNKS: &str = "chunks";
 pub(crate) const LOG: &str = "log";
 
+/// The number of compare-and-swap attempts after which an update of the manifest fails.
 const UPDATE_ATTEMPTS: usize = 20;
+const TRANSFER_THREADS: usize = 4;
 
-const WRONG_KEY: BackupError =
-    BackupError::Key("wrong key: the backup is encrypted with a different --backupKeyFile");
-
+/// A client for the backup in one bucket. It compresses, encrypts and verifies the objects.
 pub struct Repository {
     bucket: Arc<dyn Bucket>,
-    /// The number of concurrent transfers of one operation.
+    /// The number of objects that one backup or restore transfers concurrently.
     pub(crate) threads: usize,
+    /// The key from `--backupKeyFile`, or `None` if the backup is not encrypted.
     user_key: Option<BackupKey>,
-    /// Held during manifest requests, so that `cached` never goes back to an older version.
+    /// The lock that serialises reads and updates of the manifest, so that a slow request cannot
+    /// replace the cached manifest with an older version.
     manifest_lock: Mutex<()>,
+    /// The version of the manifest that this process last read or wrote.
     cached: Mutex<Option<Root>>,
 }
 
-/// The decoded manifest object.
-#[derive(Clone)]
+/// The decoded content of the `manifest` object: the manifest itself, and the backup's encryption
+/// key.
+#[derive(Clone, Default)]
 struct Root {
     manifest: Arc<Manifest>,
+    /// The random key that encrypts all objects, or `None` if the backup is not encrypted.
     data_key: Option<BackupKey>,
+    /// The data key, encrypted with the user's key. Empty if the backup is not encrypted.
     wrapped_key: Vec<u8>,
 }
 
 impl Root {
+    fn manifest_mut(&mut self) -> &mut Manifest {
+        Arc::make_mut(&mut self.manifest)
+    }
+
     fn encode(&self) -> BackupResult<Bytes> {
+        debug_assert_eq!(self.data_key.is_none(), self.wrapped_key.is_empty());
         let content = to_json(&*self.manifest)?;
-        seal(MANIFEST, &content, self.data_key.as_ref(), &self.wrapped_key).map(Bytes::from)
+        Ok(seal(MANIFEST, &content, self.data_key.as_ref(), &self.wrapped_key)?.into())
     }
 }
 
+/// A downloaded manifest, with the raw bytes that a compare-and-swap on it must expect.
+struct LoadedRoot {
+    root: Root,
+    stored: Bytes,
+}
+
 impl Repository {
+    /// Creates a client for the backup in `bucket`, without sending a request.
     pub fn new(bucket: Arc<dyn Bucket>, user_key: Option<BackupKey>) -> Repository {
-        let (manifest_lock, cached) = Default::default();
-        Repository { bucket, threads: 4, user_key, manifest_lock, cached }
+        Repository {
+            bucket,
+            threads: TRANSFER_THREADS,
+            user_key,
+            manifest_lock: Mutex::new(()),
+            cached: Mutex::new(None),
+        }
     }
 
-    /// Makes all requests on the calling thread, in a deterministic order.
+    /// Disables parallel transfers, so that tests and the simulator see a deterministic request
+    /// order.
     #[must_use]
     pub fn single_threaded(self) -> Repository {
         Repository { threads: 1, ..self }
     }
 
+    /// Returns a summary of the backup from its manifest, without checking any other object.
     pub fn summary(&self) -> BackupResult<BackupSummary> {
         Ok(self.manifest()?.summary())
     }
 
-    /// Encrypts the data key with `new_key` instead of the current key.
+    /// Rotates the user's encryption key. This only re-encrypts the data key in the manifest and in
+    /// its spare copy; no other object is rewritten.
     pub fn change_key(&self, new_key: &BackupKey) -> BackupResult<()> {
         self.update_root(|root| {
             let data_key = root.data_key.as_ref().ok_or(BackupError::Key(
@@ -84,53 +121,78 @@ impl Repository {
             root.wrapped_key = new_key.wrap_key(data_key)?;
             Ok(())
         })?;
+
         self.write_spare()
     }
 
+    /// Downloads and caches the current manifest. Fails with `NoBackup` if the destination is new.
     pub(crate) fn manifest(&self) -> BackupResult<Arc<Manifest>> {
-        let _lock = self.manifest_lock.lock();
-        Ok(self.load()?.1.manifest)
+        let _manifest_guard = self.manifest_lock.lock();
+        Ok(self.load_root()?.root.manifest)
     }
 
-    /// Returns the manifest that was last read or written, without blocking.
+    /// Returns the manifest that this process last read or wrote, without sending a request.
     pub(crate) fn cached_manifest(&self) -> Option<Arc<Manifest>> {
         self.cached.lock().as_ref().map(|root| root.manifest.clone())
     }
 
-    fn load(&self) -> BackupResult<(Bytes, Root)> {
+    /// Downloads, decodes and caches the manifest. The caller must hold `manifest_lock`.
+    fn load_root(&self) -> BackupResult<LoadedRoot> {
+        debug_assert!(self.manifest_lock.is_locked());
+
         let Some(stored) = self.bucket.get(MANIFEST)? else {
-            let is_new = self.bucket.list(BASES)?.is_empty();
-            return Err(if is_new {
-                BackupError::NoBackup
-            } else {
-                BackupError::missing(MANIFEST)
-            });
+            // If base backups exist, the manifest was lost. Treating the destination as new would
+            // let garbage collection delete them.
+            if self.bucket.list(BASES)?.is_empty() {
+                return Err(BackupError::NoBackup);
+            }
+            return Err(BackupError::missing(MANIFEST));
         };
-        let root = self.decode(&stored)?;
+
+        let root = self.decode_root(&stored)?;
         *self.cached.lock() = Some(root.clone());
-        Ok((stored, root))
+        Ok(LoadedRoot { root, stored })
     }
 
-    fn decode(&self, stored: &[u8]) -> BackupResult<Root> {
+    fn decode_root(&self, stored: &[u8]) -> BackupResult<Root> {
         let envelope = ObjectEnvelope::parse(MANIFEST, stored)?;
-        let data_key = match (&self.user_key, envelope.wrapped_key) {
-            (None, []) => None,
-            (None, _) => {
-                return Err(BackupError::Key("the backup is encrypted; specify --backupKeyFile"));
-            }
-            (Some(_), []) => {
+        let is_encrypted = !envelope.wrapped_key.is_empty();
+        let data_key = match &self.user_key {
+            Some(user_key) if is_encrypted => Some(self.unwrap_data_key(user_key, &envelope)?),
+            Some(_) => {
                 return Err(BackupError::Key(
                     "the backup is not encrypted; omit --backupKeyFile, or use a new destination",
                 ));
             }
-            (Some(key), wrapped) => {
-                // A running server keeps working after the user's key has been changed.
-                let known = || self.data_key().ok()?.filter(|key| envelope.open(Some(key)).is_ok());
-                Some(key.unwrap_key(wrapped).or_else(known).ok_or(WRONG_KEY)?)
+            None if is_encrypted => {
+                return Err(BackupError::Key("the backup is encrypted; specify --backupKeyFile"));
             }
+            None => None,
         };
-        let manifest = Arc::new(from_json(MANIFEST, &envelope.open(data_key.as_ref())?)?);
+
+        let content = envelope.open(data_key.as_ref())?;
+        let manifest = Arc::new(from_json(MANIFEST, &content)?);
         Ok(Root { manifest, data_key, wrapped_key: envelope.wrapped_key.to_vec() })
+    }
+
+    /// Decrypts the data key that is stored in the manifest's header.
+    fn unwrap_data_key(
+        &self,
+        user_key: &BackupKey,
+        manifest: &ObjectEnvelope<'_>,
+    ) -> BackupResult<BackupKey> {
+        if let Some(data_key) = user_key.unwrap_key(manifest.wrapped_key) {
+            return Ok(data_key);
+        }
+
+        // The user's key may have been rotated while this server was running. Rotation does not
+        // change the data key, so continue with the cached one if it decrypts the manifest.
+        match self.data_key() {
+            Ok(Some(cached_key)) if manifest.open(Some(&cached_key)).is_ok() => Ok(cached_key),
+            _ => Err(BackupError::Key(
+                "wrong key: the backup is encrypted with a different --backupKeyFile",
+            )),
+        }
     }
 
     fn cached_root(&self) -> BackupResult<Root> {
@@ -141,92 +203,136 @@ impl Repository {
         Ok(self.cached_root()?.data_key)
     }
 
-    /// Writes an empty manifest, unless there is one.
+    /// Initialises a new backup with an empty manifest. Does nothing if a manifest exists.
     pub(crate) fn create(&self) -> BackupResult<()> {
-        let mut root = Root { manifest: Arc::default(), data_key: None, wrapped_key: Vec::new() };
-        if let Some(key) = &self.user_key {
-            root.wrapped_key = key.wrap_key(root.data_key.insert(BackupKey::generate()?))?;
+        let mut root = Root::default();
+        if let Some(user_key) = &self.user_key {
+            let data_key = BackupKey::generate()?;
+            root.wrapped_key = user_key.wrap_key(&data_key)?;
+            root.data_key = Some(data_key);
         }
-        // If the destination was emptied, this process must not reuse its fencing token.
-        let epoch = self.cached_manifest().map_or(0, |old| old.writer.token.epoch);
-        Arc::make_mut(&mut root.manifest).writer.token.epoch = epoch;
-        Ok(self.bucket.replace(MANIFEST, None, root.encode()?).map(drop)?)
+
+        // If the destination was emptied while this process was running, continue from the old
+        // epoch. Reusing a fencing token would let a backup in progress commit deleted objects.
+        if let Some(previous) = self.cached_manifest() {
+            root.manifest_mut().writer.token.epoch = previous.writer.token.epoch;
+        }
+
+        self.bucket.replace(MANIFEST, None, root.encode()?)?;
+        Ok(())
     }
 
-    /// Replaces a missing or corrupt manifest with the cached one.
+    /// Replaces a missing or corrupt manifest with the version that this process has cached.
     pub(crate) fn repair_manifest(&self) -> BackupResult<()> {
         let stored = self.bucket.get(MANIFEST)?;
-        if stored.as_ref().is_none_or(|stored| self.decode(stored).is_err()) {
+        let is_intact = stored.as_ref().is_some_and(|stored| self.decode_root(stored).is_ok());
+        if !is_intact {
             self.bucket.replace(MANIFEST, stored.as_deref(), self.cached_root()?.encode()?)?;
         }
         Ok(())
     }
 
-    /// Changes the manifest atomically, and returns the result. After a concurrent update `change`
-    /// runs again, in rare cases on a manifest that already includes its change.
+    /// Applies `change` to the manifest in a compare-and-swap loop, and returns the new manifest.
+    ///
+    /// `change` runs again after each conflict. A lost reply can look like a conflict, so `change`
+    /// must tolerate a manifest to which it has already been applied.
     pub(crate) fn update(
         &self,
         mut change: impl FnMut(&mut Manifest) -> BackupResult<()>,
     ) -> BackupResult<Arc<Manifest>> {
-        self.update_root(|root| change(Arc::make_mut(&mut root.manifest)))
+        self.update_root(|root| change(root.manifest_mut()))
     }
 
     fn update_root(
         &self,
         mut change: impl FnMut(&mut Root) -> BackupResult<()>,
     ) -> BackupResult<Arc<Manifest>> {
-        let _lock = self.manifest_lock.lock();
+        let _manifest_guard = self.manifest_lock.lock();
         for _ in 0..UPDATE_ATTEMPTS {
-            let (stored, mut root) = self.load()?;
-            Arc::make_mut(&mut root.manifest).revision += 1;
+            let LoadedRoot { mut root, stored } = self.load_root()?;
+            root.manifest_mut().revision += 1;
             change(&mut root)?;
-            if self.bucket.replace(MANIFEST, Some(&stored), root.encode()?)? {
-                return Ok(self.cached.lock().insert(root).manifest.clone());
+
+            let is_committed = self.bucket.replace(MANIFEST, Some(&stored), root.encode()?)?;
+            if is_committed {
+                let manifest = root.manifest.clone();
+                *self.cached.lock() = Some(root);
+                return Ok(manifest);
             }
         }
+
         Err(BackupError::local(
             "the destination rejected repeated conditional writes of the manifest",
         ))
     }
 
-    pub(crate) fn write_spare(&self) -> BackupResult<()> {
+    /// Overwrites the spare copy of the manifest with the cached manifest.
+    fn write_spare(&self) -> BackupResult<()> {
         Ok(self.bucket.put(SPARE, self.cached_root()?.encode()?)?)
     }
 
+    /// Checks that the spare copy of the manifest exists and can be decoded.
     pub(crate) fn check_spare(&self) -> BackupResult<()> {
         let stored = self.bucket.get(SPARE)?.ok_or_else(|| BackupError::missing(SPARE))?;
-        self.decode(&stored)
-            .map(drop)
-            .map_err(|_| BackupError::corrupt(SPARE, "not a valid manifest"))
+        self.decode_root(&stored)
+            .map_err(|_| BackupError::corrupt(SPARE, "not a valid manifest"))?;
+        Ok(())
     }
 
-    /// Deletes objects that the manifest no longer names.
+    /// Deletes objects that the manifest no longer references.
     pub(crate) fn delete(&self, objects: &[String]) -> BackupResult<()> {
-        // The old spare may still name them.
+        debug_assert!(objects.iter().all(|object| object != MANIFEST && object != SPARE));
+
+        // Update the spare manifest first, because it may still reference the objects to delete.
         self.write_spare()?;
         Ok(self.bucket.delete(objects)?)
     }
 
-    pub(crate) fn list(&self) -> BackupResult<std::collections::BTreeSet<String>> {
-        let lists = [BASES, CHUNKS, LOG].into_iter().map(|directory| self.bucket.list(directory));
-        Ok(lists.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
+    /// Lists all base backup and log objects in the bucket, whether or not they are referenced.
+    pub(crate) fn list(&self) -> BackupResult<BTreeSet<String>> {
+        let mut objects = BTreeSet::new();
+        for directory in [BASES, CHUNKS, LOG] {
+            objects.extend(self.bucket.list(directory)?);
+        }
+        Ok(objects)
     }
 
+    /// Compresses, encrypts and uploads an object. Fails unless the manifest, which holds the
+    /// encryption key, has been read before.
     pub(crate) fn write(&self, object: &str, content: &[u8]) -> BackupResult<()> {
         let sealed = seal(object, content, self.data_key()?.as_ref(), &[])?;
         Ok(self.bucket.put(object, sealed.into())?)
     }
 
+    /// Downloads, verifies, decrypts and decompresses an object. Fails with `Damaged` if the object
+    /// is missing or corrupt.
     pub(crate) fn read(&self, object: &str) -> BackupResult<Vec<u8>> {
         let stored = self.bucket.get(object)?.ok_or_else(|| BackupError::missing(object))?;
         ObjectEnvelope::parse(object, &stored)?.open(self.data_key()?.as_ref())
     }
 
+    /// Reads an object that holds a JSON list of chunks or of log segments.
     pub(crate) fn read_list<T: DeserializeOwned>(&self, object: &str) -> BackupResult<Vec<T>> {
         from_json(object, &self.read(object)?)
     }
 
-    /// Returns the wanted segments that hold entries, in log order, by expanding the wanted lists.
+    /// Reads and decodes one chunk of a base backup.
+    pub(crate) fn read_chunk(&self, object: &str) -> BackupResult<BaseChunk> {
+        BaseChunk::decode(&self.read(object)?).map_err(|error| BackupError::corrupt(object, error))
+    }
+
+    /// Reads the entries of a log segment, and checks that they end at the expected index.
+    pub(crate) fn read_entries(&self, segment: &LogSegment) -> BackupResult<Vec<Entry>> {
+        debug_assert!(!segment.is_list());
+        let content = self.read(&segment.object)?;
+
+        decode_entries(LogIndex(segment.first), &content.into())
+            .filter(|entries| entries.last().is_some_and(|entry| entry.index.0 == segment.last))
+            .ok_or_else(|| BackupError::corrupt(&segment.object, "unexpected log entries"))
+    }
+
+    /// Flattens a tree of log segments into its leaves, which hold the entries, in log order. Skips
+    /// each segment for which `is_wanted` returns false, together with all segments below it.
     pub(crate) fn leaf_segments(
         &self,
         segments: &[LogSegment],
@@ -237,10 +343,12 @@ impl Repository {
             if !is_wanted(segment)? {
                 continue;
             }
-            if segment.level < LIST_LEVEL {
+            if !segment.is_list() {
                 leaves.push(segment.clone());
                 continue;
             }
+
+            // Require levels to decrease, so that a malformed list cannot cause endless recursion.
             let children: Vec<LogSegment> = self.read_list(&segment.object)?;
             if children.iter().any(|child| child.level >= segment.level) {
                 return Err(BackupError::corrupt(&segment.object, "invalid segment level"));
@@ -256,5 +364,5 @@ pub(crate) fn to_json(value: &(impl Serialize + ?Sized)) -> BackupResult<Vec<u8>
 }
 
 fn from_json<T: DeserializeOwned>(object: &str, content: &[u8]) -> BackupResult<T> {
-    serde_json::from_slice(content).map_err(|why| BackupError::corrupt(object, why))
+    serde_json::from_slice(content).map_err(|error| BackupError::corrupt(object, error))
 }

@@ -1,4 +1,4 @@
-//! The lifetime of the directories that hold temporary stores.
+//! Creates and deletes the directories of the temporary stores that backups are restored into.
 
 use crate::{BackupError, BackupResult, ScratchStore};
 use quire_documents::Documents;

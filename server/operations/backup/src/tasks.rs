@@ -22,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long an unreachable destination can delay startup and shutdown.
 const DESTINATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The unarchived log may use up to the free disk space divided by this number.
+/// Limits the log that is retained for archiving to this fraction (one third) of the free disk
+/// space.
 const FREE_SPACE_DIVISOR: u64 = 3;
 
 /// The size limit of the unarchived log on a server without a disk.
@@ -54,7 +55,7 @@ impl BackupTasks {
         self.replica.add_seeder(Arc::new(BackupSeeder::new(&self.service, &self.replica)));
     }
 
-    /// Returns the endless loops, which the caller spawns and cancels at shutdown.
+    /// Returns the background tasks as futures, for the caller to spawn and to cancel at shutdown.
     /// `free_disk_bytes` returns `None` for in-memory storage.
     pub fn loops(&self, free_disk_bytes: impl Fn() -> Option<u64> + Send + 'static) -> [Task; 3] {
         let archived = Arc::new(Notify::new());
@@ -87,16 +88,17 @@ impl BackupTasks {
         let _ = spawn_blocking(move || service.archive(leadership.as_ref())).await;
     }
 
-    /// Returns this member's leadership, or `None` unless a majority confirms it.
+    /// Confirms with a majority that this member is still the leader. Returns `None` if that fails.
     async fn confirm_leadership(&self) -> Option<Leadership> {
-        // Read the clock before the barrier, which then covers all writes acknowledged by that time.
+        // Read the clock before the barrier, which then covers all writes acknowledged by that
+        // time.
         let millis = (self.clock)();
         let view = self.replica.view();
         if !view.writable {
             return None;
         }
 
-        // A deposed leader must not declare the archive complete up to now.
+        // A deposed leader may lack recent writes, so it must not mark the present as restorable.
         if !self.replica.is_alone() {
             let barrier = self.replica.read_barrier().ok()?;
             timeout(ARCHIVE_INTERVAL, barrier).await.ok()?.ok()?;
@@ -144,7 +146,8 @@ impl BackupTasks {
         }
     }
 
-    /// Returns the part of the log to retain, or `None` if an ownership conflict prevents archiving.
+    /// Returns the part of the log to retain, or `None` if an ownership conflict prevents
+    /// archiving.
     fn log_hold(&self, free_disk_bytes: Option<u64>) -> Option<LogHold> {
         let status = self.service.status();
         if status.state == BackupState::Conflict {

@@ -1,4 +1,4 @@
-//! Points in a database's history, by wall-clock time and by cluster time.
+//! Points in a database's history, expressed in wall-clock time and in cluster time.
 
 use crate::{BackupError, BackupResult};
 use quire_documents::Effects;
@@ -6,23 +6,31 @@ use quire_log::{Entry, EntryKind, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// At the Unix time `millis`, the last applied entry had the timestamp `cluster_time`.
+/// A point in the database's history, given both as wall-clock time and as cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestorePoint {
+    /// The Unix time in milliseconds, by the primary's clock.
     pub millis: i64,
+    /// The logical timestamp of the last log entry that had been applied at this point.
     pub cluster_time: u64,
 }
 
 impl RestorePoint {
-    /// Returns the point after the next log entry.
+    /// Returns the point that is reached by applying `entry` at this point. Neither time ever
+    /// decreases, even if the entry comes from a primary whose clock is behind.
     pub(crate) fn after(self, entry: &Entry) -> BackupResult<RestorePoint> {
-        let millis = match entry.kind {
-            EntryKind::Effects => Effects::wall_millis_of(&entry.payload)
-                .map_err(|why| BackupError::Local(format!("log entry {}: {why}", entry.index)))?,
+        let entry_millis = match entry.kind {
+            EntryKind::Effects => Effects::wall_millis_of(&entry.payload).map_err(|error| {
+                BackupError::Local(format!("log entry {}: {error}", entry.index))
+            })?,
+            // Raft's internal entries carry no wall-clock time.
             EntryKind::TermStart | EntryKind::Configuration => self.millis,
         };
-        let cluster_time = self.cluster_time.max(entry.timestamp.0);
-        Ok(RestorePoint { millis: self.millis.max(millis), cluster_time })
+
+        Ok(RestorePoint {
+            millis: self.millis.max(entry_millis),
+            cluster_time: self.cluster_time.max(entry.timestamp.0),
+        })
     }
 }
 
@@ -33,16 +41,19 @@ impl fmt::Display for RestorePoint {
     }
 }
 
-/// A restore includes the log entries up to and including this time.
+/// The time to restore to. The result contains all writes up to and including that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget {
+    /// The most recent state that the backup can restore.
     Latest,
-    /// Milliseconds since the Unix epoch, by the primary's clock.
+    /// A Unix time in milliseconds, by the primary's clock.
     Millis(i64),
+    /// A logical timestamp, such as the `operationTime` in a command's reply.
     ClusterTime(Timestamp),
 }
 
 impl RestoreTarget {
+    /// Returns whether this target is strictly earlier than `point`.
     pub(crate) fn is_before(self, point: RestorePoint) -> bool {
         match self {
             RestoreTarget::Latest => false,
@@ -51,6 +62,8 @@ impl RestoreTarget {
         }
     }
 
+    /// Returns whether this target is strictly later than `point`. `Latest` is later than any
+    /// point.
     pub fn is_after(self, point: RestorePoint) -> bool {
         match self {
             RestoreTarget::Latest => true,
@@ -63,21 +76,32 @@ impl RestoreTarget {
 impl std::str::FromStr for RestoreTarget {
     type Err = String;
 
-    /// Accepts RFC 3339, `seconds:increment`, and the ways in which shells print a `Timestamp`.
+    /// Parses an RFC 3339 time, or a cluster time such as `1798137000:1`.
     fn from_str(text: &str) -> Result<RestoreTarget, String> {
         if let Ok(time) = text.parse::<jiff::Timestamp>() {
             return Ok(RestoreTarget::Millis(time.as_millisecond()));
         }
-        let decorations = ["Timestamp", "t:", "i:", "(", ")", "{", "}"];
-        let bare = decorations.iter().fold(text.to_owned(), |text, it| text.replace(it, ""));
-        match bare.split_once([':', ',']).map(|(t, i)| (t.trim().parse(), i.trim().parse())) {
-            Some((Ok(t), Ok(i))) => Ok(RestoreTarget::ClusterTime(Timestamp::new(t, i))),
-            _ => Err(format!(
+
+        match parse_cluster_time(text) {
+            Some(time) => Ok(RestoreTarget::ClusterTime(time)),
+            None => Err(format!(
                 "invalid time '{text:.64}': expected an RFC 3339 time such as \
                  2026-12-24T18:30:00Z, or a cluster time such as 1798137000:1"
             )),
         }
     }
+}
+
+/// Parses a cluster time written as `17:2`, or as MongoDB's shells print it: `Timestamp(17, 2)` or
+/// `Timestamp({ t: 17, i: 2 })`.
+fn parse_cluster_time(text: &str) -> Option<Timestamp> {
+    let mut numbers = text.to_owned();
+    for decoration in ["Timestamp", "t:", "i:", "(", ")", "{", "}"] {
+        numbers = numbers.replace(decoration, "");
+    }
+
+    let (seconds, increment) = numbers.split_once([':', ','])?;
+    Some(Timestamp::new(seconds.trim().parse().ok()?, increment.trim().parse().ok()?))
 }
 
 impl fmt::Display for RestoreTarget {
@@ -92,7 +116,7 @@ impl fmt::Display for RestoreTarget {
     }
 }
 
-/// Formats a Unix time as RFC 3339.
+/// Formats a Unix time in milliseconds as RFC 3339, or as `Date(<millis>)` if it is out of range.
 pub fn format_millis(millis: i64) -> String {
     match jiff::Timestamp::from_millisecond(millis) {
         Ok(time) => format!("{time:.3}"),
@@ -105,13 +129,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn targets_parse() {
+    fn cluster_times_and_rfc_3339_times_parse() {
         for text in ["17:2", "17,2", "Timestamp(17, 2)", "Timestamp({ t: 17, i: 2 })"] {
             assert_eq!(text.parse(), Ok(RestoreTarget::ClusterTime(Timestamp::new(17, 2))));
         }
         assert_eq!("1970-01-01T01:00:01.5+01:00".parse(), Ok(RestoreTarget::Millis(1500)));
-        for text in ["", "17", "17.5", "yesterday", "2026-12-24T18:30:00", "1:2:3", "4294967296:1"]
-        {
+    }
+
+    #[test]
+    fn malformed_times_are_rejected() {
+        let texts = ["", "17", "17.5", "yesterday", "2026-12-24T18:30:00", "1:2:3", "4294967296:1"];
+        for text in texts {
             assert!(text.parse::<RestoreTarget>().is_err(), "{text}");
         }
     }

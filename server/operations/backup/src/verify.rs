@@ -1,81 +1,104 @@
-//! Verification: reads every object, restores every base backup, and replays the whole log.
+//! Full verification of a backup, as run by `quired backup verify`.
 //!
-//! Each base backup has the state hash that the server computed from its own data. Loading that base
-//! backup must produce the hash, and so must replaying the log from the previous one.
+//! 1. Every object is downloaded, and its checksum is verified.
+//! 2. Every base backup is restored into a temporary store. The store's hash must equal the *state
+//!    hash* that the server computed from its own data when it took the base backup.
+//! 3. The log is replayed from each base backup to the next, and must produce that one's state
+//!    hash.
 
 use crate::integrity::Inventory;
-use crate::manifest::{BaseBackup, Manifest};
-
+use crate::manifest::{BackupDamage, BaseBackup, Manifest, RestoreSource};
 use crate::{
     BackupError, BackupResult, Repository, RestorePlan, RestoreProgress, RestoreTarget,
     Verification,
 };
 use quire_documents::Documents;
 
-/// Creates empty temporary stores.
+/// A function that creates an empty temporary store to restore into.
 pub type ScratchSpace = dyn Fn() -> BackupResult<ScratchStore> + Send + Sync;
 
+/// A temporary store whose files are deleted when it is dropped.
 pub struct ScratchStore {
     pub documents: Documents,
-    /// Dropped after `documents`, to delete its files.
+    /// A guard that deletes the store's files when it is dropped. It must be the last field, so
+    /// that the store is closed first.
     pub guard: Box<dyn Send + Sync>,
 }
 
+/// The result of verifying a backup.
 #[derive(Clone, Debug, Default)]
 pub struct VerifyReport {
+    /// The number of objects that were checked.
     pub objects: usize,
+    /// The number of base backups that were restored.
     pub bases: usize,
+    /// The number of log entries that were replayed.
     pub entries: u64,
-    /// The missing and corrupt objects. Empty if the verification passed.
+    /// One error for each missing or corrupt object. Empty if the verification passed.
     pub problems: Vec<BackupError>,
-    /// Why the outcome could not be stored in the manifest, as with read-only credentials.
+    /// The error that prevented saving this result in the manifest, such as read-only credentials.
     pub unrecorded: Option<BackupError>,
 }
 
-/// Verifies the backup, and records the outcome for the servers to report and act on.
+/// Verifies the whole backup, and saves the result in the manifest. Running servers show that
+/// result in their status, and take a new base backup if the verification failed.
 pub fn verify(
     repository: &Repository,
     scratch: &ScratchSpace,
     now_millis: i64,
     progress: &mut RestoreProgress<'_>,
 ) -> BackupResult<VerifyReport> {
-    let mut report = VerifyReport::default();
-    let (manifest, total) = (repository.manifest()?, repository.list()?.len().max(1));
-    if manifest.timelines.iter().all(|timeline| timeline.bases.is_empty()) {
-        return Err(BackupError::NoBackup);
-    }
-    let mut read = 0.0;
-    let first = Inventory::take(repository, &manifest, |_| {
-        read += 1.0;
-        progress("Checking objects", read / total as f64).map(|()| true)
-    })?;
-    report.objects = first.objects.len();
-    // Check again, to disregard the objects that the writer has merged or expired in the meantime.
+    let first_pass = read_all_objects(repository, progress)?;
+
+    // A running server may have merged or expired objects while they were being read. Count an
+    // object as damaged only if the current manifest still references it, and it fails again.
     let manifest = repository.manifest()?;
-    let is_suspect = |object: &str| Ok(first.damage.objects.contains_key(object));
+    let is_suspect = |object: &str| Ok(first_pass.damage.includes(object));
     let damage = Inventory::take(repository, &manifest, is_suspect)?.damage;
-    let problems = damage.objects.clone().into_iter();
-    report
-        .problems
-        .extend(problems.map(|(object, problem)| BackupError::Damaged { object, problem }));
+
+    let mut report = VerifyReport { objects: first_pass.objects.len(), ..VerifyReport::default() };
+    for (object, problem) in damage.objects.clone() {
+        report.problems.push(BackupError::Damaged { object, problem });
+    }
+
     if report.problems.is_empty() {
-        let spare = repository.check_spare();
-        match spare
-            .and_then(|()| restore_all(repository, &manifest, scratch, &mut report, progress))
-        {
+        let outcome = repository
+            .check_spare()
+            .and_then(|()| restore_all(repository, &manifest, scratch, &mut report, progress));
+        match outcome {
+            Ok(()) => {}
             Err(problem @ BackupError::Damaged { .. }) => report.problems.push(problem),
-            other => other?,
+            Err(error) => return Err(error),
         }
     }
+
     let error = report.problems.first().map(ToString::to_string);
-    let recorded = repository.update(|manifest| {
-        manifest.verification = Some(Verification { millis: now_millis, error: error.clone() });
-        manifest.damage = damage.clone();
-        Ok(())
-    });
-    Ok(VerifyReport { unrecorded: recorded.err(), ..report })
+    let verification = Verification { millis: now_millis, error };
+    report.unrecorded = save_result(repository, &verification, &damage).err();
+    Ok(report)
 }
 
+/// Downloads every object that the manifest references, and verifies its checksum.
+fn read_all_objects(
+    repository: &Repository,
+    progress: &mut RestoreProgress<'_>,
+) -> BackupResult<Inventory> {
+    let manifest = repository.manifest()?;
+    let total = repository.list()?.len().max(1);
+    if manifest.all_bases().next().is_none() {
+        return Err(BackupError::NoBackup);
+    }
+
+    let mut checked = 0;
+    Inventory::take(repository, &manifest, |_| {
+        checked += 1;
+        progress("Checking objects", f64::from(checked) / total as f64)?;
+        Ok(true)
+    })
+}
+
+/// Restores each base backup into a temporary store, and replays the log up to the next base
+/// backup. Checks the data against the recorded state hashes, and counts the work in `report`.
 fn restore_all(
     repository: &Repository,
     manifest: &Manifest,
@@ -84,35 +107,56 @@ fn restore_all(
     progress: &mut RestoreProgress<'_>,
 ) -> BackupResult<()> {
     for timeline in &manifest.timelines {
-        for (at, base) in timeline.bases.iter().enumerate() {
-            let (store, next, target) =
-                (scratch()?, timeline.bases.get(at + 1), RestoreTarget::Latest);
-            let last = next.map_or(timeline.head, |next| next.position).index;
-            let mut plan =
-                RestorePlan { repository, timeline: timeline.clone(), base: base.clone(), target };
+        for (number, base) in timeline.bases.iter().enumerate() {
+            let store = scratch()?;
+            let source = RestoreSource { timeline, base };
+            let mut plan = RestorePlan::from_source(repository, source, RestoreTarget::Latest);
+
             plan.load_base(&store.documents, progress)?;
-            compare(&store.documents, base, "its chunks", progress)?;
-            plan.replay(&store.documents, last, progress)?;
-            if let Some(next) = next {
-                compare(&store.documents, next, "the replayed log", progress)?;
+            check_state_hash(&store.documents, base, "its chunks", progress)?;
+
+            let next_base = timeline.bases.get(number + 1);
+            let last_index = next_base.map_or(timeline.head.index, |next| next.position.index);
+            plan.replay(&store.documents, last_index, progress)?;
+            if let Some(next_base) = next_base {
+                check_state_hash(&store.documents, next_base, "the replayed log", progress)?;
             }
+
             report.bases += 1;
-            report.entries += last.saturating_sub(base.position.index);
+            report.entries += last_index.saturating_sub(base.position.index);
         }
     }
     Ok(())
 }
 
-fn compare(
+/// Checks that the restored `documents` have the state hash that is recorded for `base`. `origin`
+/// says where the restored data came from, for the error message.
+fn check_state_hash(
     documents: &Documents,
     base: &BaseBackup,
-    source: &str,
+    origin: &str,
     progress: &mut RestoreProgress<'_>,
 ) -> BackupResult<()> {
-    let report =
-        |bytes| progress("Comparing state hashes", bytes as f64 / base.bytes.max(1) as f64);
-    if documents.view().interruptible_state_hash(report)? == base.state_hash {
-        return Ok(());
+    let state_hash = documents.view().interruptible_state_hash(|hashed_bytes| {
+        progress("Comparing state hashes", hashed_bytes as f64 / base.bytes.max(1) as f64)
+    })?;
+
+    if state_hash != base.state_hash {
+        let reason = format!("its state hash differs from that of {origin}");
+        return Err(BackupError::corrupt(&base.object, reason));
     }
-    Err(BackupError::corrupt(&base.object, format!("its state hash differs from that of {source}")))
+    Ok(())
+}
+
+fn save_result(
+    repository: &Repository,
+    verification: &Verification,
+    damage: &BackupDamage,
+) -> BackupResult<()> {
+    repository.update(|manifest| {
+        manifest.verification = Some(verification.clone());
+        manifest.damage = damage.clone();
+        Ok(())
+    })?;
+    Ok(())
 }

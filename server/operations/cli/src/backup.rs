@@ -2,7 +2,7 @@
 
 use crate::progress_bar::ProgressBar;
 use crate::restore;
-use quire_backup::{BackupError, BackupResult, Repository, format_millis};
+use quire_backup::{BackupError, BackupResult, BaseSummary, Repository, format_millis};
 use quire_config::{BackupAction, BackupLocation};
 use quire_data_directory::backup_repository::{self, read_key, scratch_store};
 use quire_execution::Clock;
@@ -35,7 +35,7 @@ fn list(repository: &Repository) -> BackupResult<()> {
     let ranges = summary.ranges.iter().map(|it| format!("  {} to {}\n", it.from, it.to));
     print(&format!("Restorable ranges:\n{}", ranges.collect::<Vec<_>>().join("  (gap)\n")));
     print("Base backups:\n");
-    for (point, bytes) in summary.bases {
+    for BaseSummary { point, bytes } in summary.bases {
         print(&format!("  {point}, {:.1} MB before compression\n", bytes as f64 / 1e6));
     }
     for (object, problem) in summary.damaged {

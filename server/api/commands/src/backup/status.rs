@@ -1,48 +1,68 @@
 //! The `backup` section of `serverStatus`.
 
 use super::append_point;
+use quire_backup::{RestorableRange, Verification};
 use quire_bson::{DocBuilder, RawValue};
 use quire_server_state::Context;
 
 pub(crate) const NAME: &str = "backup";
 
-pub(crate) fn append(b: &mut DocBuilder, context: &Context<'_>) {
-    let Some(status) = context.server.backup().map(|service| service.status()) else { return };
+/// Appends the fields of the `backup` section, or nothing if backup is not enabled.
+pub(crate) fn append(section: &mut DocBuilder, context: &Context<'_>) {
+    let Some(service) = context.server.backup() else { return };
+    let status = service.status();
     let summary = &status.summary;
-    b.append_str("state", status.state.name());
+
+    section.append_str("state", status.state.name());
     if let Some(error) = &status.error {
-        b.append_str("error", &error.to_string());
+        section.append_str("error", &error.to_string());
     }
-    b.append_i64("archiveLagMillis", status.lag_millis);
-    if let Some((oldest, latest)) = summary.ranges.first().zip(summary.ranges.last()) {
-        append_point(b, "oldestRestorable", oldest.from);
-        append_point(b, "latestRestorable", latest.to);
+    section.append_i64("archiveLagMillis", status.lag_millis);
+
+    append_ranges(section, &summary.ranges);
+    section.append_i64("gaps", status.gaps as i64);
+    section.append_i64("damagedObjects", summary.damaged.len() as i64);
+
+    if let Some(base) = summary.bases.last() {
+        section.append("lastBaseBackupTime", RawValue::DateTime(base.point.millis));
     }
-    b.append_array("ranges", |ranges| {
-        for range in &summary.ranges {
-            ranges.push_with(|b| {
-                b.append("from", RawValue::DateTime(range.from.millis));
-                b.append("to", RawValue::DateTime(range.to.millis));
+    if let Some(millis) = summary.checked_millis {
+        section.append("lastCheckTime", RawValue::DateTime(millis));
+    }
+    append_verification(section, summary.verification.as_ref());
+}
+
+/// Appends the oldest and the latest restorable time, and the list of restorable periods.
+fn append_ranges(section: &mut DocBuilder, ranges: &[RestorableRange]) {
+    if let Some(oldest) = ranges.first() {
+        append_point(section, "oldestRestorable", oldest.from);
+    }
+    if let Some(latest) = ranges.last() {
+        append_point(section, "latestRestorable", latest.to);
+    }
+
+    section.append_array("ranges", |array| {
+        for range in ranges {
+            array.push_with(|element| {
+                element.append("from", RawValue::DateTime(range.from.millis));
+                element.append("to", RawValue::DateTime(range.to.millis));
             });
         }
     });
-    b.append_i64("gaps", status.gaps as i64);
-    b.append_i64("damagedObjects", summary.damaged.len() as i64);
-    if let Some((point, _)) = summary.bases.last() {
-        b.append("lastBaseBackupTime", RawValue::DateTime(point.millis));
-    }
-    if let Some(millis) = summary.checked_millis {
-        b.append("lastCheckTime", RawValue::DateTime(millis));
-    }
-    let Some(verification) = &summary.verification else {
-        b.append("lastVerification", RawValue::Null);
+}
+
+/// Appends the result of the last `quired backup verify`, or null if the backup was never verified.
+fn append_verification(section: &mut DocBuilder, verification: Option<&Verification>) {
+    let Some(verification) = verification else {
+        section.append("lastVerification", RawValue::Null);
         return;
     };
-    b.append_with("lastVerification", |b| {
-        b.append("time", RawValue::DateTime(verification.millis));
-        b.append_bool("passed", verification.error.is_none());
+
+    section.append_with("lastVerification", |result| {
+        result.append("time", RawValue::DateTime(verification.millis));
+        result.append_bool("passed", verification.error.is_none());
         if let Some(error) = &verification.error {
-            b.append_str("error", error);
+            result.append_str("error", error);
         }
     });
 }

@@ -37,7 +37,11 @@ pub(super) fn write_metrics(page: &mut MetricsPage<'_>, status: &BackupStatus) {
             "Latest restorable time",
             summary.ranges.last().map(|it| it.to.millis),
         ),
-        ("last_base", "Time of the last base backup", summary.bases.last().map(|it| it.0.millis)),
+        (
+            "last_base",
+            "Time of the last base backup",
+            summary.bases.last().map(|base| base.point.millis),
+        ),
         ("last_check", "Time of the last integrity check", summary.checked_millis),
         ("last_verification", "Time of the last verification", verification.map(|it| it.millis)),
     ] {

@@ -1,6 +1,9 @@
-//! Random access to a base backup. Chunks are downloaded on demand into an LRU cache.
+//! Random access to a base backup in the bucket.
+//!
+//! The chunks of a base backup form one sorted table, and their first keys are its sparse index. A
+//! read finds its chunks by binary search, and downloads them into an LRU cache.
 
-use crate::manifest::StoredChunk;
+use crate::manifest::{QualifiedKey, StoredChunk};
 use crate::parallel::for_each_ordered;
 use crate::{BackupError, BackupResult, Repository};
 use parking_lot::Mutex;
@@ -12,46 +15,50 @@ use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
-/// The memory of a decoded pair, apart from its key and value.
-const PAIR_BYTES: usize = 24;
+/// The memory overhead of each key-value pair in a decoded chunk.
+const ENTRY_OVERHEAD_BYTES: usize = 24;
 
-/// A base backup is sorted by key space, then by key.
-pub(super) type QualifiedKey = (Space, Vec<u8>);
-
-struct ChunkSlot {
-    object: String,
-    /// Set by the first download, unless the list of chunks records it.
-    first_key: OnceLock<QualifiedKey>,
-    /// Makes concurrent readers share one download.
-    download_lock: Mutex<()>,
-}
-
+/// Reads key ranges from a base backup, downloading only the chunks that it needs.
 pub(super) struct BaseReader {
     repository: Arc<Repository>,
     scheduler: Arc<dyn DiskScheduler>,
-    slots: Vec<ChunkSlot>,
-    /// Chunks with their numbers, most recently used first.
-    cache: Mutex<VecDeque<(usize, Arc<BaseChunk>)>>,
-    cache_bytes: usize,
+    /// The chunks in key order. A chunk's number is its index in this list.
+    handles: Vec<ChunkHandle>,
+    cache: Mutex<ChunkCache>,
+}
+
+/// The metadata of one chunk, which stays in memory whether or not the chunk is cached.
+struct ChunkHandle {
+    object: String,
+    /// The chunk's first key. If the backup does not record it, it is read from the chunk on
+    /// demand.
+    first_key: OnceLock<QualifiedKey>,
+    /// A lock that makes concurrent readers of this chunk wait for a single download.
+    download_lock: Mutex<()>,
+}
+
+impl ChunkHandle {
+    fn new(stored: StoredChunk) -> ChunkHandle {
+        let first_key = stored.first_key.map_or_else(OnceLock::new, OnceLock::from);
+        ChunkHandle { object: stored.object, first_key, download_lock: Mutex::new(()) }
+    }
 }
 
 impl BaseReader {
-    pub(super) fn new(
+    pub fn new(
         repository: Arc<Repository>,
         chunks: Vec<StoredChunk>,
         scheduler: Arc<dyn DiskScheduler>,
         cache_bytes: usize,
     ) -> BaseReader {
-        let slot = |StoredChunk { object, first_key, .. }| ChunkSlot {
-            object,
-            first_key: first_key.map(|(space, key)| (Space(space), key).into()).unwrap_or_default(),
-            download_lock: Mutex::default(),
-        };
-        let slots = chunks.into_iter().map(slot).collect();
-        BaseReader { repository, scheduler, slots, cache: Mutex::default(), cache_bytes }
+        let handles = chunks.into_iter().map(ChunkHandle::new).collect();
+        let cache = ChunkCache { entries: VecDeque::new(), capacity_bytes: cache_bytes };
+        BaseReader { repository, scheduler, handles, cache: Mutex::new(cache) }
     }
 
-    pub(super) fn scan(
+    /// Visits the key-value pairs in `range`, which must not span key spaces. Returns `Break` if
+    /// the visitor stopped the scan.
+    pub fn scan(
         &self,
         range: Range<&QualifiedKey>,
         direction: Direction,
@@ -60,121 +67,197 @@ impl BaseReader {
         if range.is_empty() {
             return Ok(ControlFlow::Continue(()));
         }
-        let first = partition_point(self.slots.len(), |at| Ok(self.first_key(at)? <= range.start))?;
-        let end = partition_point(self.slots.len(), |at| Ok(self.first_key(at)? < range.end))?;
+
         let mut readahead = None;
-        for number in ordered(first.saturating_sub(1)..end, direction) {
-            if self.first_key(number)?.0 != range.start.0 {
+        for number in in_direction(self.chunks_overlapping(&range)?, direction) {
+            // A chunk never spans key spaces, so one that starts in another space can be skipped.
+            if self.first_key(number)?.space != range.start.space {
                 continue;
             }
+
             let chunk = self.chunk(number, readahead)?;
-            let seek = |(space, key): &QualifiedKey| {
-                partition_point(chunk.batch().len(), |at| Ok(pair(&chunk, at)?.0 < (*space, key)))
-            };
-            for at in ordered(seek(range.start)?..seek(range.end)?, direction) {
-                let ((_, key), value) = pair(&chunk, at)?;
-                if visit(key, value).is_break() {
+            let positions = seek(&chunk, range.start)?..seek(&chunk, range.end)?;
+            for position in in_direction(positions, direction) {
+                let entry = entry_at(&chunk, position)?;
+                if visit(entry.key, entry.value).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
-                // A scan that continues beyond the end of a chunk is probably a long one.
+
+                // A scan that continues into a second chunk is probably long, so read ahead then.
                 readahead = Some(direction);
             }
         }
         Ok(ControlFlow::Continue(()))
     }
 
+    /// Returns the numbers of the chunks that can contain keys in `range`.
+    fn chunks_overlapping(&self, range: &Range<&QualifiedKey>) -> EngineResult<Range<usize>> {
+        let count = self.handles.len();
+        let after_start =
+            partition_point(count, |number| Ok(self.first_key(number)? <= range.start))?;
+        let end = partition_point(count, |number| Ok(self.first_key(number)? < range.end))?;
+        Ok(after_start.saturating_sub(1)..end)
+    }
+
+    /// Returns a chunk's first key, downloading the chunk if the key is not known yet.
     fn first_key(&self, number: usize) -> EngineResult<&QualifiedKey> {
-        let known = &self.slots[number].first_key;
-        if let Some(key) = known.get() {
+        let first_key = &self.handles[number].first_key;
+        if let Some(key) = first_key.get() {
             return Ok(key);
         }
+
         let chunk = self.chunk(number, None)?;
-        let ((space, key), _) = pair(&chunk, 0)?;
-        Ok(known.get_or_init(|| (space, key.to_vec())))
+        let entry = entry_at(&chunk, 0)?;
+        Ok(first_key.get_or_init(|| QualifiedKey::new(entry.space, entry.key)))
     }
 
+    /// Returns a chunk from the cache, or downloads it.
     fn chunk(&self, number: usize, readahead: Option<Direction>) -> EngineResult<Arc<BaseChunk>> {
-        if let Some(chunk) = self.cached(number) {
+        let cached = self.cache.lock().get(number);
+        if let Some(chunk) = cached {
             return Ok(chunk);
         }
+
+        // Download through the disk scheduler, so that the wait does not stall other async tasks.
+        let mut outcome = Err(BackupError::Interrupted);
+        self.scheduler.wait(&mut || outcome = self.download_with_readahead(number, readahead));
+        outcome.map_err(engine_error)
+    }
+
+    /// Downloads the chunk `wanted`, and in parallel prefetches the next few chunks in the
+    /// direction of `readahead`. Failures to prefetch are ignored.
+    fn download_with_readahead(
+        &self,
+        wanted: usize,
+        readahead: Option<Direction>,
+    ) -> BackupResult<Arc<BaseChunk>> {
         let threads = self.repository.threads;
         let numbers = match readahead {
-            None => number..number + 1,
-            Some(Direction::Forward) => number..self.slots.len().min(number + threads),
-            Some(Direction::Backward) => (number + 1).saturating_sub(threads)..number + 1,
+            None => wanted..wanted + 1,
+            Some(Direction::Forward) => wanted..self.handles.len().min(wanted + threads),
+            Some(Direction::Backward) => (wanted + 1).saturating_sub(threads)..wanted + 1,
         };
-        let mut wanted = Err(BackupError::Interrupted);
-        self.scheduler.wait(&mut || {
-            let download = |at| Ok((at, self.download(at)));
-            let run = for_each_ordered(threads, numbers.clone(), download, |(at, result)| {
-                // A failed readahead must not fail this read.
-                if at == number {
-                    wanted = result;
-                }
-                Ok(())
-            });
-            run.unwrap_or_else(|error| wanted = Err(error));
-        });
-        wanted.map_err(|error| match error {
-            BackupError::Bucket(error) => EngineError::Unavailable(error.to_string()),
-            BackupError::Damaged { .. } => {
-                EngineError::Io(format!("{error}; the base backup is damaged or has expired"))
+        debug_assert!(numbers.contains(&wanted));
+
+        let mut wanted_outcome = Err(BackupError::Interrupted);
+        let download = |number| Ok((number, self.download(number)));
+        for_each_ordered(threads, numbers, download, |(number, outcome)| {
+            if number == wanted {
+                wanted_outcome = outcome;
             }
-            _ => EngineError::Io(error.to_string()),
-        })
+            Ok(())
+        })?;
+        wanted_outcome
     }
 
-    fn cached(&self, number: usize) -> Option<Arc<BaseChunk>> {
-        let mut cache = self.cache.lock();
-        let at = cache.iter().position(|(cached, _)| *cached == number)?;
-        let (_, chunk) = cache.remove(at)?;
-        cache.push_front((number, chunk.clone()));
-        Some(chunk)
-    }
-
+    /// Downloads a chunk into the cache, unless a concurrent reader has just done so.
     fn download(&self, number: usize) -> BackupResult<Arc<BaseChunk>> {
-        let ChunkSlot { object, download_lock, .. } = &self.slots[number];
-        let _lock = download_lock.lock();
-        if let Some(chunk) = self.cached(number) {
+        let handle = &self.handles[number];
+        let _download_guard = handle.download_lock.lock();
+        let cached = self.cache.lock().get(number);
+        if let Some(chunk) = cached {
             return Ok(chunk);
         }
-        let chunk = BaseChunk::decode(&self.repository.read(object)?);
-        let chunk = Arc::new(chunk.map_err(|why| BackupError::corrupt(object, why))?);
-        let (mut cache, mut bytes) = (self.cache.lock(), 0);
-        cache.push_front((number, chunk.clone()));
-        cache.retain(|(cached, chunk)| {
-            bytes += chunk.batch().bytes() + chunk.batch().len() * PAIR_BYTES;
-            bytes <= self.cache_bytes || *cached == number
-        });
+
+        let chunk = Arc::new(self.repository.read_chunk(&handle.object)?);
+        self.cache.lock().insert(number, chunk.clone());
         Ok(chunk)
     }
 }
 
-type Pair<'a> = ((Space, &'a [u8]), &'a [u8]);
-
-fn pair(chunk: &BaseChunk, at: usize) -> EngineResult<Pair<'_>> {
-    match chunk.batch().get(at) {
-        Some((space, BatchOperation::Put { key, value })) => Ok(((space, key), value)),
-        _ => Err(EngineError::Corruption(format!("a base backup chunk has no entry {at}"))),
+fn engine_error(error: BackupError) -> EngineError {
+    match error {
+        BackupError::Bucket(error) => EngineError::Unavailable(error.to_string()),
+        BackupError::Damaged { .. } => {
+            EngineError::Io(format!("{error}; the base backup is damaged or has expired"))
+        }
+        _ => EngineError::Io(error.to_string()),
     }
 }
 
-fn ordered(mut range: Range<usize>, direction: Direction) -> impl Iterator<Item = usize> {
+/// An LRU cache of decoded chunks. Chunks are large and few, so lookups use a linear search.
+struct ChunkCache {
+    /// The cached chunks, most recently used first.
+    entries: VecDeque<CachedChunk>,
+    capacity_bytes: usize,
+}
+
+struct CachedChunk {
+    number: usize,
+    chunk: Arc<BaseChunk>,
+}
+
+impl ChunkCache {
+    /// Returns a cached chunk, and marks it as the most recently used.
+    fn get(&mut self, number: usize) -> Option<Arc<BaseChunk>> {
+        let position = self.entries.iter().position(|entry| entry.number == number)?;
+        let entry = self.entries.remove(position)?;
+        let chunk = entry.chunk.clone();
+        self.entries.push_front(entry);
+        Some(chunk)
+    }
+
+    /// Adds a chunk, and evicts the least recently used chunks that no longer fit. The new chunk
+    /// stays even if it alone exceeds the capacity.
+    fn insert(&mut self, number: usize, chunk: Arc<BaseChunk>) {
+        debug_assert!(self.entries.iter().all(|entry| entry.number != number));
+        self.entries.push_front(CachedChunk { number, chunk });
+
+        while self.entries.len() > 1 && self.used_bytes() > self.capacity_bytes {
+            self.entries.pop_back();
+        }
+    }
+
+    fn used_bytes(&self) -> usize {
+        let batches = self.entries.iter().map(|entry| entry.chunk.batch());
+        batches.map(|batch| batch.bytes() + batch.len() * ENTRY_OVERHEAD_BYTES).sum()
+    }
+}
+
+/// One key-value pair of a decoded chunk.
+struct ChunkEntry<'a> {
+    space: Space,
+    key: &'a [u8],
+    value: &'a [u8],
+}
+
+fn entry_at(chunk: &BaseChunk, position: usize) -> EngineResult<ChunkEntry<'_>> {
+    match chunk.batch().get(position) {
+        Some((space, BatchOperation::Put { key, value })) => Ok(ChunkEntry { space, key, value }),
+        _ => Err(EngineError::Corruption(format!("a base backup chunk has no entry {position}"))),
+    }
+}
+
+/// Returns the position of the chunk's first entry whose key is not less than `target`.
+fn seek(chunk: &BaseChunk, target: &QualifiedKey) -> EngineResult<usize> {
+    partition_point(chunk.batch().len(), |position| {
+        let entry = entry_at(chunk, position)?;
+        Ok((entry.space, entry.key) < (target.space, target.key.as_slice()))
+    })
+}
+
+/// Iterates over `range` in ascending or descending order.
+fn in_direction(mut range: Range<usize>, direction: Direction) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || match direction {
         Direction::Forward => range.next(),
         Direction::Backward => range.next_back(),
     })
 }
 
-/// Like [`slice::partition_point`], for `0..len` and a predicate that can fail.
+/// Binary search with a fallible predicate: returns the first index in `0..len` for which
+/// `is_before` is false, or `len` if there is none.
 fn partition_point(
     len: usize,
     is_before: impl Fn(usize) -> EngineResult<bool>,
 ) -> EngineResult<usize> {
-    let (mut low, mut high) = (0, len);
-    while low < high {
-        let middle = low.midpoint(high);
-        (low, high) = if is_before(middle)? { (middle + 1, high) } else { (low, middle) };
+    let mut candidates = 0..len;
+    while !candidates.is_empty() {
+        let middle = candidates.start.midpoint(candidates.end);
+        if is_before(middle)? {
+            candidates.start = middle + 1;
+        } else {
+            candidates.end = middle;
+        }
     }
-    Ok(low)
+    Ok(candidates.start)
 }

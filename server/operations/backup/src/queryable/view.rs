@@ -1,37 +1,66 @@
-//! Merges a base backup with the changes that the replayed log made to it.
+//! Merges a base backup with the changes that the replayed log has made to it.
+//!
+//! A key's value comes from the first of these that covers the key: a local put or tombstone, a
+//! range tombstone, the base backup. That order is correct because deleting a range also removes
+//! the local changes in it, so any remaining local change is newer than the range tombstone.
 
-use super::chunks::{BaseReader, QualifiedKey};
+use super::chunks::BaseReader;
+use crate::manifest::QualifiedKey;
 use quire_engine::{Direction, EngineResult, EntryVisitor, KeyRange, Read, Space, get_each};
 use rpds::RedBlackTreeMapSync;
+use std::mem;
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 
+/// The value that marks a key as deleted in the store of local changes.
+pub(super) const TOMBSTONE: &[u8] = &[];
+
+/// Encodes a value for the store of local changes. A one-byte prefix distinguishes an empty value
+/// from a tombstone.
+pub(super) fn encode_put(value: &[u8]) -> Vec<u8> {
+    [&[1], value].concat()
+}
+
+/// Decodes a value from the store of local changes. Returns `None` for a tombstone.
+fn decode_change(change: &[u8]) -> Option<&[u8]> {
+    change.get(1..)
+}
+
+/// A snapshot of a base backup with local changes on top of it. Cloning it is cheap.
 #[derive(Clone)]
 pub(super) struct MergedView {
-    pub(super) base: Arc<BaseReader>,
-    /// An empty value is a tombstone. All other values have a one-byte prefix.
-    pub(super) changes: Arc<dyn Read>,
-    /// Range tombstones, which let a drop be replayed without reading the collection. Maps the
-    /// starts of disjoint ranges of `base` to their exclusive ends.
-    pub(super) deleted: RedBlackTreeMapSync<QualifiedKey, QualifiedKey>,
+    pub base: Arc<BaseReader>,
+    /// The puts and tombstones of the keys that have changed since the base backup.
+    pub changes: Arc<dyn Read>,
+    /// The deleted key ranges, as a map from start to exclusive end; they never overlap. They allow
+    /// dropping a collection without downloading its keys.
+    range_tombstones: RedBlackTreeMapSync<QualifiedKey, QualifiedKey>,
 }
 
 impl MergedView {
-    pub(super) fn delete_range(&mut self, mut start: QualifiedKey, mut end: QualifiedKey) {
+    pub fn new(base: Arc<BaseReader>, changes: Arc<dyn Read>) -> MergedView {
+        MergedView { base, changes, range_tombstones: RedBlackTreeMapSync::default() }
+    }
+
+    /// Hides the base backup's keys in `start..end`.
+    pub fn add_range_tombstone(&mut self, mut start: QualifiedKey, mut end: QualifiedKey) {
+        debug_assert_eq!(start.space, end.space);
         if start >= end {
             return;
         }
-        while let Some(old) = self.deleted_in(&start..&end, Direction::Backward) {
-            let old_start = old.start.clone();
-            end = end.max(old.end.clone());
-            self.deleted.remove_mut(&old_start);
-            start = start.min(old_start);
+
+        // Merge all overlapping tombstones into the new one, so that tombstones stay disjoint.
+        while let Some(overlapping) = self.first_tombstone_in(&start..&end, Direction::Backward) {
+            let absorbed = overlapping.start.clone()..overlapping.end.clone();
+            self.range_tombstones.remove_mut(&absorbed.start);
+            start = start.min(absorbed.start);
+            end = end.max(absorbed.end);
         }
-        self.deleted.insert_mut(start, end);
+        self.range_tombstones.insert_mut(start, end);
     }
 
-    /// Returns the first range tombstone in `direction` that overlaps `range`.
-    fn deleted_in(
+    /// Returns the first range tombstone that a scan of `range` in `direction` would encounter.
+    fn first_tombstone_in(
         &self,
         range: Range<&QualifiedKey>,
         direction: Direction,
@@ -39,57 +68,73 @@ impl MergedView {
         if range.is_empty() {
             return None;
         }
-        let last_before = |key: &QualifiedKey| {
-            self.deleted.range(..key.clone()).next_back().filter(|(_, end)| *end > range.start)
+
+        let last_starting_before = |key: &QualifiedKey| {
+            let (start, end) = self.range_tombstones.range(..key.clone()).next_back()?;
+            let overlaps = end > range.start;
+            overlaps.then_some(start..end)
         };
-        let (start, end) = match direction {
-            Direction::Forward => last_before(range.start)
-                .or_else(|| self.deleted.range(range.start.clone()..range.end.clone()).next()),
-            Direction::Backward => last_before(range.end),
-        }?;
-        Some(start..end)
+        let first_starting_inside = || {
+            let (start, end) =
+                self.range_tombstones.range(range.start.clone()..range.end.clone()).next()?;
+            Some(start..end)
+        };
+
+        match direction {
+            Direction::Forward => last_starting_before(range.start).or_else(first_starting_inside),
+            Direction::Backward => last_starting_before(range.end),
+        }
     }
 
-    /// Scans the parts of the base backup that no range tombstone covers.
-    fn scan_base<'a>(
-        &'a self,
-        mut rest: Range<&'a QualifiedKey>,
+    /// Scans a key range of the base backup, skipping the keys that range tombstones cover.
+    fn scan_base(
+        &self,
+        range: &Range<QualifiedKey>,
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<ControlFlow<()>> {
-        while let Some(deleted) = self.deleted_in(rest.clone(), direction) {
-            let live = advance_past(&mut rest, deleted, direction);
-            if self.base.scan(live, direction, visit)?.is_break() {
+        let mut remaining = &range.start..&range.end;
+        while let Some(tombstone) = self.first_tombstone_in(remaining.clone(), direction) {
+            let visible = advance_past(&mut remaining, tombstone, direction);
+            if self.base.scan(visible, direction, visit)?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }
-        self.base.scan(rest, direction, visit)
+        self.base.scan(remaining, direction, visit)
     }
 }
 
-/// Shrinks `rest` to the part that follows `skipped` in `direction`. Returns the preceding part.
-fn advance_past<K>(rest: &mut Range<K>, skipped: Range<K>, direction: Direction) -> Range<K> {
+/// Splits a scan's `remaining` range around `skipped`. Returns the part that comes before `skipped`
+/// in scan order, and leaves the part after it in `remaining`.
+fn advance_past<K>(remaining: &mut Range<K>, skipped: Range<K>, direction: Direction) -> Range<K> {
     match direction {
-        Direction::Forward => std::mem::replace(&mut rest.start, skipped.end)..skipped.start,
-        Direction::Backward => skipped.end..std::mem::replace(&mut rest.end, skipped.start),
+        Direction::Forward => {
+            let start = mem::replace(&mut remaining.start, skipped.end);
+            start..skipped.start
+        }
+        Direction::Backward => {
+            let end = mem::replace(&mut remaining.end, skipped.start);
+            skipped.end..end
+        }
     }
 }
 
-/// Returns the range that contains only `key`.
-fn point(space: Space, key: &[u8]) -> Range<QualifiedKey> {
-    (space, key.to_vec())..(space, [key, &[0]].concat())
+/// Returns the half-open range that contains only `key`.
+fn single_key_range(space: Space, key: &[u8]) -> Range<QualifiedKey> {
+    QualifiedKey::new(space, key)..QualifiedKey::after(space, key)
 }
 
+/// Converts a key range with arbitrary bounds into the equivalent half-open range.
 fn half_open(space: Space, range: KeyRange<'_>) -> Range<QualifiedKey> {
     let start = match range.lower {
-        Bound::Included(key) => point(space, key).start,
-        Bound::Excluded(key) => point(space, key).end,
-        Bound::Unbounded => (space, Vec::new()),
+        Bound::Included(key) => QualifiedKey::new(space, key),
+        Bound::Excluded(key) => QualifiedKey::after(space, key),
+        Bound::Unbounded => QualifiedKey::new(space, &[]),
     };
     let end = match range.upper {
-        Bound::Included(key) => point(space, key).end,
-        Bound::Excluded(key) => point(space, key).start,
-        Bound::Unbounded => (Space(space.0 + 1), Vec::new()),
+        Bound::Included(key) => QualifiedKey::after(space, key),
+        Bound::Excluded(key) => QualifiedKey::new(space, key),
+        Bound::Unbounded => QualifiedKey::new(Space(space.0 + 1), &[]),
     };
     start..end
 }
@@ -101,11 +146,14 @@ impl Read for MergedView {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
-        if let Some(changed) = self.changes.get(space, key)? {
-            return Ok(changed.get(1..).map(visit).is_some());
+        if let Some(change) = self.changes.get(space, key)? {
+            let Some(value) = decode_change(&change) else { return Ok(false) };
+            visit(value);
+            return Ok(true);
         }
-        let Range { start, end } = point(space, key);
-        let flow = self.scan_base(&start..&end, Direction::Forward, &mut |_, value| {
+
+        let range = single_key_range(space, key);
+        let flow = self.scan_base(&range, Direction::Forward, &mut |_, value| {
             visit(value);
             ControlFlow::Break(())
         })?;
@@ -128,18 +176,32 @@ impl Read for MergedView {
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
-        let (mut rest, mut flow) = (half_open(space, range), Ok(ControlFlow::Continue(())));
-        self.changes.scan(space, range, direction, &mut |key, changed| {
-            let unchanged = advance_past(&mut rest, point(space, key), direction);
-            flow = self.scan_base(&unchanged.start..&unchanged.end, direction, visit);
-            if let (Ok(ControlFlow::Continue(())), [_, value @ ..]) = (&flow, changed) {
-                flow = Ok(visit(key, value));
+        // For each changed key, first visit the base backup's keys before it, and then its new
+        // value.
+        let mut remaining = half_open(space, range);
+        let mut merge_change = |key: &[u8], change: &[u8]| -> EngineResult<ControlFlow<()>> {
+            let unchanged = advance_past(&mut remaining, single_key_range(space, key), direction);
+            let flow = self.scan_base(&unchanged, direction, visit)?;
+            match decode_change(change) {
+                Some(value) if flow.is_continue() => Ok(visit(key, value)),
+                _ => Ok(flow),
             }
-            flow.clone().unwrap_or(ControlFlow::Break(()))
+        };
+
+        // A scan's visitor cannot return an error, so save the error and stop the scan instead.
+        let mut outcome = Ok(ControlFlow::Continue(()));
+        self.changes.scan(space, range, direction, &mut |key, change| {
+            outcome = merge_change(key, change);
+            match outcome {
+                Ok(flow) => flow,
+                Err(_) => ControlFlow::Break(()),
+            }
         })?;
-        if flow?.is_break() {
+        if outcome?.is_break() {
             return Ok(());
         }
-        self.scan_base(&rest.start..&rest.end, direction, visit).map(drop)
+
+        // Visit the base backup's keys that follow the last changed key.
+        self.scan_base(&remaining, direction, visit).map(drop)
     }
 }

@@ -1,85 +1,92 @@
-//! Incremental base backups: scans a snapshot, and uploads the chunks that the previous one lacks.
+//! Incremental base backups.
+//!
+//! A base backup scans a snapshot of the store, and splits it by content-defined chunking, so that
+//! unchanged key ranges produce the same chunks as last time. Only chunks with a new hash are
+//! uploaded. Every base backup lists all of its chunks, so a restore needs no chain of increments.
+//!
+//! Reused chunks cannot be deleted before the commit: garbage collection runs under the same lock
+//! as a base backup, and if another server becomes the writer, fencing rejects the commit.
 
 use super::{BackupService, DAY_MILLIS};
-use crate::manifest::{ArchivedPosition, BaseBackup, Manifest, StoredChunk, Timeline};
+use crate::manifest::{
+    ArchivedPosition, BaseBackup, FencingToken, Manifest, QualifiedKey, RestoreSource, StoredChunk,
+    Timeline,
+};
 use crate::parallel::for_each_ordered;
 use crate::repository::{BASES, CHUNKS, to_json};
 use crate::{BackupError, BackupResult, RestorePoint};
 use parking_lot::Mutex;
-use quire_documents::BaseChunk;
+use quire_documents::{BaseChunk, BaseExport};
 use ring::digest::{SHA256, digest};
 use std::collections::BTreeMap;
 
-/// A growing log causes a base backup only beyond this size and this interval.
+/// The minimum amount of new log that triggers a base backup ahead of the daily schedule.
 const LOG_BYTES_MIN: u64 = 256 << 20;
+
+/// The minimum interval between base backups that are triggered by the growth of the log.
 const INTERVAL_MILLIS_MIN: i64 = 15 * 60_000;
 
-/// Keeps the list of chunks small, since an index key can be as large as a document.
+/// The maximum length of a key that is recorded as a chunk's first key. Index keys can be as large
+/// as documents, and would bloat the list of chunks.
 const FIRST_KEY_BYTES_MAX: usize = 256;
 
-/// Object names by the hash of their content.
+/// A deduplication index, which maps the hash of a chunk's content to the object that stores it.
 pub(super) type ChunkNames = BTreeMap<u128, String>;
 
 impl BackupService {
+    /// Returns whether a new base backup is needed: there is no usable one, a verification has
+    /// failed, the last one is old, or the log since then would take too long to replay.
     pub(super) fn is_base_due(&self, manifest: &Manifest) -> bool {
-        let Some((timeline, base)) = manifest.current_base() else { return true };
-        let age = self.now().saturating_sub(base.position.point.millis).saturating_abs();
+        let Some(RestoreSource { timeline, base }) = manifest.latest_source() else { return true };
+        let taken_millis = base.position.point.millis;
+        let age = self.now().saturating_sub(taken_millis).saturating_abs();
         let log_bytes = timeline.bytes_after(base.position.index);
-        let failed_since = manifest.verification.as_ref().is_some_and(|it| {
-            it.error.is_some() && (base.position.point.millis + 1..=self.now()).contains(&it.millis)
+
+        let has_failed_verification = manifest.verification.as_ref().is_some_and(|verification| {
+            let is_since_base = (taken_millis + 1..=self.now()).contains(&verification.millis);
+            is_since_base && verification.error.is_some()
         });
-        failed_since
-            || log_bytes > 0 && age >= DAY_MILLIS.min(self.options.retention_millis / 2)
-            || log_bytes >= LOG_BYTES_MIN.max(base.bytes / 2) && age >= INTERVAL_MILLIS_MIN
+        let is_old = log_bytes > 0 && age >= DAY_MILLIS.min(self.options.retention_millis / 2);
+        let is_log_long =
+            log_bytes >= LOG_BYTES_MIN.max(base.bytes / 2) && age >= INTERVAL_MILLIS_MIN;
+
+        has_failed_verification || is_old || is_log_long
     }
 
-    /// `uploaded` holds the chunks of failed attempts, which are not uploaded again.
+    /// Takes a base backup, and returns the point in time of its snapshot.
+    ///
+    /// Uploaded chunks are tracked in `uncommitted` until the base backup succeeds, so that a retry
+    /// after a failure does not upload them again.
     pub(super) fn take_base(
         &self,
         manifest: &Manifest,
-        uploaded: &mut ChunkNames,
+        uncommitted: &mut ChunkNames,
     ) -> BackupResult<RestorePoint> {
-        let (token, previous) = (manifest.writer.token, self.reusable_chunks(manifest)?);
-        // Read first: if an upgrade is finalised in between, loading the chunks detects that.
+        let token = manifest.writer.token;
+        let previous = self.reusable_chunks(manifest)?;
+
+        // Read the format version before taking the snapshot. If the format is upgraded in between,
+        // the recorded version is too low, which a restore detects when it loads the chunks.
         let data_format = self.source.documents.format_version().0.into();
         let mut export = self.source.documents.export_base(self.options.chunk_bytes)?;
         let position = ArchivedPosition::new(export.applied, self.now());
-        let uploaded = Mutex::new(uploaded);
-        let store = |content: Result<Vec<u8>, _>| {
-            let content = content?;
-            let digest = digest(&SHA256, &content);
-            let hash =
-                digest.as_ref().iter().take(16).fold(0, |all, it| all << 8 | u128::from(*it));
-            let known =
-                previous.get(&hash).cloned().or_else(|| uploaded.lock().get(&hash).cloned());
-            let object = match known {
-                Some(object) => object,
-                None => {
-                    let object = self.upload(token, CHUNKS, &content)?;
-                    uploaded.lock().insert(hash, object.clone());
-                    object
-                }
-            };
-            let first_key = BaseChunk::first_key(&content)
-                .filter(|(_, key)| key.len() <= FIRST_KEY_BYTES_MAX)
-                .map(|(space, key)| (space.0, key.to_vec()));
-            Ok((StoredChunk { object, hash, first_key }, content.len() as u64))
+
+        // Scan the snapshot twice: to upload it, and to hash it. That can take hours, so both scans
+        // keep merging newly archived log segments, which would otherwise bloat the manifest.
+        let uploader = ChunkUploader {
+            service: self,
+            token,
+            previous: &previous,
+            uncommitted: Mutex::new(uncommitted),
         };
-        // This can take hours, during which the manifest must stay small.
-        let (mut chunks, mut bytes, keep_merging) = (Vec::new(), 0, || self.merge_segments(token));
-        for_each_ordered(self.repository.threads, &mut export, store, |(chunk, size)| {
-            chunks.push(chunk);
-            bytes += size;
-            keep_merging()
-        })?;
-        let state_hash = export.view.interruptible_state_hash(|_| keep_merging())?;
+        let StoredSnapshot { chunks, bytes } = uploader.store_all(&mut export)?;
+        let state_hash = export.view.interruptible_state_hash(|_| self.merge_segments(token))?;
         drop(export);
+
         let object = self.upload(token, BASES, &to_json(&chunks)?)?;
-        let base = BaseBackup { object, position, state_hash, data_format, bytes };
-        let mut archiver = self.archiver.lock();
-        self.append(self.repository.manifest()?, None, &mut archiver)?;
-        self.commit(token, |manifest| add_base(manifest, &base))?;
-        drop(archiver);
+        self.commit_base(token, &BaseBackup { object, position, state_hash, data_format, bytes })?;
+        uncommitted.clear();
+
         tracing::info!(
             target: "STORAGE",
             id = 7_300_003,
@@ -89,35 +96,121 @@ impl BackupService {
             newChunks = chunks.iter().filter(|chunk| !previous.contains_key(&chunk.hash)).count(),
             "Completed a base backup"
         );
-        uploaded.lock().clear();
         Ok(position.point)
     }
 
+    /// Returns the undamaged chunks of the newest readable base backup, for the next one to reuse.
     fn reusable_chunks(&self, manifest: &Manifest) -> BackupResult<ChunkNames> {
-        let is_intact = |object: &String| !manifest.damage.objects.contains_key(object);
-        let mut bases = manifest.timelines.iter().flat_map(|timeline| &timeline.bases);
-        let Some(newest) = bases.rfind(|base| is_intact(&base.object)) else {
+        let damage = &manifest.damage;
+        let Some(newest) = manifest.all_bases().rfind(|base| !damage.includes(&base.object)) else {
             return Ok(ChunkNames::new());
         };
-        let chunks = self.repository.read_list::<StoredChunk>(&newest.object)?.into_iter();
-        Ok(chunks.filter(|it| is_intact(&it.object)).map(|it| (it.hash, it.object)).collect())
+
+        let chunks: Vec<StoredChunk> = self.repository.read_list(&newest.object)?;
+        let intact = chunks.into_iter().filter(|chunk| !damage.includes(&chunk.object));
+        Ok(intact.map(|chunk| (chunk.hash, chunk.object)).collect())
+    }
+
+    /// Adds an uploaded base backup to the manifest. Archives the log first, because a base backup
+    /// must not be ahead of the archived log.
+    fn commit_base(&self, token: FencingToken, base: &BaseBackup) -> BackupResult<()> {
+        let mut archiver = self.archiver.lock();
+        let manifest = self.repository.manifest()?;
+        self.append(&manifest, None, &mut archiver)?;
+
+        self.commit(token, |latest| add_base(latest, base))?;
+        Ok(())
     }
 }
 
+/// Uploads the chunks of one base backup, skipping those that are already in the bucket.
+struct ChunkUploader<'a> {
+    service: &'a BackupService,
+    token: FencingToken,
+    /// The chunks of the previous base backup.
+    previous: &'a ChunkNames,
+    /// The chunks that this base backup has uploaded so far, including in failed attempts.
+    uncommitted: Mutex<&'a mut ChunkNames>,
+}
+
+/// The chunks that store a snapshot in the bucket, in key order, and their total uncompressed size.
+#[derive(Default)]
+struct StoredSnapshot {
+    chunks: Vec<StoredChunk>,
+    bytes: u64,
+}
+
+/// A chunk in the bucket, with its uncompressed size.
+struct SizedChunk {
+    chunk: StoredChunk,
+    bytes: u64,
+}
+
+impl ChunkUploader<'_> {
+    fn store_all(&self, export: &mut BaseExport) -> BackupResult<StoredSnapshot> {
+        let mut snapshot = StoredSnapshot::default();
+        let store = |content: Result<Vec<u8>, _>| self.store(&content?);
+
+        for_each_ordered(self.service.repository.threads, export, store, |stored| {
+            snapshot.chunks.push(stored.chunk);
+            snapshot.bytes += stored.bytes;
+            self.service.merge_segments(self.token)
+        })?;
+        Ok(snapshot)
+    }
+
+    fn store(&self, content: &[u8]) -> BackupResult<SizedChunk> {
+        let hash = content_hash(content);
+        let object = self.find_or_upload(hash, content)?;
+        let first_key = BaseChunk::first_key(content)
+            .filter(|(_, key)| key.len() <= FIRST_KEY_BYTES_MAX)
+            .map(|(space, key)| QualifiedKey::new(space, key));
+
+        let chunk = StoredChunk { object, hash, first_key };
+        Ok(SizedChunk { chunk, bytes: content.len() as u64 })
+    }
+
+    /// Returns the name of an object with this content, and uploads one if none is known.
+    fn find_or_upload(&self, hash: u128, content: &[u8]) -> BackupResult<String> {
+        if let Some(object) = self.previous.get(&hash) {
+            return Ok(object.clone());
+        }
+        if let Some(object) = self.uncommitted.lock().get(&hash) {
+            return Ok(object.clone());
+        }
+
+        let object = self.service.upload(self.token, CHUNKS, content)?;
+        self.uncommitted.lock().insert(hash, object.clone());
+        Ok(object)
+    }
+}
+
+/// Returns the first 128 bits of the SHA-256 hash of `content`.
+fn content_hash(content: &[u8]) -> u128 {
+    let mut prefix = [0; size_of::<u128>()];
+    prefix.copy_from_slice(&digest(&SHA256, content).as_ref()[..size_of::<u128>()]);
+    u128::from_be_bytes(prefix)
+}
+
+/// Inserts a base backup into the manifest. Fails if it is ahead of the archived log.
 fn add_base(manifest: &mut Manifest, base: &BaseBackup) -> BackupResult<()> {
     let position = base.position;
-    match manifest.timelines.last_mut() {
-        Some(timeline) if position.index < timeline.start => {
-            // A gap began during the upload, so only this one point can be restored.
-            let empty = Timeline::new(manifest.revision, position, None);
-            let at = manifest.timelines.len() - 1;
-            manifest.timelines.insert(at, Timeline { bases: vec![base.clone()], ..empty });
-        }
-        Some(timeline) if position.index <= timeline.head.index => {
-            timeline.head.point.millis = timeline.head.point.millis.max(position.point.millis);
-            timeline.bases.push(base.clone());
-        }
-        _ => return Err(BackupError::NotWriter),
+    let current = manifest.timelines.last_mut().ok_or(BackupError::NotWriter)?;
+
+    // If a new timeline began during the upload, its log does not reach back to the snapshot. Give
+    // the base backup a timeline of its own, from which only that one point can be restored.
+    if position.index < current.start {
+        let mut isolated = Timeline::new(manifest.revision, position, None);
+        isolated.bases.push(base.clone());
+        let before_current = manifest.timelines.len() - 1;
+        manifest.timelines.insert(before_current, isolated);
+        return Ok(());
     }
+
+    if position.index > current.head.index {
+        return Err(BackupError::NotWriter);
+    }
+    current.extend_to(position.point.millis);
+    current.bases.push(base.clone());
     Ok(())
 }

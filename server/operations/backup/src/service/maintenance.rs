@@ -1,188 +1,191 @@
-//! The writer's background work: merging log segments, integrity checks, expiry, garbage collection,
-//! and scheduling base backups.
+//! Periodic maintenance of the backup: base backups, retention, integrity checks and garbage
+//! collection. Only the writer of the backup runs it.
+//!
+//! Garbage collection must not delete an object that is uploaded but not yet committed. Its steps
+//! are ordered to rule that out:
+//!
+//! 1. List the bucket. Objects that are uploaded later are not candidates for deletion.
+//! 2. Wait for the current archiving round, and commit a new revision of the manifest. Any delayed
+//!    commit now fails, so each listed log segment is either referenced or abandoned for good.
+//! 3. Find all objects that are reachable from that revision, and check them for damage.
+//! 4. Delete the other listed objects, except for those of a later writer, and for the chunks that
+//!    the retry of a failed base backup will reuse.
+//!
+//! Base backups and merges of log segments hold the same lock, so they never overlap with this.
 
 use super::base_backup::ChunkNames;
-use super::{BackupService, epoch_of};
+use super::{BackupService, DAY_MILLIS, epoch_of};
 use crate::integrity::Inventory;
-use crate::manifest::{FencingToken, LIST_LEVEL, LogSegment, Manifest};
-use crate::repository::{LOG, to_json};
+use crate::manifest::{FencingToken, Manifest};
 use crate::{BackupError, BackupResult, RestorePoint};
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
-/// Scrubbing: each check reads some objects in full, in rotation, so that all are read in this time.
-const SCRUB_PERIOD_MILLIS: i64 = 30 * super::DAY_MILLIS;
-const SCRUBBED_MIN: usize = 4;
+/// The period in which scrubbing aims to verify every object's checksum once. Each integrity check
+/// downloads a share of the objects, in rotation.
+const SCRUB_PERIOD_MILLIS: i64 = 30 * DAY_MILLIS;
 
-/// A check lists all objects, so a large backup is checked less often.
+/// The minimum number of objects whose checksums each integrity check verifies.
+const SCRUBBED_OBJECTS_MIN: usize = 4;
+
+/// The interval between integrity checks, per object in the backup. Each check lists all objects,
+/// so a larger backup is checked less often.
 const CHECK_MILLIS_PER_OBJECT: i64 = 10;
 
+/// The pause after failed maintenance, as a multiple of the time that the failed attempt took.
+const BACKOFF_FACTOR: i64 = 10;
+
+/// The state that maintenance keeps between rounds. It is reset when the fencing token changes.
 #[derive(Default)]
 pub(super) struct MaintenanceState {
     token: FencingToken,
-    uploaded: ChunkNames,
-    objects: i64,
-    /// The period in which a failure is not retried. A retry may scan all data again.
-    pause: std::ops::Range<i64>,
+    /// The chunks that an unfinished base backup has uploaded, which its retry can reuse.
+    uncommitted_chunks: ChunkNames,
+    /// The number of objects in the bucket at the last integrity check.
+    object_count: i64,
+    /// The period of Unix time in which maintenance pauses after a failure. Retrying at once would
+    /// be expensive, because a base backup scans all data.
+    backoff: Range<i64>,
 }
 
 impl BackupService {
-    /// Does the work that is due, if this member is the writer.
+    /// Runs the base backups, integrity checks and merges that are due, if this member is the
+    /// writer of the backup. The outcome is reported through [`Self::status`].
     pub fn maintain(&self) {
         let mut state = self.maintenance.lock();
-        let Some(request) = self.progress.lock().begin_maintenance() else { return };
+
+        let mut progress = self.progress.lock();
+        let request = progress.take_accepted_request();
+        let is_archiving_leader = progress.is_archiving_leader();
+        drop(progress);
+
+        // A base backup that a user has requested runs even during the backoff after a failure.
         let started = self.now();
-        if request.is_none() && state.pause.contains(&started) {
+        let is_scheduled = is_archiving_leader && !state.backoff.contains(&started);
+        if request.is_none() && !is_scheduled {
             return;
         }
+
         let outcome = self.run_due_work(request.is_some(), &mut state);
         if outcome.is_err() {
-            let (now, limit) = (self.now(), self.options.check_millis);
-            state.pause = now..now + (now - started).saturating_mul(10).min(limit);
+            let now = self.now();
+            let pause = (now - started).saturating_mul(BACKOFF_FACTOR);
+            state.backoff = now..now + pause.min(self.options.check_millis);
         }
-        self.note_maintained(outcome, request);
+        self.record_maintenance(outcome, request);
     }
 
+    /// Runs one round of maintenance. Returns the time of the new base backup, if it took one.
     fn run_due_work(
         &self,
         is_base_requested: bool,
         state: &mut MaintenanceState,
     ) -> BackupResult<Option<RestorePoint>> {
-        let manifest = self.repository.cached_manifest().filter(|it| self.is_writer(it));
-        let manifest = manifest.ok_or(BackupError::NotWriter)?;
+        let manifest = self
+            .repository
+            .cached_manifest()
+            .filter(|manifest| self.is_writer(manifest))
+            .ok_or(BackupError::NotWriter)?;
+
+        // Forget the chunks that were uploaded under an earlier fencing token, because another
+        // writer may have garbage collected them since.
         if state.token != manifest.writer.token {
             *state = MaintenanceState { token: manifest.writer.token, ..Default::default() };
         }
-        let interval = self.options.check_millis.max(state.objects * CHECK_MILLIS_PER_OBJECT);
-        let is_recent = |checked: i64| self.now().abs_diff(checked) < interval.unsigned_abs();
-        let mut base = None;
+
+        let mut new_base = None;
         if is_base_requested || self.is_base_due(&manifest) {
-            // Check first, so that the base backup does not reuse a missing chunk.
-            let manifest = self.check(state)?;
-            base = Some(self.take_base(&manifest, &mut state.uploaded)?);
+            // Check for damage first, so that the base backup does not reuse a missing chunk.
+            let checked = self.check_and_collect(state)?;
+            let point = self.take_base(&checked, &mut state.uncommitted_chunks)?;
+            new_base = Some(point);
         }
-        if base.is_some() || !manifest.checked_millis.is_some_and(is_recent) {
-            self.check(state)?;
+
+        if new_base.is_some() || self.is_check_due(&manifest, state.object_count) {
+            self.check_and_collect(state)?;
         }
-        self.merge_segments(state.token).map(|()| base)
+
+        self.merge_segments(state.token)?;
+        Ok(new_base)
     }
 
-    /// Expires old backups, records damage, and deletes the objects that are no longer needed.
-    fn check(&self, state: &mut MaintenanceState) -> BackupResult<Arc<Manifest>> {
-        let (token, listed) = (state.token, self.repository.list()?);
-        // After this commit, every listed log segment is either in the manifest or abandoned.
-        let archiver = self.archiver.lock();
-        let manifest = self.commit(token, |manifest| {
-            manifest.expire(self.now().saturating_sub(self.options.retention_millis));
-            Ok(())
-        })?;
-        drop(archiver);
-        let following = listed.iter().filter(|object| **object > manifest.last_scrubbed);
-        let share = state.objects * state.objects * CHECK_MILLIS_PER_OBJECT / SCRUB_PERIOD_MILLIS;
-        let scrubbed: Vec<_> =
-            following.chain(&listed).take(SCRUBBED_MIN + share as usize).collect();
-        let known = &manifest.damage.objects;
+    fn is_check_due(&self, manifest: &Manifest, object_count: i64) -> bool {
+        let Some(checked_millis) = manifest.checked_millis else { return true };
+        let interval = self.options.check_millis.max(object_count * CHECK_MILLIS_PER_OBJECT);
+        self.now().abs_diff(checked_millis) >= interval.unsigned_abs()
+    }
+
+    /// Expires old backups, checks the remaining objects for damage, and deletes unreferenced
+    /// objects. Returns the manifest with the results of the check.
+    fn check_and_collect(&self, state: &mut MaintenanceState) -> BackupResult<Arc<Manifest>> {
+        let listed = self.repository.list()?;
+        let manifest = self.commit_expiry(state.token)?;
+
+        // Download the objects that seem to be missing or damaged, and a rotating sample of the
+        // rest.
+        let sample = scrub_sample(&listed, &manifest.last_scrubbed, state.object_count);
         let inventory = Inventory::take(&self.repository, &manifest, |object| {
             self.check_running()?;
-            let is_suspect = !listed.contains(object) || known.contains_key(object);
-            Ok(is_suspect || scrubbed.iter().any(|it| *it == object))
+            let is_suspect = !listed.contains(object) || manifest.damage.includes(object);
+            Ok(is_suspect || sample.contains(&object))
         })?;
-        let checked = self.commit(token, |latest| {
-            // Keep the findings of a concurrent verification, which has read every object.
+
+        let checked = self.commit(state.token, |latest| {
+            // If a full verification has finished meanwhile, keep its more thorough damage report.
             if latest.verification == manifest.verification {
                 latest.damage = inventory.damage.clone();
             }
             latest.checked_millis = Some(self.now());
-            latest.last_scrubbed = scrubbed.last().copied().cloned().unwrap_or_default();
+            latest.last_scrubbed = sample.last().copied().unwrap_or_default().to_owned();
             Ok(())
         })?;
-        state.objects = listed.len() as i64;
+        state.object_count = listed.len() as i64;
+
+        // Stop tracking uncommitted chunks that have disappeared, or that were committed after all.
         state
-            .uploaded
+            .uncommitted_chunks
             .retain(|_, object| listed.contains(object) && !inventory.objects.contains(object));
-        let uploaded: BTreeSet<&String> = state.uploaded.values().collect();
-        let is_garbage = |object: &String| {
-            epoch_of(object).is_some_and(|epoch| epoch <= token.epoch)
-                && !inventory.may_need(object)
-                && !uploaded.contains(object)
-        };
-        self.repository.delete(&listed.into_iter().filter(is_garbage).collect::<Vec<_>>())?;
+
+        self.repository.delete(&find_garbage(listed, &inventory, state))?;
         Ok(checked)
     }
 
-    /// Tiered merging: small segments are concatenated twice, and after that they are collected in
-    /// lists. The size of the manifest is therefore logarithmic in the size of the log.
+    /// Removes expired base backups and log segments from the manifest.
     ///
-    /// Fails if the service is stopping or the writer has changed, even if there is nothing to merge.
-    pub(super) fn merge_segments(&self, token: FencingToken) -> BackupResult<()> {
-        loop {
-            self.check_running()?;
-            let manifest = self.repository.cached_manifest().filter(|it| it.writer.token == token);
-            let timeline = manifest.as_ref().and_then(|manifest| manifest.timelines.last());
-            let segments = &timeline.ok_or(BackupError::NotWriter)?.segments;
-            let mut levels = segments.chunk_by(|a, b| a.level == b.level);
-            let Some(old) = levels.find_map(|it| it.get(..self.options.merge_width)) else {
-                return Ok(());
-            };
-            let (mut merged, mut obsolete, mut rest) = (Vec::new(), Vec::new(), old);
-            while let Some(first) = rest.first() {
-                let (level, mut bytes) = (first.level + 1, 0);
-                let fitting = rest.iter().take_while(|segment| {
-                    bytes += segment.bytes;
-                    level >= LIST_LEVEL || bytes <= self.options.segment_bytes as u64
-                });
-                let group;
-                (group, rest) = rest.split_at(fitting.count().max(1));
-                match self.combine(token, group, level)? {
-                    Some(combined) => {
-                        merged.push(combined);
-                        let copied = group.iter().filter(|_| level < LIST_LEVEL);
-                        obsolete.extend(copied.map(|segment| segment.object.clone()));
-                    }
-                    None => {
-                        merged.extend(group.iter().map(|it| LogSegment { level, ..it.clone() }))
-                    }
-                }
-            }
-            self.commit(token, |manifest| {
-                let segments =
-                    &mut manifest.timelines.last_mut().ok_or(BackupError::NotWriter)?.segments;
-                let at = segments.windows(old.len()).position(|found| found == old);
-                let at = at.ok_or(BackupError::NotWriter)?;
-                segments.splice(at..at + old.len(), merged.iter().cloned());
-                Ok(())
-            })?;
-            self.repository.delete(&obsolete)?;
-        }
+    /// This commit is also a barrier for garbage collection: a log segment that was uploaded before
+    /// the call is either in the returned manifest, or can never be committed.
+    fn commit_expiry(&self, token: FencingToken) -> BackupResult<Arc<Manifest>> {
+        let _archiver_guard = self.archiver.lock();
+        self.commit(token, |manifest| {
+            manifest.expire(self.now().saturating_sub(self.options.retention_millis));
+            Ok(())
+        })
     }
+}
 
-    /// Uploads one segment that replaces `group`. Returns `None` if the group stays as it is.
-    fn combine(
-        &self,
-        token: FencingToken,
-        group: &[LogSegment],
-        level: u8,
-    ) -> BackupResult<Option<LogSegment>> {
-        let [first, .., last] = group else { return Ok(None) };
-        let content = if level >= LIST_LEVEL {
-            to_json(group)?
-        } else {
-            let parts = group.iter().map(|segment| self.repository.read(&segment.object));
-            match parts.collect::<BackupResult<Vec<_>>>() {
-                Err(BackupError::Damaged { object, problem }) => {
-                    // Schedule a check, which works out what the damage affects.
-                    let report = |manifest: &mut Manifest| {
-                        manifest.damage.objects.insert(object.clone(), problem.clone());
-                        manifest.checked_millis = None;
-                        Ok(())
-                    };
-                    return self.commit(token, report).map(|_| None);
-                }
-                parts => parts?.concat(),
-            }
-        };
-        let object = self.upload(token, LOG, &content)?;
-        let bytes = group.iter().map(|segment| segment.bytes).sum();
-        Ok(Some(LogSegment { object, last: last.last, bytes, level, ..first.clone() }))
-    }
+/// Selects the objects whose checksums this integrity check verifies: the next few names after
+/// `cursor`, wrapping around at the end of the listing.
+fn scrub_sample<'a>(listed: &'a BTreeSet<String>, cursor: &str, object_count: i64) -> Vec<&'a str> {
+    let check_interval = object_count * CHECK_MILLIS_PER_OBJECT;
+    let share = object_count * check_interval / SCRUB_PERIOD_MILLIS;
+
+    let names = listed.iter().map(String::as_str);
+    let after_cursor = names.clone().filter(|name| *name > cursor);
+    after_cursor.chain(names).take(SCRUBBED_OBJECTS_MIN + share as usize).collect()
+}
+
+/// Returns the listed objects that the backup does not reference, and never will.
+fn find_garbage(
+    listed: BTreeSet<String>,
+    inventory: &Inventory,
+    state: &MaintenanceState,
+) -> Vec<String> {
+    let uncommitted: BTreeSet<&String> = state.uncommitted_chunks.values().collect();
+    let is_garbage = |object: &String| {
+        // Never delete files that Quire did not create, or the uploads of a later writer.
+        let is_deletable = epoch_of(object).is_some_and(|epoch| epoch <= state.token.epoch);
+        is_deletable && !inventory.may_need(object) && !uncommitted.contains(object)
+    };
+    listed.into_iter().filter(is_garbage).collect()
 }

@@ -1,8 +1,30 @@
-//! Decides whether a leader may become the writer, and so keeps a second cluster out.
+//! Decides whether a leader may become the writer of the backup, and so keeps other clusters out.
 //!
-//! An unrelated or restored cluster has different node ids. A volume snapshot has the same
-//! ids. It is detected because its log differs from the archive, or because the original keeps
-//! renewing its lease.
+//! An unrelated or restored cluster is easy to recognise, because its members have different Raft
+//! ids. A *clone*, started from a copy of a data directory, has the same ids. It is recognised by
+//! its diverging log, or because the original keeps renewing its lease in the manifest.
+//!
+//! A leader that wants to write applies the first rule that matches:
+//!
+//! | situation | decision |
+//! |---|---|
+//! | The backup is empty. | start a timeline |
+//! | The writer's replica set shares no member with the leader's. | conflict |
+//! | A writer that should have stopped keeps renewing its lease. | conflict |
+//! | The archive has entries that the leader should have, but lacks. | conflict |
+//! | The archive has a later Raft term. | wait; conflict if it is still the leader next time |
+//! | The leader's log continues the archive, after an ordinary election. | continue the timeline |
+//! | Another process holds the lease. | wait |
+//! | The leader's log continues the archive. | continue the timeline |
+//! | The replica set was reconfigured by force. | start a timeline |
+//! | The leader has purged entries that are not archived. | start a timeline after a gap |
+//! | Otherwise. | wait |
+//!
+//! An operator's `takeOver` turns "conflict" and "wait" into "start a timeline".
+//!
+//! Invariant: a timeline never mixes two histories. Only a member whose log matches the last
+//! archived entry continues it, and the decision commits by a compare-and-swap on the manifest that
+//! it was based on. Leases only help to detect clones, so a wrong clock cannot break the invariant.
 
 use super::{BackupService, Leadership};
 use crate::manifest::{ArchiveWriter, ArchivedPosition, FencingToken, Manifest, Timeline};
@@ -11,69 +33,136 @@ use quire_consensus::incarnation_of;
 use quire_log::{Entry, LogError, LogIndex, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
-/// A lease that ends later than this from now was written with a wrong clock, and is ignored.
+/// How long the writer's lease remains valid after its renewal is due.
+pub(super) const LEASE_MARGIN_MILLIS: i64 = 3_000;
+
+/// The longest plausible lease. A lease that ends further in the future was written with a wrong
+/// clock, and is ignored.
 const LEASE_MILLIS_MAX: i64 = 60_000;
 
-/// How the last archived entry relates to this member's applied log.
+/// The result of comparing the last archived log entry with this member's Raft log.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ArchiveHead {
+    /// This member's log has the last archived entry, so the member can continue the archive.
     Matches,
+    /// This member has a different entry at the last archived index, so the histories have
+    /// diverged.
     Differs,
-    /// This member has not applied that index.
+    /// The archive has entries beyond the last one that this member has applied.
     Ahead,
-    /// This member has purged entries that are not archived, or cannot read them.
+    /// The next entries to archive have been purged from this member's log, or are corrupt.
     Purged,
 }
 
+/// Observations which suggest that this server is a clone of the cluster that owns the backup. They
+/// accumulate over repeated attempts to become the backup's writer.
 #[derive(Default)]
 pub(super) struct CloneEvidence {
-    /// The first lease seen of a writer that should have stopped.
-    lease: Option<(FencingToken, i64)>,
-    /// Remembered because the evidence disappears when the log is purged or the original stops.
-    reason: Option<OwnershipConflict>,
-    /// This member's term when it last saw a later one in the manifest.
+    /// The previous writer's lease as first observed. If the lease is extended later, that writer
+    /// is still running.
+    first_lease: Option<ObservedLease>,
+    /// A conflict that has been detected. It is remembered, because it becomes undetectable once
+    /// this member purges its log or the original cluster stops.
+    conflict: Option<OwnershipConflict>,
+    /// The Raft term in which this member, as the leader, found a higher term in the backup. If it
+    /// is confirmed as the leader of this term again, the higher term must be another cluster's.
     superseded_term: Option<Term>,
 }
 
+#[derive(Clone, Copy)]
+struct ObservedLease {
+    token: FencingToken,
+    end_millis: i64,
+}
+
+impl CloneEvidence {
+    /// Tracks the lease of a writer that is presumed to have stopped, and records a conflict if the
+    /// lease is still being renewed.
+    fn observe_lease(&mut self, writer: &ArchiveWriter) {
+        let Some(first) = self.first_lease.filter(|first| first.token == writer.token) else {
+            self.first_lease =
+                Some(ObservedLease { token: writer.token, end_millis: writer.lease_millis });
+            return;
+        };
+
+        // Tolerate a short extension of the lease, since a killed process's last renewal can arrive
+        // late.
+        if writer.lease_millis > first.end_millis.saturating_add(LEASE_MARGIN_MILLIS) {
+            self.conflict = Some(OwnershipConflict::RunningCopy);
+        }
+    }
+
+    /// Records that the backup has a higher Raft term than this leader, and returns the error to
+    /// report.
+    ///
+    /// The first time, the leader may just have been deposed. A deposed leader cannot confirm its
+    /// leadership again, so a second call in the same term proves that there are two clusters.
+    fn observe_later_term(&mut self, own_term: Term) -> BackupError {
+        if self.superseded_term == Some(own_term) {
+            return BackupError::Conflict(OwnershipConflict::LaterTerm);
+        }
+        self.superseded_term = Some(own_term);
+        BackupError::NotWriter
+    }
+}
+
+/// The way in which a new writer continues the backup.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Claim {
+    /// Append to the current timeline.
     Continue,
-    NewTimeline,
+    /// Start a timeline for a history that may differ from the archived one.
+    NewHistory,
+    /// Start a timeline for the same history, skipping entries that can no longer be archived.
     AfterGap,
 }
 
 impl BackupService {
+    /// Compares the last archived entry of `timeline` with this member's Raft log.
     pub(super) fn compare_head(&self, timeline: &Timeline) -> BackupResult<ArchiveHead> {
         let head = timeline.head;
-        if head.index > self.source.documents.applied().index.0 {
+        if head.index > self.applied_index() {
             return Ok(ArchiveHead::Ahead);
         }
-        if *self.corrupt_after.lock() == Some(head.index) {
+        if *self.log_corrupt_after.lock() == Some(head.index) {
             return Ok(ArchiveHead::Purged);
         }
-        let term = match self.source.log.term(LogIndex(head.index)) {
+
+        let has_same_term = match self.source.log.term(LogIndex(head.index)) {
+            Ok(term) => term == Some(Term(head.term)),
             Err(LogError::Compacted(_)) => return Ok(ArchiveHead::Purged),
-            term => term?,
+            Err(error) => return Err(error.into()),
         };
-        let is_same = |(entry, checksum): (Entry, u32)| {
-            entry.timestamp.0 == head.point.cluster_time
-                && crc32c::crc32c(&entry.payload) == checksum
+
+        // Index and term identify an entry only within one cluster. A clone can have written a
+        // different entry with the same index and term, so compare the content too if it is
+        // available.
+        let has_same_content = match (self.read_local_entry(head.index)?, timeline.head_checksum) {
+            (Some(entry), Some(checksum)) => {
+                entry.timestamp.0 == head.point.cluster_time
+                    && crc32c::crc32c(&entry.payload) == checksum
+            }
+            _ => true,
         };
-        let own = self.own_entry(head.index)?;
-        let matches =
-            term == Some(Term(head.term)) && own.zip(timeline.head_checksum).is_none_or(is_same);
+
+        let matches = has_same_term && has_same_content;
         Ok(if matches { ArchiveHead::Matches } else { ArchiveHead::Differs })
     }
 
-    fn own_entry(&self, index: u64) -> BackupResult<Option<Entry>> {
+    /// Reads one entry from this member's Raft log. Returns `None` if it is purged or corrupt.
+    fn read_local_entry(&self, index: u64) -> BackupResult<Option<Entry>> {
         match self.source.log.read(index..=index, 1) {
+            Ok(mut entries) => Ok(entries.pop()),
             Err(LogError::Compacted(_) | LogError::Corruption(_)) => Ok(None),
-            entries => Ok(entries?.pop()),
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// Makes this process the writer, with a timeline that its log continues. Fails with
-    /// `NotWriter` if it must wait for the previous writer.
+    /// Makes this process the writer of the backup, starting a new timeline if its log does not
+    /// continue the current one. Returns the updated manifest.
+    ///
+    /// Fails with `Conflict` if another cluster owns the backup, and with `NotWriter` if the caller
+    /// should retry later. `takes_over` overrides both.
     pub(super) fn claim(
         &self,
         leadership: &Leadership,
@@ -82,36 +171,29 @@ impl BackupService {
     ) -> BackupResult<Arc<Manifest>> {
         let mut gap_start = None;
         let manifest = self.repository.update(|manifest| {
-            let claim = match self.decide(manifest, leadership, evidence) {
+            let claim = match self.decide_claim(manifest, leadership, evidence) {
+                Ok(claim) => claim,
                 Err(BackupError::Conflict(_) | BackupError::NotWriter) if takes_over => {
-                    Claim::NewTimeline
+                    Claim::NewHistory
                 }
-                claim => claim?,
+                Err(error) => return Err(error),
             };
-            let end = manifest.timelines.last().map(|timeline| timeline.head.point);
-            gap_start = end.filter(|_| claim == Claim::AfterGap);
+
+            gap_start = if claim == Claim::AfterGap { manifest.head() } else { None };
             if claim != Claim::Continue {
-                let head = ArchivedPosition::new(self.source.documents.applied(), self.now());
-                let checksum = self.own_entry(head.index)?.map(|it| crc32c::crc32c(&it.payload));
-                let seconds = if takes_over { self.now() / 1000 } else { 0 };
-                manifest.start_timeline(head, checksum, Timestamp::new(seconds as u32, 0).0);
+                self.start_timeline_at_applied(manifest, takes_over)?;
             }
-            // A base backup in progress stays valid across a gap, but not in a different history.
-            let mut token = manifest.writer.token;
-            if claim == Claim::NewTimeline || !self.is_writer(manifest) {
-                token = FencingToken { epoch: token.epoch + 1, process: self.source.process };
-            }
-            let (node, term, members) =
-                (self.source.node, leadership.term.0, leadership.members.clone());
-            manifest.writer = ArchiveWriter { token, node, term, members, lease_millis: 0 };
+            manifest.writer = self.next_writer(manifest, leadership, claim);
             Ok(())
         })?;
+        debug_assert!(self.is_writer(&manifest) && !manifest.timelines.is_empty());
         *evidence = CloneEvidence::default();
-        if let Some(from) = gap_start {
+
+        if let Some(gap_start) = gap_start {
             tracing::error!(
                 target: "STORAGE",
                 id = 7_300_001,
-                from = %from,
+                from = %gap_start.point,
                 "The backup has a gap, because log entries were purged before they were archived; \
                  the next base backup ends it"
             );
@@ -119,65 +201,110 @@ impl BackupService {
         Ok(manifest)
     }
 
-    fn decide(
+    /// Starts a new timeline after the last log entry that this member has applied.
+    fn start_timeline_at_applied(
+        &self,
+        manifest: &mut Manifest,
+        takes_over: bool,
+    ) -> BackupResult<()> {
+        let head = ArchivedPosition::new(self.source.documents.applied(), self.now());
+        let checksum =
+            self.read_local_entry(head.index)?.map(|entry| crc32c::crc32c(&entry.payload));
+
+        let takeover_seconds = if takes_over { self.now() / 1000 } else { 0 };
+        manifest.start_timeline(head, checksum, Timestamp::new(takeover_seconds as u32, 0).0);
+        Ok(())
+    }
+
+    /// Builds the manifest record that names this process as the writer of the backup.
+    fn next_writer(
+        &self,
+        manifest: &Manifest,
+        leadership: &Leadership,
+        claim: Claim,
+    ) -> ArchiveWriter {
+        // A new fencing token aborts any base backup in progress. Keep the token if this process is
+        // already the writer and the history is the same, since that base backup is then still
+        // valid.
+        let current = manifest.writer.token;
+        let token = if self.is_writer(manifest) && claim != Claim::NewHistory {
+            current
+        } else {
+            FencingToken { epoch: current.epoch + 1, process: self.source.process }
+        };
+
+        ArchiveWriter {
+            token,
+            node: self.source.node,
+            term: leadership.term.0,
+            members: leadership.members.clone(),
+            lease_millis: 0,
+        }
+    }
+
+    /// Decides whether and how this leader may continue the backup, by the rules in the module
+    /// comment. Records any signs of a cloned cluster in `evidence`.
+    fn decide_claim(
         &self,
         manifest: &Manifest,
         leadership: &Leadership,
         evidence: &mut CloneEvidence,
     ) -> BackupResult<Claim> {
-        let Some(timeline) = manifest.timelines.last() else { return Ok(Claim::NewTimeline) };
-        let (writer, is_other) = (&manifest.writer, !self.is_writer(manifest));
+        let Some(timeline) = manifest.timelines.last() else { return Ok(Claim::NewHistory) };
+        let writer = &manifest.writer;
         if writer.members.is_disjoint(&leadership.members) {
             return Err(BackupError::Conflict(OwnershipConflict::DifferentMembers));
         }
+
         let head = self.compare_head(timeline)?;
         let archived_term = Term(writer.term.max(timeline.head.term));
-        let was_forced = incarnation_of(leadership.term) > incarnation_of(Term(timeline.head.term));
-        let has_own_id = is_other && writer.node == self.source.node;
-        // Raft has not ordered these two writers, so the other one must have stopped.
-        let is_rival = has_own_id || is_other && was_forced;
-        if is_rival {
-            match evidence.lease {
-                // The last write of a killed process can arrive late, but has an early lease.
-                Some((token, first)) if token == writer.token => {
-                    if writer.lease_millis
-                        > first.saturating_add(super::archiver::LEASE_MARGIN_MILLIS)
-                    {
-                        evidence.reason = Some(OwnershipConflict::RunningCopy);
-                    }
-                }
-                _ => evidence.lease = Some((writer.token, writer.lease_millis)),
-            }
+        let was_force_reconfigured =
+            incarnation_of(leadership.term) > incarnation_of(Term(timeline.head.term));
+        let is_other_process = !self.is_writer(manifest);
+        let shares_node_id = is_other_process && writer.node == self.source.node;
+
+        // After a restart or a forced reconfiguration, the previous writer should no longer be
+        // running. If it still renews its lease, this server was started from a copy of the data.
+        let must_have_stopped = shares_node_id || (is_other_process && was_force_reconfigured);
+        if must_have_stopped {
+            evidence.observe_lease(writer);
         }
-        // In the other cases, this member may only have lost its leadership a moment ago.
-        let is_behind =
-            head == ArchiveHead::Ahead && (has_own_id || archived_term < leadership.term);
-        if (head == ArchiveHead::Differs || is_behind)
-            && !was_forced
-            && archived_term <= leadership.term
-        {
-            evidence.reason = Some(OwnershipConflict::MissingWrites);
+
+        // A Raft leader has all entries that were committed in earlier terms, and a restarted
+        // member has all that it archived itself. Only a forced reconfiguration can discard such
+        // entries.
+        let lacks_archived_entries = match head {
+            ArchiveHead::Differs => true,
+            ArchiveHead::Ahead => shares_node_id || archived_term < leadership.term,
+            ArchiveHead::Matches | ArchiveHead::Purged => false,
+        };
+        if lacks_archived_entries && !was_force_reconfigured && archived_term <= leadership.term {
+            evidence.conflict = Some(OwnershipConflict::MissingWrites);
         }
-        if let Some(reason) = evidence.reason {
-            return Err(BackupError::Conflict(reason));
+
+        if let Some(conflict) = evidence.conflict {
+            return Err(BackupError::Conflict(conflict));
         }
         if archived_term > leadership.term {
-            // A deposed leader cannot confirm its leadership again, but a clone can.
-            return Err(match evidence.superseded_term.replace(leadership.term) {
-                Some(term) if term == leadership.term => {
-                    BackupError::Conflict(OwnershipConflict::LaterTerm)
-                }
-                _ => BackupError::NotWriter,
-            });
+            let error = evidence.observe_later_term(leadership.term);
+            return Err(error);
         }
-        let is_leased = is_other
-            && (1..=LEASE_MILLIS_MAX).contains(&writer.lease_millis.saturating_sub(self.now()));
+
+        // After an ordinary election, continue at once. In all other cases, wait for the previous
+        // writer's lease to expire: it may still be running, or may yet archive the missing
+        // entries.
         match head {
-            ArchiveHead::Matches if !(is_leased && is_rival) => Ok(Claim::Continue),
-            _ if is_leased => Err(BackupError::NotWriter),
-            _ if was_forced => Ok(Claim::NewTimeline),
+            ArchiveHead::Matches if !must_have_stopped => Ok(Claim::Continue),
+            _ if is_other_process && self.is_lease_valid(writer) => Err(BackupError::NotWriter),
+            ArchiveHead::Matches => Ok(Claim::Continue),
+            _ if was_force_reconfigured => Ok(Claim::NewHistory),
             ArchiveHead::Purged => Ok(Claim::AfterGap),
-            _ => Err(BackupError::NotWriter),
+            ArchiveHead::Differs | ArchiveHead::Ahead => Err(BackupError::NotWriter),
         }
+    }
+
+    fn is_lease_valid(&self, writer: &ArchiveWriter) -> bool {
+        let remaining_millis = writer.lease_millis.saturating_sub(self.now());
+        (1..=LEASE_MILLIS_MAX).contains(&remaining_millis)
     }
 }

@@ -1,9 +1,9 @@
-//! Reading a backup in place.
+//! Tests of queryable backups, which read a backup in place without restoring it.
 
-use crate::fixture::{MemoryDestination, TestMember, key};
+use crate::fixture::{COLLECTION, MemoryDestination, TestMember};
 use quire_backup::QueryableBackup;
 use quire_backup::RestoreTarget::{self, Latest, Millis};
-use quire_documents::{CollectionId, Documents, Effect};
+use quire_documents::{Documents, Effect};
 use quire_engine::Direction::{self, Backward, Forward};
 use quire_engine::{Batch, DiskScheduler, Durability, Engine, KeyRange, MemoryEngine, Read, Space};
 use std::ops::{Bound, ControlFlow};
@@ -11,54 +11,86 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 const ROWS: Space = Space(1);
+const CACHE_BYTES: usize = 4096;
 
-/// A single-threaded repository downloads one chunk per wait.
+/// A disk scheduler that counts blocking reads. Without parallel transfers, each such read
+/// downloads exactly one chunk.
 #[derive(Default)]
-struct Downloads(AtomicUsize);
+struct DownloadCounter {
+    count: AtomicUsize,
+}
 
-impl DiskScheduler for Downloads {
+impl DiskScheduler for DownloadCounter {
     fn wait(&self, read: &mut dyn FnMut()) {
-        self.0.fetch_add(1, Relaxed);
+        self.count.fetch_add(1, Relaxed);
         read();
     }
 }
 
-fn open(from: &MemoryDestination, target: RestoreTarget) -> (Arc<dyn Engine>, Arc<Downloads>) {
-    let (changes, downloads) = (Arc::new(MemoryEngine::new(4)), Arc::new(Downloads::default()));
-    let backup = QueryableBackup::open(from.repository(), target, changes, downloads.clone(), 4096);
-    (backup.expect("a backup").engine, downloads)
+struct OpenBackup {
+    engine: Arc<dyn Engine>,
+    counter: Arc<DownloadCounter>,
 }
 
-fn backed_up(rows: usize) -> (MemoryDestination, TestMember) {
-    let destination = MemoryDestination { key: key(1), ..MemoryDestination::default() };
-    let member = TestMember::new(&destination, 1);
+impl OpenBackup {
+    fn downloads(&self) -> usize {
+        self.counter.count.load(Relaxed)
+    }
+}
+
+fn open(destination: &MemoryDestination, target: RestoreTarget) -> OpenBackup {
+    let repository = destination.repository();
+    let changes = Arc::new(MemoryEngine::new(4));
+    let counter = Arc::new(DownloadCounter::default());
+
+    let backup = QueryableBackup::open(repository, target, changes, counter.clone(), CACHE_BYTES);
+    OpenBackup { engine: backup.expect("a backup").engine, counter }
+}
+
+/// Starts a member, inserts `rows` documents, and takes a base backup of them.
+fn back_up(destination: &MemoryDestination, rows: usize) -> TestMember {
+    let member = TestMember::new(destination, 1);
     member.insert(rows);
-    member.take_base(false);
-    (destination, member)
+    member.take_base();
+    member
 }
 
-fn scan(from: &dyn Read, range: KeyRange<'_>, order: Direction, limit: usize) -> Vec<[Vec<u8>; 2]> {
-    let mut found = Vec::new();
-    from.scan(ROWS, range, order, &mut |key, value| {
-        found.push([key.to_vec(), value.to_vec()]);
-        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })
-    .expect("a scan");
-    found
+#[derive(Debug, PartialEq)]
+struct Row {
+    key: Vec<u8>,
+    value: Vec<u8>,
+}
+
+fn scan(store: &dyn Read, range: KeyRange<'_>, order: Direction, limit: usize) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let outcome = store.scan(ROWS, range, order, &mut |key, value| {
+        rows.push(Row { key: key.to_vec(), value: value.to_vec() });
+        if rows.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    outcome.expect("a scan");
+    rows
+}
+
+fn all_rows(store: &dyn Read) -> Vec<Row> {
+    scan(store, KeyRange::ALL, Forward, usize::MAX)
 }
 
 #[test]
 fn state_equals_a_full_restore() {
-    let (destination, member) = backed_up(200);
-    let mut times = vec![member.insert(0).0, member.insert(30).0];
-    member.take_base(false);
-    times.push(member.insert(5).0);
-    member.commit(|_| Effect::DropCollection { id: CollectionId(1) });
-    times.push(destination.advance(0));
+    let destination = MemoryDestination::encrypted();
+    let member = back_up(&destination, 200);
+    let at_first_base = destination.now();
+    let between_bases = member.insert(30).millis;
+    member.take_base();
+    let after_second_base = member.insert(5).millis;
+    member.commit(|_| Effect::DropCollection { id: COLLECTION });
+    let after_drop = destination.now();
     member.run(1);
+
     let objects = destination.bucket.objects();
+    let times = [at_first_base, between_bases, after_second_base, after_drop];
     for target in times.into_iter().map(Millis).chain([Latest]) {
-        let documents = Documents::open(open(&destination, target).0).unwrap();
+        let documents = Documents::open(open(&destination, target).engine).unwrap();
         assert_eq!(documents.state_hash().unwrap(), destination.restore(target).unwrap());
     }
     assert_eq!(destination.bucket.objects(), objects);
@@ -66,52 +98,111 @@ fn state_equals_a_full_restore() {
 
 #[test]
 fn point_reads_and_drops_download_few_chunks() {
-    let (destination, member) = backed_up(1000);
-    let (engine, downloads) = open(&destination, Latest);
-    assert!(downloads.0.load(Relaxed) <= 2);
-    let rows = scan(&*engine, KeyRange::ALL, Forward, usize::MAX);
-    assert!(downloads.0.swap(0, Relaxed) > 50);
-    // The scan has evicted this row's chunk.
-    let [key, value] = &rows[500];
+    let destination = MemoryDestination::encrypted();
+    let member = back_up(&destination, 1000);
+    let backup = open(&destination, Latest);
+    assert!(backup.downloads() <= 2);
+
+    let rows = all_rows(&*backup.engine);
+    let after_scan = backup.downloads();
+    assert!(after_scan > 50);
+
+    // The full scan has evicted the middle row's chunk. Reading that row twice downloads it once.
+    let Row { key, value } = &rows[500];
     for _ in 0..2 {
-        assert_eq!(engine.get(ROWS, key).unwrap().as_ref(), Some(value));
-        assert_eq!(downloads.0.load(Relaxed), 1);
+        assert_eq!(backup.engine.get(ROWS, key).unwrap().as_ref(), Some(value));
+        assert_eq!(backup.downloads(), after_scan + 1);
     }
-    member.commit(|_| Effect::DropCollection { id: CollectionId(1) });
+
+    // Replaying the drop of a collection does not download the collection's documents.
+    member.commit(|_| Effect::DropCollection { id: COLLECTION });
     member.run(1);
-    assert!(open(&destination, Latest).1.0.load(Relaxed) <= 4);
+    assert!(open(&destination, Latest).downloads() <= 4);
+}
+
+/// A linear congruential generator of reproducible test inputs.
+struct Random {
+    state: u64,
+}
+
+impl Random {
+    fn below(&mut self, limit: usize) -> usize {
+        self.state = self.state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.state >> 33) as usize % limit
+    }
+
+    fn key<'a>(&mut self, rows: &'a [Row]) -> &'a [u8] {
+        &rows[self.below(rows.len())].key
+    }
+
+    fn range<'a>(&mut self, rows: &'a [Row]) -> KeyRange<'a> {
+        let lower = self.key(rows);
+        let upper = self.key(rows);
+        KeyRange { lower: self.bound(lower), upper: self.bound(upper) }
+    }
+
+    fn bound<'a>(&mut self, key: &'a [u8]) -> Bound<&'a [u8]> {
+        [Bound::Included(key), Bound::Excluded(key), Bound::Unbounded][self.below(3)]
+    }
+
+    /// Returns a batch with one random put, delete or range delete on the keys of `rows`.
+    fn change(&mut self, rows: &[Row]) -> Batch {
+        let position = self.below(rows.len());
+        let key = &rows[position].key;
+
+        let mut batch = Batch::new();
+        match self.below(3) {
+            0 => batch.put(ROWS, key, &vec![7; self.below(3)]),
+            1 => batch.delete(ROWS, key),
+            _ => {
+                let end = (position + self.below(15)) % rows.len();
+                batch.delete_range(ROWS, key, &rows[end].key);
+            }
+        }
+        batch
+    }
+}
+
+fn memory_engine_with(rows: &[Row]) -> MemoryEngine {
+    let mut batch = Batch::new();
+    for row in rows {
+        batch.put(ROWS, &row.key, &row.value);
+    }
+
+    let engine = MemoryEngine::new(4);
+    engine.write(&batch, Durability::Unsynced).expect("a write");
+    engine
 }
 
 #[test]
 fn random_changes_match_the_memory_engine() {
-    let (destination, mut seed) = (backed_up(100).0, 1_u64);
-    let mut random = |below: usize| {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (seed >> 33) as usize % below
-    };
+    let destination = MemoryDestination::encrypted();
+    back_up(&destination, 100);
+    let mut random = Random { state: 1 };
+
     for _ in 0..30 {
-        let (engine, model) = (open(&destination, Latest).0, MemoryEngine::new(4));
-        let (rows, mut batch) = (scan(&*engine, KeyRange::ALL, Forward, usize::MAX), Batch::new());
-        rows.iter().for_each(|[key, value]| batch.put(ROWS, key, value));
-        model.write(&batch, Durability::Unsynced).unwrap();
-        let (snapshot, key) = (engine.snapshot(), |at: usize| &rows[at % 100][0][..]);
+        let engine = open(&destination, Latest).engine;
+        let rows = all_rows(&*engine);
+        assert_eq!(rows.len(), 100);
+        let model = memory_engine_with(&rows);
+        let snapshot = engine.snapshot();
+
         for _ in 0..60 {
-            let (mut batch, at) = (Batch::new(), random(100));
-            match random(3) {
-                0 => batch.put(ROWS, key(at), &vec![7; random(3)]),
-                1 => batch.delete(ROWS, key(at)),
-                _ => batch.delete_range(ROWS, key(at), key(at + random(15))),
-            }
-            engine.write(&batch, Durability::Unsynced).unwrap();
-            model.write(&batch, Durability::Unsynced).unwrap();
-            let [lower, upper] = [key(random(100)), key(random(100))]
-                .map(|it| [Bound::Included(it), Bound::Excluded(it), Bound::Unbounded][random(3)]);
-            let (range, limit, probe) = (KeyRange { lower, upper }, random(100), key(random(100)));
+            let change = random.change(&rows);
+            engine.write(&change, Durability::Unsynced).unwrap();
+            model.write(&change, Durability::Unsynced).unwrap();
+
+            let range = random.range(&rows);
+            let limit = random.below(rows.len());
             for order in [Forward, Backward] {
                 assert_eq!(scan(&*engine, range, order, limit), scan(&model, range, order, limit));
             }
-            assert_eq!(engine.get(ROWS, probe).unwrap(), model.get(ROWS, probe).unwrap());
+
+            let key = random.key(&rows);
+            assert_eq!(engine.get(ROWS, key).unwrap(), model.get(ROWS, key).unwrap());
         }
-        assert_eq!(scan(&*snapshot, KeyRange::ALL, Forward, usize::MAX), rows);
+
+        // A snapshot from before the changes still returns the original rows.
+        assert_eq!(all_rows(&*snapshot), rows);
     }
 }
