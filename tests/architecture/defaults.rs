@@ -1,4 +1,4 @@
-//! Checks that storage, consensus and the write path report broken invariants as errors.
+//! Checks that storage, backup, consensus and the write path report broken invariants as errors.
 //!
 //! A default value or an ignored result can hide a broken invariant. Every remaining use is listed
 //! here with the reason why it is safe, so that each new use is reviewed.
@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 const CHECKED_PATHS: &[&str] = &[
     "storage/",
+    "server/operations/backup/",
+    "server/operations/tiering/",
     "server/search/analysis/",
     "server/search/inverted_index/",
     "server/search/vectors/",
@@ -30,6 +32,15 @@ const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];
 /// are safe).
 #[rustfmt::skip]
 const REVIEWED: &[(&str, usize, &str)] = &[
+    ("server/operations/backup/src/scratch_directory.rs", 1, "cleanup in Drop"),
+    ("server/operations/backup/src/service/maintenance.rs", 1, "an empty bucket resets the scrubbing cursor"),
+    ("server/operations/backup/src/service/status.rs", 1, "without a manifest, nothing is restorable"),
+    ("server/operations/backup/src/tasks.rs", 5, "two best-effort waits; three joins of periodic work, which the next round repeats"),
+    ("server/operations/tiering/src/cache.rs", 1, "cleanup in Drop, which the next start repeats"),
+    ("server/operations/tiering/src/cache/table.rs", 2, "an evicted chunk stays evicted; caching a download is optional"),
+    ("server/operations/tiering/src/engine.rs", 2, "cleanup, which the next start repeats; a failed spawn closes the store in place"),
+    ("server/operations/tiering/src/objects.rs", 1, "the probe stores its result in the circuit breaker"),
+    ("server/operations/tiering/src/service/tasks.rs", 1, "the probe stores its result in the circuit breaker"),
     ("server/replication/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),
     ("server/replication/consensus/src/member/progress.rs", 1, "a peer has not reported yet"),
     ("server/replication/consensus/src/member/snapshot_sender.rs", 1, "the last chunk is empty"),
@@ -77,6 +88,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/log/src/segments/preallocator.rs", 3, "cleanup of spare files"),
     ("storage/log/src/segments/recovery.rs", 1, "a new log has no segment"),
     ("storage/log/src/segments/state.rs", 1, "position zero compacts nothing"),
+    ("storage/object_store/src/s3.rs", 1, "the process already has a TLS crypto provider"),
     ("server/search/inverted_index/src/rows.rs", 1, "offsets in a section whose checksum was verified"),
     ("server/search/vectors/src/builder.rs", 1, "fails only if cancelled, which this caller never is"),
     ("server/search/vectors/src/column.rs", 3, "offsets in a section whose checksum was verified"),
