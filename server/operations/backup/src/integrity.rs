@@ -52,7 +52,8 @@ impl Inventory {
         Ok(walk.inventory)
     }
 
-    /// Returns whether the backup references `object`, or might do so through an unreadable list.
+    /// Returns whether garbage collection must keep `object`: the backup references it, or a
+    /// damaged list of objects makes that impossible to rule out.
     pub fn may_need(&self, object: &str) -> bool {
         self.objects.contains(object)
             || self.incomplete_directories.iter().any(|directory| object.starts_with(directory))
@@ -99,7 +100,8 @@ impl<F: FnMut(&str) -> BackupResult<bool>> ManifestWalk<'_, F> {
 
     fn visit_log(&mut self, timeline: &Timeline) -> BackupResult<()> {
         self.repository.leaf_segments(&timeline.segments, &mut |segment| {
-            // Lists of segments are immutable, so they can still name segments that have expired.
+            // Skip log segments that are past the retention period. The immutable object that lists
+            // them can outlive them.
             if segment.last <= timeline.start {
                 return Ok(false);
             }

@@ -44,7 +44,7 @@ pub(crate) struct ArchiveWriter {
     pub token: FencingToken,
     /// The Raft id of the member that writes the backup.
     pub node: u64,
-    /// The Raft term in which that member last claimed the backup as the leader.
+    /// The Raft term in which the writer was the leader when it last claimed the backup.
     pub term: u64,
     /// The Raft ids of the members of the writer's replica set. Raft ids are random, so they also
     /// identify the cluster that owns the backup.
@@ -424,7 +424,8 @@ impl Manifest {
             let from = base.position.point;
             let to = match self.first_damage_after(timeline, base) {
                 None => timeline.head.point,
-                // The base backup lies within a damaged segment, so no later time can be reached.
+                // The log entries directly after this base backup are damaged, so only the time of
+                // the base backup itself can be restored.
                 Some(segment) if segment.before.millis < from.millis => from,
                 Some(segment) => segment.before,
             };

@@ -212,8 +212,9 @@ impl Repository {
             root.data_key = Some(data_key);
         }
 
-        // If the destination was emptied while this process was running, continue from the old
-        // epoch. Reusing a fencing token would let a backup in progress commit deleted objects.
+        // If the destination was emptied while this process was running, keep counting fencing
+        // epochs from the old manifest. With a repeated epoch, a base backup in progress could
+        // commit references to the deleted chunks.
         if let Some(previous) = self.cached_manifest() {
             root.manifest_mut().writer.token.epoch = previous.writer.token.epoch;
         }
@@ -348,7 +349,8 @@ impl Repository {
                 continue;
             }
 
-            // Require levels to decrease, so that a malformed list cannot cause endless recursion.
+            // A child segment must have a lower merge level than its parent. Checking this keeps a
+            // corrupt backup from causing endless recursion.
             let children: Vec<LogSegment> = self.read_list(&segment.object)?;
             if children.iter().any(|child| child.level >= segment.level) {
                 return Err(BackupError::corrupt(&segment.object, "invalid segment level"));

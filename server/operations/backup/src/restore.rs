@@ -252,9 +252,8 @@ fn choose_source(manifest: &Manifest, target: RestoreTarget) -> Option<RestoreSo
     match target {
         RestoreTarget::Latest => candidates.next_back(),
 
-        // After a clock error, two timelines can cover the same wall-clock time. Prefer the one
-        // that starts later, because the other one covers that time only through the jump of the
-        // clock.
+        // If the clock jumped ahead and was then set back, two timelines cover the same wall-clock
+        // times. Prefer the timeline that starts later, which was written with the corrected clock.
         RestoreTarget::Millis(_) => candidates.filter(reaches_target).max_by_key(|source| {
             source.timeline.bases.first().map(|base| base.position.point.millis)
         }),

@@ -103,8 +103,8 @@ impl Drop for ScratchPermit {
     }
 }
 
-/// Cleans up after a temporary store. The field order deletes the store's files before it releases
-/// the permit for the next temporary store.
+/// The resources of a temporary store. Fields are dropped in order, so the store's files are
+/// deleted before another temporary store is permitted.
 struct ScratchGuard {
     _files: Box<dyn Send + Sync>,
     _permit: ScratchPermit,
@@ -130,7 +130,8 @@ pub struct BackupService {
     progress: Mutex<status::ServiceProgress>,
     /// The sequence number that makes the name of this process's next upload unique.
     next_object_number: AtomicU64,
-    /// The log index after which archiving found the local Raft log to be corrupt, if it did.
+    /// The index of the last readable entry before a corrupt part of the local Raft log, or `None`
+    /// if archiving has found no corruption.
     log_corrupt_after: Mutex<Option<u64>>,
     is_stopping: AtomicBool,
     is_scratch_permit_taken: Arc<AtomicBool>,

@@ -50,7 +50,8 @@ impl BackupTasks {
             return;
         }
 
-        // An archiving round caches the manifest, which the seeder must consult without blocking.
+        // Run one archiving round to cache the manifest. The decision to load data from the backup
+        // is made later from that cache, because it must not block.
         let _ = timeout(DESTINATION_TIMEOUT, self.archive()).await;
         self.replica.add_seeder(Arc::new(BackupSeeder::new(&self.service, &self.replica)));
     }
@@ -90,8 +91,8 @@ impl BackupTasks {
 
     /// Confirms with a majority that this member is still the leader. Returns `None` if that fails.
     async fn confirm_leadership(&self) -> Option<Leadership> {
-        // Read the clock before the barrier, which then covers all writes acknowledged by that
-        // time.
+        // Read the clock before the Raft read barrier, so that all writes acknowledged by that time
+        // are applied when the barrier completes.
         let millis = (self.clock)();
         let view = self.replica.view();
         if !view.writable {

@@ -16,8 +16,8 @@ pub struct RestorePoint {
 }
 
 impl RestorePoint {
-    /// Returns the point that is reached by applying `entry` at this point. Neither time ever
-    /// decreases, even if the entry comes from a primary whose clock is behind.
+    /// Advances this point's wall-clock time and cluster time to those of the next log entry.
+    /// Neither time ever decreases, even if the entry comes from a primary whose clock is behind.
     pub(crate) fn after(self, entry: &Entry) -> BackupResult<RestorePoint> {
         let entry_millis = match entry.kind {
             EntryKind::Effects => Effects::wall_millis_of(&entry.payload).map_err(|error| {

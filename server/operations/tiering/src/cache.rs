@@ -133,7 +133,8 @@ impl TableCache {
 
         run_transfers(transfers)?;
 
-        // Include the MANIFEST only if all tables are uploaded, since a new member needs them all.
+        // With RocksDB's MANIFEST, the report is a checkpoint from which a new member can start.
+        // Include it only if every table file is in the bucket.
         let uploaded = tables.iter().filter_map(|table| table.report_entry()).collect();
         let mut report = HolderReport { tables: uploaded, ..HolderReport::default() };
         if let Some(manifest) = manifest

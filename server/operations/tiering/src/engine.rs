@@ -88,7 +88,8 @@ pub(crate) struct StoreRegistration {
     pub last_report: Option<PublishedReport>,
 }
 
-/// A report that the store has published, kept to decide when the next one is due.
+/// The list of needed objects that the store last published to the bucket, kept to decide when to
+/// publish the next one.
 pub(crate) struct PublishedReport {
     /// The report without its timestamp and sequence number, so that it can be compared for
     /// changes.

@@ -82,8 +82,9 @@ impl BucketIdentity {
         }
         let identity = BucketIdentity::read(bucket)?.ok_or_else(owned_by_another_set)?;
 
-        // The bucket is ours if we share a member with its owner. All original members may have
-        // been replaced, so include the memberships that servers have reported since.
+        // Accept the bucket if its owner has a member in common with this replica set. All original
+        // members may have been replaced, so also count the members that servers have reported
+        // since.
         let mut owners = identity.first_members;
         for node in nodes {
             if let Some(report) = latest_report(bucket, node)? {

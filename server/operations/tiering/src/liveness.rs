@@ -123,24 +123,26 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Registers a new holder for the member `node`, at the Unix time `millis`. Garbage collection
-    /// is suspended until the holder publishes its first report or withdraws.
+    /// Announces in the bucket that a store of the member `node` starts using it at the Unix time
+    /// `millis`. This suspends garbage collection until the store reports which objects it needs,
+    /// or withdraws.
     pub fn register(bucket: &dyn Bucket, node: u64, nonce: u64, millis: i64) -> io::Result<Holder> {
-        // Choose a generation above all that this member has used. Look at the reports too, since a
-        // delayed write or an incomplete deletion can leave a report without its registration.
+        // Give this registration a higher generation number than all earlier ones of the member. An
+        // earlier registration may be deleted while its reports remain, so check both.
         let registered = holders_in(bucket, HOLDERS, node)?;
         let reporting = holders_in(bucket, REPORTS, node)?;
         let previous = registered.union(&reporting).max();
         let generation = previous.map_or(0, |holder| holder.generation.saturating_add(1));
 
-        // A registration is stored as an empty report, whose timestamp lets it expire.
+        // The registration object holds only a timestamp, so that it can expire if the process
+        // crashes before it publishes a report.
         let id = HolderId { node, generation, nonce };
         let registration = HolderReport { millis, ..HolderReport::default() };
         bucket.put(&id.registration_name(), encode(&registration, &[])?.into())?;
         Ok(Holder { id, next_number: 0 })
     }
 
-    /// Deletes the registration of a holder that has neither uploaded nor reported anything.
+    /// Cancels a registration that was never used, so that garbage collection can resume.
     pub fn withdraw(self, bucket: &dyn Bucket) -> io::Result<()> {
         Ok(bucket.delete(&[self.id.registration_name()])?)
     }
@@ -165,8 +167,8 @@ impl Holder {
         object
     }
 
-    /// Publishes a report, which gives up this holder's references to all objects that the report
-    /// does not list. The report may have been stored even if this call fails.
+    /// Publishes the list of objects that the store needs, which allows garbage collection of those
+    /// that it no longer lists. The report may have been stored even if this call fails.
     pub fn publish(&mut self, bucket: &dyn Bucket, mut report: HolderReport) -> io::Result<()> {
         self.next_number += 1;
         report.next_number = self.next_number;
@@ -231,7 +233,8 @@ fn list(bucket: &dyn Bucket, directory: &str) -> io::Result<BTreeSet<ListedObjec
     Ok(bucket.list(directory)?.into_iter().filter_map(ListedObject::parse).collect())
 }
 
-/// Returns the holder ids under which the member `node` has created objects in a directory.
+/// Returns the ids of the member's past and present stores that have objects in a directory of the
+/// bucket.
 fn holders_in(bucket: &dyn Bucket, directory: &str, node: u64) -> io::Result<BTreeSet<HolderId>> {
     let objects = list(bucket, directory)?;
     Ok(objects.iter().map(|object| object.holder).filter(|holder| holder.node == node).collect())

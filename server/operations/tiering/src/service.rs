@@ -89,8 +89,9 @@ pub struct Tiering {
     /// The members from which this server could be seeded: those that were already using the bucket
     /// before this server joined the replica set.
     seed_sources: Mutex<BTreeSet<u64>>,
-    /// The lock that serialises registrations in the bucket. It keeps a store that seeding is about
-    /// to replace from registering later than its replacement, whose objects could then expire.
+    /// The lock that serialises registrations in the bucket. Garbage collection treats a member's
+    /// last registration as its current store, so the old store must not register while seeding
+    /// replaces it.
     registration_lock: Mutex<()>,
     /// Whether the server has downloaded all tables and stopped using the bucket.
     has_left_bucket: AtomicBool,

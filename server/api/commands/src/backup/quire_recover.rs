@@ -53,7 +53,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// How long to wait for log archiving to catch up if the requested time is very recent.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The disk space that a temporary restore must leave free. On a small disk, a fifth is enough.
+/// The free disk space below which a temporary restore is aborted. If a fifth of the disk is less
+/// than this, that is the limit instead.
 const RESERVE_BYTES: u64 = 1 << 30;
 
 fn required_privileges(

@@ -83,7 +83,8 @@ impl BaseReader {
                     return Ok(ControlFlow::Break(()));
                 }
 
-                // A scan that continues into a second chunk is probably long, so read ahead then.
+                // Enable readahead for the following chunks, since a scan that crosses a chunk
+                // boundary is probably a long one.
                 readahead = Some(direction);
             }
         }

@@ -28,15 +28,15 @@ const IDLE_AFTER_MILLIS: u64 = 60_000;
 /// every round saves requests, which object stores charge for.
 const IDLE_INTERVAL_MILLIS: i64 = 10_000;
 
-/// How far the last archived time may be ahead of the local clock before this is treated as a clock
-/// that was set back, rather than as skew between members.
+/// The tolerated clock skew between members. If the backup's latest time is further ahead of the
+/// local clock, the clock is assumed to have been set back.
 const CLOCK_SKEW_MILLIS_MAX: i64 = 5_000;
 
 /// The state that log archiving keeps between rounds.
 #[derive(Default)]
 pub(super) struct ArchiverState {
     evidence: CloneEvidence,
-    /// The Unix time at which there were last new log entries to archive.
+    /// The Unix time of the last archiving round that found new log entries.
     last_active_millis: i64,
 }
 
@@ -55,7 +55,8 @@ struct Heartbeat<'a> {
 impl Heartbeat<'_> {
     /// Returns whether the lease must be renewed or released now, even without new log entries.
     fn is_due(&self, manifest: &Manifest, now: i64) -> bool {
-        // A renewal time more than one interval ahead means that the clock was set back.
+        // Also renew a lease whose renewal time is implausibly far ahead, as after the clock was
+        // set back.
         let until_renewal = manifest.writer.lease_millis.saturating_sub(now + LEASE_MARGIN_MILLIS);
         let can_wait = (1..=self.interval_millis).contains(&until_renewal);
         self.releases_lease || (self.leadership.is_some() && !can_wait)
@@ -65,8 +66,8 @@ impl Heartbeat<'_> {
         let lease_end = now.saturating_add(self.interval_millis + LEASE_MARGIN_MILLIS);
         manifest.writer.lease_millis = if self.releases_lease { 0 } else { lease_end };
 
-        // Once a confirmed leader has archived all its applied entries, the backup is known to have
-        // every write up to the time of that confirmation.
+        // The leader has now archived every write from before its Raft read barrier, so the time of
+        // that barrier becomes restorable.
         if let Some(leadership) = self.leadership
             && let Some(timeline) = manifest.timelines.last_mut()
             && timeline.head.index >= self.last_index

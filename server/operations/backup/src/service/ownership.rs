@@ -61,11 +61,11 @@ pub(super) struct CloneEvidence {
     /// The previous writer's lease as first observed. If the lease is extended later, that writer
     /// is still running.
     first_lease: Option<ObservedLease>,
-    /// A conflict that has been detected. It is remembered, because it becomes undetectable once
-    /// this member purges its log or the original cluster stops.
+    /// The proof, once found, that another cluster owns the backup. It is remembered because it can
+    /// no longer be observed after this member purges its log or the other cluster stops.
     conflict: Option<OwnershipConflict>,
-    /// The Raft term in which this member, as the leader, found a higher term in the backup. If it
-    /// is confirmed as the leader of this term again, the higher term must be another cluster's.
+    /// This leader's own Raft term when it last saw that the backup was written in a higher term.
+    /// Seeing that twice in one term means that another cluster is writing the backup.
     superseded_term: Option<Term>,
 }
 
@@ -111,9 +111,10 @@ impl CloneEvidence {
 enum Claim {
     /// Append to the current timeline.
     Continue,
-    /// Start a timeline for a history that may differ from the archived one.
+    /// Start a new timeline, because the backup is empty or this member's log may have diverged
+    /// from the archived log.
     NewHistory,
-    /// Start a timeline for the same history, skipping entries that can no longer be archived.
+    /// Start a new timeline, because some log entries were lost before they could be archived.
     AfterGap,
 }
 
@@ -223,9 +224,8 @@ impl BackupService {
         leadership: &Leadership,
         claim: Claim,
     ) -> ArchiveWriter {
-        // A new fencing token aborts any base backup in progress. Keep the token if this process is
-        // already the writer and the history is the same, since that base backup is then still
-        // valid.
+        // Keep the fencing token if this process is already the writer and its log has not diverged
+        // from the archive. A new token would needlessly abort a base backup in progress.
         let current = manifest.writer.token;
         let token = if self.is_writer(manifest) && claim != Claim::NewHistory {
             current
@@ -270,9 +270,9 @@ impl BackupService {
             evidence.observe_lease(writer);
         }
 
-        // A Raft leader has all entries that were committed in earlier terms, and a restarted
-        // member has all that it archived itself. Only a forced reconfiguration can discard such
-        // entries.
+        // A leader that lacks archived entries must be a clone, because Raft's leaders have all
+        // committed entries. The exceptions are a forced reconfiguration, which can discard
+        // entries, and a leader that has just been deposed.
         let lacks_archived_entries = match head {
             ArchiveHead::Differs => true,
             ArchiveHead::Ahead => shares_node_id || archived_term < leadership.term,

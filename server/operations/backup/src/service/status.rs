@@ -58,7 +58,8 @@ pub struct BackupStatus {
     pub lag_millis: i64,
     /// The index of the last archived log entry, if it is known.
     pub archived: Option<LogIndex>,
-    /// The number of periods that cannot be restored, including one that lasts until the present.
+    /// The number of gaps in the backup: periods that cannot be restored. An ongoing gap counts
+    /// too.
     pub gaps: usize,
     pub summary: BackupSummary,
 }

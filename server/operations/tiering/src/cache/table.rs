@@ -233,7 +233,7 @@ impl CachedTable {
     ) -> io::Result<()> {
         debug_assert!(buffer.is_empty() || offset + buffer.len() <= self.bytes);
 
-        // Each part of the file is a separate object, so split the read at the part boundaries.
+        // A large file is stored as several objects, so split the read at their boundaries.
         while !buffer.is_empty() {
             let length = buffer.len().min(PART_BYTES - offset % PART_BYTES);
             let (piece, rest) = buffer.split_at_mut(length);
@@ -333,7 +333,7 @@ impl CachedTable {
         let forward = self.readahead_length(preceding.clone(), following.clone());
         let backward = self.readahead_length(following, preceding);
 
-        // One download reads from one object, so stay within this part of the file.
+        // A large file is stored as several objects, and a download cannot span two of them.
         let part_start = chunks.start / PART_CHUNKS * PART_CHUNKS;
         let start = (chunks.start - backward).max(part_start);
         let end = (chunks.end + forward).min(part_start + PART_CHUNKS);

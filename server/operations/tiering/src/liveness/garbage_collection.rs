@@ -9,8 +9,8 @@ use quire_object_store::Bucket;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-/// Deletes the objects that no live holder needs. Returns false, without deleting anything, if the
-/// needed objects cannot be determined at the moment.
+/// Deletes the objects that no live holder (a store that uses the bucket) needs. Returns false,
+/// without deleting anything, if the needed objects cannot be determined at the moment.
 ///
 /// `confirm_members` returns the replica set's members after a Raft read barrier, or `None` if this
 /// server is not the leader. The newest holder of each member is always live. Any other holder is
@@ -41,9 +41,9 @@ struct Listing {
 
 impl Listing {
     fn read(bucket: &dyn Bucket) -> io::Result<Listing> {
-        // List the registrations last, so that a store that registers too late to be listed loses
-        // nothing. Its uploads are newer than the listed tables, and any report that it takes
-        // tables from is at least as new as the listed reports.
+        // List the stores' registrations last. A store that registers even later is safe although
+        // the collector does not see it: its uploads are not in the listing, and any checkpoint
+        // that it copies is still protected by the checkpoint's owner.
         let tables = list(bucket, TABLES)?;
         let reports = list(bucket, REPORTS)?;
         let registrations = list(bucket, HOLDERS)?;
@@ -70,12 +70,13 @@ impl Listing {
     }
 }
 
-/// An index of the listed reports, for finding each holder's latest report and each member's newest
-/// holder.
+/// An index over the bucket listing, for finding each store's latest report and each member's
+/// current store.
 struct ReportIndex<'a> {
-    /// The object name of each holder's latest report.
+    /// The object name of the latest report that each store has published.
     latest_reports: BTreeMap<HolderId, &'a String>,
-    /// For each member's Raft id, the highest generation that has both a registration and a report.
+    /// Maps each member's Raft id to the generation number of its current store: the newest one
+    /// that has both registered and published a report.
     newest_generations: BTreeMap<u64, u64>,
 }
 
@@ -85,8 +86,9 @@ impl<'a> ReportIndex<'a> {
         let latest_reports: BTreeMap<_, _> =
             listing.reports.iter().map(|report| (report.holder, &report.name)).collect();
 
-        // Ignore generations without a registration. A member that was removed and added again can
-        // restart at generation 0, and a leftover report must not appear to be newer than that.
+        // Consider only stores that are still registered. Generation numbers restart at 0 if a
+        // member is removed and added again, so a leftover report from before could appear to be
+        // the newest.
         let newest_generations = listing
             .registrations
             .iter()
@@ -98,17 +100,17 @@ impl<'a> ReportIndex<'a> {
         ReportIndex { latest_reports, newest_generations }
     }
 
-    /// Returns whether another holder of the same member has replaced `holder`, by registering and
-    /// publishing a report. Among holders of equal generation, those without a report are replaced.
+    /// Returns whether a newer store of the same member has replaced `holder`, as after a restart.
+    /// The newer store counts only once it has reported which objects it needs.
     fn is_superseded(&self, holder: HolderId) -> bool {
         let Some(&newest) = self.newest_generations.get(&holder.node) else { return false };
         let has_reported = self.latest_reports.contains_key(&holder);
         holder.generation < newest || (holder.generation == newest && !has_reported)
     }
 
-    /// Returns the holders that may be live: all that have a registration or a report. For a member
-    /// whose registration or reports were lost, the holders are taken from its table objects'
-    /// names.
+    /// Returns all stores that might still need objects: those with a registration or a report in
+    /// the bucket. If a member has lost this metadata, the stores that uploaded its tables are
+    /// included, so that its data is not deleted.
     fn candidates(&self, listing: &Listing) -> BTreeSet<HolderId> {
         let unreported_tables = listing
             .tables
@@ -119,18 +121,19 @@ impl<'a> ReportIndex<'a> {
     }
 }
 
-/// The result of the mark phase: the holders that have not expired, and the tables that they need.
+/// The result of the mark phase: the stores that still use the bucket, and the tables that they
+/// need.
 #[derive(Default)]
 struct LiveHolders {
-    /// The sequence number of each live holder's latest report. The holder's objects from that
-    /// number on are too recent to be listed in the report, and must be kept.
+    /// The sequence number of each live store's latest report. The store's uploads from that number
+    /// on are too recent to be listed in the report, and must be kept.
     next_numbers: BTreeMap<HolderId, u64>,
     reported_tables: BTreeSet<TableObject>,
 }
 
 impl LiveHolders {
-    /// Reads the latest report of every live holder. Returns `None` if one of these reports is
-    /// missing, in which case no object is known to be garbage.
+    /// Reads the latest report of every store that still uses the bucket. Returns `None` if such a
+    /// report is missing, because any object might then be needed.
     fn read(
         bucket: &dyn Bucket,
         listing: &Listing,
@@ -143,12 +146,13 @@ impl LiveHolders {
         for holder in index.candidates(listing) {
             let can_expire = !members.contains(&holder.node) || index.is_superseded(holder);
             if can_expire && !listing.is_registered(holder) {
-                // An earlier garbage collection has expired this holder and deleted its
-                // registration.
+                // Skip a store whose registration an earlier garbage collection has already
+                // deleted.
                 continue;
             }
 
-            // Check for expiry by the time of the latest report, or else of the registration.
+            // A replaced or removed store expires when its last sign of life is too old. That is
+            // its latest report, or its registration if it has never reported.
             let report_name = index.latest_reports.get(&holder).copied();
             let registration_name = holder.registration_name();
             let Some(report) = read_report(bucket, report_name.unwrap_or(&registration_name))?
@@ -159,7 +163,7 @@ impl LiveHolders {
                 continue;
             }
 
-            // A live holder that has not published a report yet could need any object.
+            // Abort the collection if a live store has not yet reported which objects it needs.
             if report_name.is_none() {
                 return Ok(None);
             }
@@ -174,7 +178,7 @@ impl LiveHolders {
         self.next_numbers.contains_key(&holder)
     }
 
-    /// Returns whether an object is a live holder's latest report, or was uploaded after that
+    /// Returns whether an object is a live store's latest report, or was uploaded after that
     /// report.
     fn is_recent(&self, object: &ListedObject) -> bool {
         self.next_numbers.get(&object.holder).is_some_and(|next| object.number >= *next)

@@ -158,8 +158,8 @@ impl Tiering {
         }
         drop(files);
 
-        // Retry the release of the objects after an outage, but ignore other errors: a bucket that
-        // was emptied or replaced has nothing to release.
+        // If releasing this member's objects fails, retry only if the bucket is unreachable. A
+        // bucket that was emptied or replaced has no objects to release.
         let released = self.release_all_objects(view);
         if released.as_ref().is_err_and(is_outage) {
             return released;
