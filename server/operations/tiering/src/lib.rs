@@ -28,4 +28,4 @@ pub use liveness::{
     Holder, HolderId, HolderReport, ReportedTable, TableObject, collect_garbage, latest_report,
 };
 pub use objects::TableObjects;
-pub use service::{SetControl, SetView, Tiering, TieringOptions};
+pub use service::{SetControl, SetView, TieredStorage, Tiering, TieringOptions};

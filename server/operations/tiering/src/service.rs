@@ -97,16 +97,19 @@ pub struct Tiering {
     has_left_bucket: AtomicBool,
 }
 
+/// A newly opened storage engine, with the service that moves its table files to the bucket.
+pub struct TieredStorage {
+    pub engine: Arc<dyn Engine>,
+    pub service: Arc<Tiering>,
+}
+
 impl Tiering {
     /// Opens a RocksDB store whose table files are kept in a bucket. Returns its storage engine,
     /// and the service whose background tasks the caller must start.
     ///
     /// Fails if the credentials or the bucket are wrong. A store that already uses the bucket also
     /// opens during an outage, provided that the data which RocksDB reads at startup is cached.
-    pub fn open(
-        options: TieringOptions,
-        store: RocksOptions,
-    ) -> io::Result<(Arc<dyn Engine>, Arc<Tiering>)> {
+    pub fn open(options: TieringOptions, store: RocksOptions) -> io::Result<TieredStorage> {
         let binding = BucketBinding::read(&options.data_directory)?;
         let bucket = quire_object_store::open(&options.url, binding.is_none())?;
         let objects = Arc::new(TableObjects::new(bucket));
@@ -135,7 +138,7 @@ impl Tiering {
             registration_lock: Mutex::new(()),
             has_left_bucket: AtomicBool::new(false),
         };
-        Ok((engine, Arc::new(tiering)))
+        Ok(TieredStorage { engine, service: Arc::new(tiering) })
     }
 
     fn bucket(&self) -> &dyn Bucket {

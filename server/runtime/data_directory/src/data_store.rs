@@ -52,7 +52,8 @@ pub fn open(options: RocksOptions, settings: Option<&BucketSettings>) -> io::Res
             );
             let options = if tiering.is_stress_test { uncached } else { options };
             let failed = |error| io::Error::other(format!("cannot use the bucket {url}: {error}"));
-            return Tiering::open(tiering, options).map(|it| (it.0, Some(it.1))).map_err(failed);
+            let storage = Tiering::open(tiering, options).map_err(failed)?;
+            return Ok((storage.engine, Some(storage.service)));
         }
     }
     Ok((Arc::new(RocksEngine::open(options).map_err(io::Error::other)?), None))
