@@ -59,8 +59,6 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/documents/src/catalog/derived.rs", 1, "a cache miss"),
     ("storage/documents/src/catalog/index_uses.rs", 1, "the first value of a statistic stays"),
     ("storage/documents/src/time_series.rs", 1, "a key without a series is grouped by its id"),
-    ("storage/time_series/src/column_block/columns.rs", 3, "a column without steps; bit padding"),
-    ("storage/time_series/src/column_block.rs", 1, "an empty column block is rejected when it is decoded"),
     ("storage/documents/src/time_series/writer.rs", 1, "nothing follows the last column block"),
     ("storage/documents/src/index/compound.rs", 1, "an index has at most 32 fields"),
     ("storage/documents/src/layers/merge_scan.rs", 1, "strips the id that the scan selected by"),
@@ -94,10 +92,15 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/search/vectors/src/column.rs", 3, "offsets in a section whose checksum was verified"),
     ("server/search/vectors/src/graph.rs", 1, "offsets in a section whose checksum was verified"),
     ("server/search/vectors/src/graph_builder.rs", 1, "there is no graph to extend"),
-    ("storage/time_series/src/options.rs", 1, "validated options have a granularity or a span"),
     ("storage/text_index/src/language.rs", 1, "a test checks that every language has stop words"),
     ("storage/text_index/src/query.rs", 2, "an empty phrase; a ControlFlow"),
     ("storage/text_index/src/rules.rs", 2, "English is the default language; a ControlFlow"),
+    ("storage/time_series/src/column_block.rs", 1, "an empty column block is rejected when it is decoded"),
+    ("storage/time_series/src/column_block/columns.rs", 3, "a column without steps; bit padding"),
+    ("storage/time_series/src/options.rs", 1, "validated options have a granularity or a span"),
+    ("storage/time_series/src/system_buckets/bson_column/delta_stream.rs", 5, "slices within a parsed value; a long value has the delta base 0"),
+    ("storage/time_series/src/system_buckets/bson_column/interleaved.rs", 1, "skips a byte that was just read"),
+    ("storage/time_series/src/system_buckets/bson_column/simple8b.rs", 1, "an unknown selector has no bit width"),
 ];
 
 #[test]
