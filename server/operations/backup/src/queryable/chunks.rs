@@ -7,11 +7,11 @@ use crate::manifest::{QualifiedKey, StoredChunk};
 use crate::parallel::for_each_ordered;
 use crate::{BackupError, BackupResult, Repository};
 use parking_lot::Mutex;
+use quire_cache::BudgetedCache;
 use quire_documents::BaseChunk;
 use quire_engine::{
     BatchOperation, Direction, DiskScheduler, EngineError, EngineResult, EntryVisitor, Space,
 };
-use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
@@ -24,7 +24,8 @@ pub(super) struct BaseReader {
     scheduler: Arc<dyn DiskScheduler>,
     /// The chunks in key order. A chunk's number is its index in this list.
     handles: Vec<ChunkHandle>,
-    cache: Mutex<ChunkCache>,
+    /// Decoded chunks by number.
+    cache: BudgetedCache<usize, Arc<BaseChunk>>,
 }
 
 /// The metadata of one chunk, which stays in memory whether or not the chunk is cached.
@@ -52,8 +53,7 @@ impl BaseReader {
         cache_bytes: usize,
     ) -> BaseReader {
         let handles = chunks.into_iter().map(ChunkHandle::new).collect();
-        let cache = ChunkCache { entries: VecDeque::new(), capacity_bytes: cache_bytes };
-        BaseReader { repository, scheduler, handles, cache: Mutex::new(cache) }
+        BaseReader { repository, scheduler, handles, cache: BudgetedCache::new(cache_bytes) }
     }
 
     /// Visits the key-value pairs in `range`, which must not span key spaces. Returns `Break` if
@@ -114,8 +114,7 @@ impl BaseReader {
 
     /// Returns a chunk from the cache, or downloads it.
     fn chunk(&self, number: usize, readahead: Option<Direction>) -> EngineResult<Arc<BaseChunk>> {
-        let cached = self.cache.lock().get(number);
-        if let Some(chunk) = cached {
+        if let Some(chunk) = self.cache.get(&number) {
             return Ok(chunk);
         }
 
@@ -155,13 +154,13 @@ impl BaseReader {
     fn download(&self, number: usize) -> BackupResult<Arc<BaseChunk>> {
         let handle = &self.handles[number];
         let _download_guard = handle.download_lock.lock();
-        let cached = self.cache.lock().get(number);
-        if let Some(chunk) = cached {
+        if let Some(chunk) = self.cache.get(&number) {
             return Ok(chunk);
         }
 
         let chunk = Arc::new(self.repository.read_chunk(&handle.object)?);
-        self.cache.lock().insert(number, chunk.clone());
+        let bytes = chunk.batch().bytes() + chunk.batch().len() * ENTRY_OVERHEAD_BYTES;
+        self.cache.insert(number, chunk.clone(), bytes);
         Ok(chunk)
     }
 }
@@ -173,45 +172,6 @@ fn engine_error(error: BackupError) -> EngineError {
             EngineError::Io(format!("{error}; the base backup is damaged or has expired"))
         }
         _ => EngineError::Io(error.to_string()),
-    }
-}
-
-/// An LRU cache of decoded chunks. Chunks are large and few, so lookups use a linear search.
-struct ChunkCache {
-    /// The cached chunks, most recently used first.
-    entries: VecDeque<CachedChunk>,
-    capacity_bytes: usize,
-}
-
-struct CachedChunk {
-    number: usize,
-    chunk: Arc<BaseChunk>,
-}
-
-impl ChunkCache {
-    /// Returns a cached chunk, and marks it as the most recently used.
-    fn get(&mut self, number: usize) -> Option<Arc<BaseChunk>> {
-        let position = self.entries.iter().position(|entry| entry.number == number)?;
-        let entry = self.entries.remove(position)?;
-        let chunk = entry.chunk.clone();
-        self.entries.push_front(entry);
-        Some(chunk)
-    }
-
-    /// Adds a chunk, and evicts the least recently used chunks that no longer fit. The new chunk
-    /// stays even if it alone exceeds the capacity.
-    fn insert(&mut self, number: usize, chunk: Arc<BaseChunk>) {
-        debug_assert!(self.entries.iter().all(|entry| entry.number != number));
-        self.entries.push_front(CachedChunk { number, chunk });
-
-        while self.entries.len() > 1 && self.used_bytes() > self.capacity_bytes {
-            self.entries.pop_back();
-        }
-    }
-
-    fn used_bytes(&self) -> usize {
-        let batches = self.entries.iter().map(|entry| entry.chunk.batch());
-        batches.map(|batch| batch.bytes() + batch.len() * ENTRY_OVERHEAD_BYTES).sum()
     }
 }
 
