@@ -11,10 +11,8 @@ use crate::handshake::{self, HandshakeParams};
 use crate::hello::{Opening, PeerAttestation, PeerHello, PeerStatus, Purpose};
 use crate::links::LinksShared;
 use crate::proof::Nonce;
-use parking_lot::Mutex;
 use quire_consensus::{ConsensusKind, Message, incarnation_of};
 use std::net::IpAddr;
-use std::sync::Arc;
 use tokio::time::timeout;
 
 /// The trust level of an incoming link, which decides the messages accepted on it.
@@ -36,33 +34,6 @@ impl PeerTrust {
             Message::Gossip(_) => true,
             _ => false,
         }
-    }
-}
-
-/// The nonces of the links that this process has opened or is opening.
-#[derive(Clone, Default)]
-pub(crate) struct LinkNonces(Arc<Mutex<Vec<Nonce>>>);
-
-/// A guard that keeps a link's nonce registered, so that callbacks can confirm the link.
-pub(crate) struct LinkNonceGuard {
-    openings: LinkNonces,
-    pub(crate) nonce: Nonce,
-}
-
-impl LinkNonces {
-    pub(crate) fn register(&self, nonce: Nonce) -> LinkNonceGuard {
-        self.0.lock().push(nonce);
-        LinkNonceGuard { openings: self.clone(), nonce }
-    }
-
-    fn contains(&self, nonce: &Nonce) -> bool {
-        self.0.lock().contains(nonce)
-    }
-}
-
-impl Drop for LinkNonceGuard {
-    fn drop(&mut self) {
-        self.openings.0.lock().retain(|nonce| *nonce != self.nonce);
     }
 }
 

@@ -4,10 +4,10 @@
 //! serve clients. The main link remains responsible for detecting a dead peer, and carries all
 //! messages while the heartbeat link is down.
 
-use crate::callback_verification::LinkNonceGuard;
 use crate::dial::{DialError, HostResolver, MemberStream};
 use crate::handshake::{self, HandshakeParams};
 use crate::hello::Purpose;
+use crate::link_nonces::LinkNonceGuard;
 use crate::links::LinksShared;
 use crate::outgoing::transmit;
 use crate::registry::Peer;

@@ -14,6 +14,7 @@ mod heartbeats;
 mod hello;
 mod incoming;
 pub mod key_file;
+mod link_nonces;
 mod links;
 mod log_limiter;
 pub mod member_client;

@@ -4,12 +4,12 @@
 //! Holds the state that links share, and the interface for sending messages, setting the peer list,
 //! probing a host and shutting down.
 
-use crate::callback_verification::LinkNonces;
 use crate::dial::{self, DialError, HostResolver, MemberStream};
 use crate::faults::Faults;
 use crate::handshake::{self, HandshakeParams};
 use crate::heartbeats::HeartbeatThread;
 use crate::hello::{PeerHello, PeerStatus, Purpose};
+use crate::link_nonces::LinkNonces;
 use crate::log_limiter::PeerLogLimiter;
 use crate::registry::{Peer, Registry};
 use crate::{Identity, Timing, outgoing};

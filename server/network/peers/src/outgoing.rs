@@ -3,11 +3,11 @@
 //! Fast failure detection: if the peer closes the link and its host then refuses connections, the
 //! peer is reported dead to the local member immediately.
 
-use crate::callback_verification::LinkNonceGuard;
 use crate::dial::{self, DialError, HostResolver, MemberStream};
 use crate::faults::SendAction;
 use crate::handshake::{self, HandshakeParams};
 use crate::hello::Purpose;
+use crate::link_nonces::LinkNonceGuard;
 use crate::links::LinksShared;
 use crate::outbox::Outbox;
 use crate::registry::Peer;
