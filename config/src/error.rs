@@ -1,13 +1,16 @@
 //! The configuration error that prevents startup.
 
+use clap::error::{ContextKind, ContextValue};
+
 use crate::exit;
+use crate::secret::redact_uri;
 
 /// An invalid or unsupported configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct InvalidConfig {
     pub exit_code: i32,
-    /// The error message: one line, without a trailing newline.
+    /// The error message, without a trailing newline. Only a subcommand's has several lines.
     pub message: String,
 }
 
@@ -31,8 +34,20 @@ impl InvalidConfig {
         ))
     }
 
-    /// Makes a command line error refer to the help of a subcommand.
-    pub(crate) fn in_subcommand(self, name: &str) -> Self {
-        Self::new(self.message.replace("'quired --help'", &format!("'quired {name} --help'")))
+    /// Converts clap's error for a subcommand, and redacts the URIs that it quotes.
+    pub(crate) fn subcommand(mut error: clap::Error) -> Self {
+        use ContextKind::{InvalidArg, InvalidSubcommand, InvalidValue, Suggested};
+
+        for kind in [InvalidArg, InvalidSubcommand, InvalidValue] {
+            if let Some(ContextValue::String(argument)) = error.get(kind) {
+                let redacted = redact_uri(argument).to_owned();
+                error.insert(kind, ContextValue::String(redacted));
+            }
+        }
+
+        // The tip about `--` quotes the argument again. Spelling suggestions have other kinds.
+        error.remove(Suggested);
+
+        Self { exit_code: exit::BAD_OPTIONS, message: error.to_string().trim_end().to_owned() }
     }
 }

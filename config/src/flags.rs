@@ -3,6 +3,7 @@
 
 use crate::error::InvalidConfig;
 use crate::layer::Layer;
+use crate::secret::redact_uri;
 use crate::setting::{FlagSpelling, FlagValue, Setting, SettingKind};
 use crate::{help, subcommands, suggestion, table};
 
@@ -51,10 +52,11 @@ impl Reader {
                 },
                 _ => {
                     let is_first = self.line.argv.len() == 1;
-                    let names = if is_first { subcommands::first_words() } else { Vec::new() };
-                    let hint = suggestion::hint(word, "", names);
+                    let names = if is_first { subcommands::names() } else { Vec::new() };
+                    let hint = suggestion::hint(word, "", &names);
                     return Err(InvalidConfig::command_line(format!(
-                        "unexpected positional argument '{word}'{hint}"
+                        "unexpected positional argument '{}'{hint}",
+                        redact_uri(word)
                     )));
                 }
             },
@@ -104,8 +106,8 @@ impl Reader {
             _ => {}
         }
         let Some((setting, spelling)) = table::by_flag(name) else {
-            let names = help::entries::of_server().into_iter().map(|entry| entry.name);
-            let hint = suggestion::hint(name, "--", names);
+            let names = help::server_flags::names();
+            let hint = suggestion::hint(name, "--", &names);
             return Err(InvalidConfig::command_line(format!(
                 "unrecognised option '{flag_text}'{hint}"
             )));

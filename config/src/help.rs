@@ -1,76 +1,59 @@
-//! Generates `--help`, the shell completions and the man page from the tables of settings and
-//! subcommands.
+//! Generates the help, the shell completions and the man page with clap.
+//!
+//! clap only describes the server's flags. The `flags` module parses them, because it must follow
+//! mongod's syntax and error messages.
 
-pub(crate) mod completions;
-pub(crate) mod entries;
 pub(crate) mod man_page;
+pub(crate) mod server_flags;
 
-use std::fmt::Write as _;
+use clap::Command;
+use clap_complete::Shell;
 
-use crate::subcommands::{SUBCOMMANDS, Subcommand};
-use entries::{COMPATIBILITY, HelpEntry};
+use crate::subcommands;
 
-const SUMMARY: &str = "a document database that is compatible with MongoDB";
-const EXAMPLE: &str = "mkdir -p data && quired --dbpath data --httpPort 9216";
-
+const PROGRAM: &str = "quired";
+const EXAMPLE: &str = "Example: mkdir -p data && quired --dbpath data --httpPort 9216";
 const LINE_WIDTH: usize = 80;
-const LABEL_WIDTH: usize = 26;
+
+/// The server flags that a generated text includes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FlagSelection {
+    /// The most used flags, for `--help`.
+    Common,
+    /// All flags except mongod's legacy and unsupported ones, for completions.
+    Supported,
+    /// All flags, for `--help-all` and the man page.
+    All,
+}
+
+/// Returns clap's description of the program: the subcommands and the selected server flags.
+pub(crate) fn command(selection: FlagSelection) -> Command {
+    let footer = match selection {
+        FlagSelection::Common => format!("{EXAMPLE}\nRun 'quired --help-all' to list all flags."),
+        FlagSelection::Supported | FlagSelection::All => EXAMPLE.to_owned(),
+    };
+
+    Command::new(PROGRAM)
+        .bin_name(PROGRAM)
+        .about("Quire, a document database that is compatible with MongoDB")
+        .override_usage("quired [OPTIONS]\n       quired <COMMAND>")
+        .term_width(LINE_WIDTH)
+        .args(server_flags::select(selection))
+        .subcommands(subcommands::all())
+        .after_help(footer)
+}
 
 /// Returns the text of `--help`, or of `--help-all` if `all` is set.
 pub(crate) fn for_server(all: bool) -> String {
-    let mut text = format!(
-        "Quire is {SUMMARY}.\n\nUsage: quired [options]\n       quired COMMAND [arguments]\n\n\
-         Example:\n  {EXAMPLE}\n"
-    );
-    for (position, (title, group)) in entries::groups().into_iter().enumerate() {
-        if all || title != COMPATIBILITY {
-            push_group(&mut text, title, &group);
-        }
-        if position == 0 {
-            text.push_str("\nCommands (see quired COMMAND --help):\n");
-            for command in SUBCOMMANDS {
-                push_row(&mut text, command.name, command.summary);
-            }
-        }
-    }
-    if !all {
-        text.push_str(
-            "\nRun 'quired --help-all' to include mongod's legacy and unsupported flags.\n",
-        );
-    }
-    text
+    let selection = if all { FlagSelection::All } else { FlagSelection::Common };
+    command(selection).render_help().to_string()
 }
 
-pub(crate) fn for_subcommand(command: &Subcommand) -> String {
-    let Subcommand { name, summary, example, .. } = command;
-    let usage = command.usage();
-    let mut text = format!("{summary}\n\nUsage: {usage}\n\nExample:\n  quired {name} {example}\n");
-    if !command.flags.is_empty() {
-        push_group(&mut text, "Options", &entries::of_subcommand(command));
-    }
-    text
-}
-
-fn push_group(text: &mut String, title: &str, group: &[HelpEntry]) {
-    let _ = writeln!(text, "\n{title}:");
-    for entry in group {
-        push_row(text, &entry.label(), &entry.description);
-    }
-}
-
-/// Appends a label and its word-wrapped description, which starts on the next line if the label is
-/// too long for its column.
-fn push_row(text: &mut String, label: &str, description: &str) {
-    let mut line = format!("{:<LABEL_WIDTH$}", format!("  {label}"));
-    for (position, word) in description.split(' ').enumerate() {
-        if line.len() + word.len() >= LINE_WIDTH || (position == 0 && !line.ends_with(' ')) {
-            let _ = writeln!(text, "{line}");
-            line = " ".repeat(LABEL_WIDTH);
-        }
-        line.push(' ');
-        line.push_str(word);
-    }
-    let _ = writeln!(text, "{line}");
+/// Returns the completion script for a shell.
+pub(crate) fn completions(shell: Shell) -> String {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut command(FlagSelection::Supported), PROGRAM, &mut script);
+    String::from_utf8_lossy(&script).into_owned()
 }
 
 #[cfg(test)]

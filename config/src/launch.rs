@@ -9,6 +9,7 @@ use config::Config;
 
 use crate::error::InvalidConfig;
 use crate::layer::Layer;
+use crate::secret::redact_uri;
 use crate::settings::Settings;
 use crate::tools::Tool;
 use crate::{Tree, environment, file, first_start, flags, help, ini, support, tools};
@@ -50,7 +51,8 @@ pub fn load(source: ProcessInputs<'_>) -> Result<Launch, InvalidConfig> {
     let mut args = Vec::with_capacity(source.argv.len());
     for word in source.argv {
         args.push(word.into_string().map_err(|word| {
-            InvalidConfig::command_line(format!("'{}' is not valid UTF-8", word.to_string_lossy()))
+            let text = word.to_string_lossy();
+            InvalidConfig::command_line(format!("'{}' is not valid UTF-8", redact_uri(&text)))
         })?);
     }
     let mut args = args.into_iter();
@@ -59,13 +61,17 @@ pub fn load(source: ProcessInputs<'_>) -> Result<Launch, InvalidConfig> {
     if let Some(launch) = tools::read(&args)? {
         return Ok(launch);
     }
+
+    let runs_as_mongod = Path::new(&program).ends_with("mongod");
     let line = flags::read(program, args)?;
     if line.help {
-        return Ok(Launch::Print(help::for_server(line.help_all)));
+        // mlaunch drops every flag that `mongod --help` does not list.
+        return Ok(Launch::Print(help::for_server(line.help_all || runs_as_mongod)));
     }
     if line.version {
         return Ok(Launch::Version);
     }
+
     let variables = variables(source.environment)?;
     let first_start = first_start::read(&variables, source.read_file)?;
     let environment = environment::read(variables)?;

@@ -25,3 +25,9 @@ impl fmt::Debug for SecretText {
         f.write_str("<password>")
     }
 }
+
+/// Returns a command line argument for an error message, or a placeholder if the argument looks
+/// like a URI or `user:password@host`, and so may contain credentials.
+pub(crate) fn redact_uri(argument: &str) -> &str {
+    if argument.contains("://") || argument.contains('@') { "<redacted>" } else { argument }
+}

@@ -1,166 +1,162 @@
-//! The table of subcommands, which their parser, help, completions and man page share.
+//! The subcommands and their arguments, declared with clap.
+//!
+//! The parser, the help, the completions and the man page all use these declarations.
 
-pub(crate) struct Subcommand {
-    /// One word, or two as in `backup list`.
-    pub(crate) name: &'static str,
-    pub(crate) arguments: &'static str,
-    pub(crate) summary: &'static str,
-    /// Each flag's name, the placeholder for its value (empty for a switch), and its description.
-    pub(crate) flags: &'static [(&'static str, &'static str, &'static str)],
-    /// The arguments of a typical invocation.
-    pub(crate) example: &'static str,
+use clap::{Arg, ArgAction, Command, ValueHint, value_parser};
+use clap_complete::Shell;
+use std::path::PathBuf;
+
+/// Returns the top-level subcommands, in the order of the help.
+pub(crate) fn all() -> [Command; 5] {
+    [restore(), backup(), migrate(), completions(), man()]
 }
 
-pub(crate) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
-
-const KEY_FILE: (&str, &str, &str) = ("backupKeyFile", "PATH", "Key file of an encrypted backup.");
-
-const FROM: (&str, &str, &str) =
-    ("from", "URI", "MongoDB's connection string, or @FILE that contains it.");
-const TO: (&str, &str, &str) =
-    ("to", "URI", "Quire's connection string, or @FILE that contains it.");
-const INCLUDE: (&str, &str, &str) =
-    ("include", "LIST", "Namespaces such as shop,crm.users,logs.2026*. [default: all]");
-const EXCLUDE: (&str, &str, &str) = ("exclude", "LIST", "Namespaces to leave out.");
-
-pub(crate) const SUBCOMMANDS: &[Subcommand] = &[
-    Subcommand {
-        name: "restore",
-        arguments: "URL --dbpath PATH [options]",
-        summary: "Restore a backup into a new data directory.",
-        flags: &[
-            ("dbpath", "PATH", "Data directory to restore into."),
-            ("to", "TIME", "RFC 3339 time or cluster time to restore to. [default: the latest]"),
-            KEY_FILE,
-            ("bucketUrl", "URL", "Preview: empty bucket prefix for the restored table files."),
-            ("stateHash", "", "Print a hash of the restored data."),
-        ],
-        example: "s3://bucket/prefix --dbpath restored --to 2026-12-24T18:29:00Z",
-    },
-    Subcommand {
-        name: "backup list",
-        arguments: "URL [options]",
-        summary: "Show the times to which a backup can be restored.",
-        flags: &[KEY_FILE],
-        example: "s3://bucket/prefix",
-    },
-    Subcommand {
-        name: "backup verify",
-        arguments: "URL [options]",
-        summary: "Check a backup by restoring it into a temporary directory.",
-        flags: &[
-            KEY_FILE,
-            ("tempDir", "PATH", "Directory for the restores. [default: TMPDIR or /tmp]"),
-        ],
-        example: "/mnt/backup --tempDir /var/tmp",
-    },
-    Subcommand {
-        name: "backup rekey",
-        arguments: "URL --backupKeyFile PATH --newKeyFile PATH",
-        summary: "Change the key of an encrypted backup.",
-        flags: &[KEY_FILE, ("newKeyFile", "PATH", "File with the new key.")],
-        example: "/mnt/backup --backupKeyFile old.key --newKeyFile new.key",
-    },
-    Subcommand {
-        name: "migrate check",
-        arguments: "--from URI --to URI [options]",
-        summary: "List what would prevent a migration from MongoDB.",
-        flags: &[FROM, TO, INCLUDE, EXCLUDE],
-        example: "--from mongodb://mongo1 --to mongodb://quire1",
-    },
-    Subcommand {
-        name: "migrate status",
-        arguments: "--to URI",
-        summary: "Show the progress of a migration.",
-        flags: &[TO],
-        example: "--to mongodb://quire1",
-    },
-    Subcommand {
-        name: "migrate verify",
-        arguments: "--to URI [options]",
-        summary: "Compare data and query results with MongoDB.",
-        flags: &[TO, ("log", "PATH", "MongoDB log file with queries to replay.")],
-        example: "--to mongodb://quire1 --log mongod.log",
-    },
-    Subcommand {
-        name: "migrate cutover",
-        arguments: "--to URI [options]",
-        summary: "Block writes in MongoDB and accept them in Quire.",
-        flags: &[
-            TO,
-            ("back", "", "Preview: return from Quire to MongoDB."),
-            ("lock", "", "Also take MongoDB's fsync lock, which no user can bypass."),
-            ("force", "", "Ignore connected users who can bypass the write block."),
-            ("noWayBack", "", "Do not keep MongoDB up to date afterwards."),
-        ],
-        example: "--to mongodb://quire1",
-    },
-    Subcommand {
-        name: "migrate resume",
-        arguments: "--to URI [options]",
-        summary: "Continue after an error, or unlock MongoDB.",
-        flags: &[
-            TO,
-            FROM,
-            EXCLUDE,
-            ("recopy", "LIST", "Collections to copy again, or * for everything."),
-            ("unlock", "", "Release the fsync lock that the cut-over took."),
-        ],
-        example: "--to mongodb://quire1 --recopy shop.orders",
-    },
-    Subcommand {
-        name: "migrate finish",
-        arguments: "--to URI [options]",
-        summary: "End a migration and remove MongoDB's credentials.",
-        flags: &[TO, ("force", "", "Abandon the migration without a cut-over.")],
-        example: "--to mongodb://quire1",
-    },
-    Subcommand {
-        name: "migrate",
-        arguments: "--from URI --to URI [options]",
-        summary: "Copy a running MongoDB into Quire and follow its writes.",
-        flags: &[FROM, TO, INCLUDE, EXCLUDE],
-        example: "--from mongodb://mongo1 --to mongodb://quire1",
-    },
-    Subcommand {
-        name: "completions",
-        arguments: "bash|zsh|fish",
-        summary: "Print a shell completion script.",
-        flags: &[],
-        example: "fish > ~/.config/fish/completions/quired.fish",
-    },
-    Subcommand {
-        name: "man",
-        arguments: "",
-        summary: "Print the man page.",
-        flags: &[],
-        example: "| man -l -",
-    },
-];
-
-impl Subcommand {
-    pub(crate) fn first_word(&self) -> &'static str {
-        self.name.split_once(' ').map_or(self.name, |(first, _)| first)
-    }
-
-    pub(crate) fn usage(&self) -> String {
-        format!("quired {} {}", self.name, self.arguments).trim_end().to_owned()
-    }
+/// Returns the names of the top-level subcommands, including `help`, which clap adds.
+pub(crate) fn names() -> Vec<String> {
+    let declared = all().map(|command| command.get_name().to_owned());
+    declared.into_iter().chain(["help".to_owned()]).collect()
 }
 
-pub(crate) fn by_name(name: &str) -> Option<&'static Subcommand> {
-    SUBCOMMANDS.iter().find(|command| command.name == name)
+fn restore() -> Command {
+    Command::new("restore")
+        .about("Restore a backup into a new data directory.")
+        .args(backup_location())
+        .args([
+            path("dbpath", "Data directory to restore into.").required(true),
+            text("to", "TIME", "RFC 3339 time or cluster time. [default: the latest]"),
+            text("bucketUrl", "URL", "Preview: empty bucket prefix for the restored table files."),
+            switch("stateHash", "Print a hash of the restored data."),
+        ])
+        .after_help(example("restore s3://bucket/prefix --dbpath data --to 2026-12-24T18:29:00Z"))
 }
 
-pub(crate) fn first_words() -> Vec<&'static str> {
-    let mut words: Vec<_> = SUBCOMMANDS.iter().map(Subcommand::first_word).collect();
-    words.dedup();
-    words
+fn backup() -> Command {
+    let list = Command::new("list")
+        .about("Show the times to which a backup can be restored.")
+        .args(backup_location())
+        .after_help(example("backup list s3://bucket/prefix"));
+
+    let verify = Command::new("verify")
+        .about("Check a backup by restoring it into a temporary directory.")
+        .args(backup_location())
+        .arg(path("tempDir", "Directory for the restores. [default: TMPDIR or /tmp]"))
+        .after_help(example("backup verify /mnt/backup --tempDir /var/tmp"));
+
+    let rekey = Command::new("rekey")
+        .about("Change the key of an encrypted backup.")
+        .args(backup_location())
+        .arg(path("newKeyFile", "File with the new key.").required(true))
+        .after_help(example("backup rekey /backup --backupKeyFile old.key --newKeyFile new.key"));
+
+    Command::new("backup")
+        .about("List, verify or rekey a backup.")
+        .subcommand_required(true)
+        .subcommands([list, verify, rekey])
 }
 
-pub(crate) fn actions(first_word: &str) -> Vec<&'static str> {
-    SUBCOMMANDS
-        .iter()
-        .filter_map(|command| command.name.strip_prefix(first_word)?.strip_prefix(' '))
-        .collect()
+/// Returns the arguments that locate and decrypt a backup.
+fn backup_location() -> [Arg; 2] {
+    let url = Arg::new("url")
+        .value_name("URL")
+        .value_hint(ValueHint::DirPath)
+        .help("The backup: a directory or s3://bucket/prefix.")
+        .required(true);
+
+    [url, path("backupKeyFile", "Key file of an encrypted backup.")]
+}
+
+fn migrate() -> Command {
+    let from = text("from", "URI", "MongoDB's connection string, or @FILE that contains it.");
+    let to =
+        text("to", "URI", "Quire's connection string, or @FILE that contains it.").required(true);
+    let include = list("include", "Namespaces such as shop,crm.users,logs.2026*. [default: all]");
+    let exclude = list("exclude", "Namespaces to leave out.");
+    let start_arguments = [from.clone().required(true), to.clone(), include, exclude.clone()];
+
+    let check = Command::new("check")
+        .about("List what would prevent a migration from MongoDB.")
+        .args(&start_arguments)
+        .after_help(example("migrate check --from mongodb://mongo1 --to mongodb://quire1"));
+
+    let status = Command::new("status")
+        .about("Show the progress of a migration.")
+        .arg(&to)
+        .after_help(example("migrate status --to mongodb://quire1"));
+
+    let verify = Command::new("verify")
+        .about("Compare data and query results with MongoDB.")
+        .arg(&to)
+        .arg(path("log", "MongoDB log file with queries to replay."))
+        .after_help(example("migrate verify --to mongodb://quire1 --log mongod.log"));
+
+    let cutover = Command::new("cutover")
+        .about("Block writes in MongoDB and accept them in Quire.")
+        .arg(&to)
+        .arg(switch("back", "Preview: return from Quire to MongoDB."))
+        .arg(switch("lock", "Also take MongoDB's fsync lock, which no user can bypass."))
+        .arg(switch("force", "Ignore connected users who can bypass the write block."))
+        .arg(switch("noWayBack", "Do not keep MongoDB up to date afterwards."))
+        .after_help(example("migrate cutover --to mongodb://quire1"));
+
+    let resume = Command::new("resume")
+        .about("Continue after an error, or unlock MongoDB.")
+        .args([&to, &from, &exclude])
+        .arg(list("recopy", "Collections to copy again, or * for everything."))
+        .arg(switch("unlock", "Release the fsync lock that the cut-over took."))
+        .after_help(example("migrate resume --to mongodb://quire1 --recopy shop.orders"));
+
+    let finish = Command::new("finish")
+        .about("End a migration and remove MongoDB's credentials.")
+        .arg(&to)
+        .arg(switch("force", "Abandon the migration without a cut-over."))
+        .after_help(example("migrate finish --to mongodb://quire1"));
+
+    // Without an action, `migrate` starts a migration.
+    Command::new("migrate")
+        .about("Copy a running MongoDB into Quire and follow its writes.")
+        .args(start_arguments)
+        .args_conflicts_with_subcommands(true)
+        .subcommands([check, status, verify, cutover, resume, finish])
+        .after_help(example("migrate --from mongodb://mongo1 --to mongodb://quire1"))
+}
+
+fn completions() -> Command {
+    let shell = Arg::new("shell")
+        .value_name("SHELL")
+        .value_parser(value_parser!(Shell))
+        .help("The shell that will load the script.")
+        .required(true);
+
+    Command::new("completions")
+        .about("Print a shell completion script.")
+        .arg(shell)
+        .after_help(example("completions fish > ~/.config/fish/completions/quired.fish"))
+}
+
+fn man() -> Command {
+    Command::new("man").about("Print the man page.").after_help(example("man | man -l -"))
+}
+
+fn example(arguments: &str) -> String {
+    format!("Example:\n  quired {arguments}")
+}
+
+/// Declares a flag without a value.
+pub(crate) fn switch(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).help(help).action(ArgAction::SetTrue)
+}
+
+/// Declares a flag whose value is a `String`.
+fn text(name: &'static str, value_name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).help(help).value_name(value_name)
+}
+
+/// Declares a flag whose value is a `PathBuf`.
+pub(crate) fn path(name: &'static str, help: &'static str) -> Arg {
+    text(name, "PATH", help).value_parser(value_parser!(PathBuf))
+}
+
+/// Declares a flag whose values are `String`s, separated by commas.
+fn list(name: &'static str, help: &'static str) -> Arg {
+    text(name, "LIST", help).value_delimiter(',')
 }

@@ -2,14 +2,10 @@
 
 /// Returns ` (did you mean '<prefix><name>'?)` for the name with the smallest edit distance to
 /// `typed`, ignoring case, or an empty string if no name is close.
-pub(crate) fn hint<'a>(
-    typed: &str,
-    prefix: &str,
-    names: impl IntoIterator<Item = &'a str>,
-) -> String {
+pub(crate) fn hint(typed: &str, prefix: &str, names: &[String]) -> String {
     let typed = typed.to_lowercase();
     names
-        .into_iter()
+        .iter()
         .map(|name| (strsim::osa_distance(&typed, &name.to_lowercase()), name))
         .filter(|(distance, _)| *distance <= typed.len() / 3)
         .min()

@@ -11,6 +11,9 @@ use crate::root;
 /// crates in earlier rows, so the crates within a row are independent of each other.
 const ORDER: &[(&str, &[&str])] = &[
     ("config", &["quire-config"]),
+    ("clap", &["quire-config"]),
+    ("clap_complete", &["quire-config"]),
+    ("clap_mangen", &["quire-config"]),
     ("wire", &["quire-errors", "quire-x509", "quire-sasl"]),
     ("wire", &["quire-bson"]),
     ("wire", &["quire-protocol"]),
@@ -120,6 +123,9 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("stop-words", &["quire-text-index", "quire-analysis"]),
     ("s2rst", &["quire-geometry"]),
     ("config", &["quire-config"]),
+    ("clap", &["quire-config"]),
+    ("clap_complete", &["quire-config"]),
+    ("clap_mangen", &["quire-config"]),
     ("mongodb", &["quire-migration", "quire-chaos"]),
     ("object_store", &["quire-object-store"]),
     ("reqwest", &["quire-object-store"]),

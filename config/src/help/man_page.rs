@@ -1,44 +1,62 @@
-//! The man page, in the roff format of man(7).
+//! The man page: a single page for the server and all subcommands.
 
-use std::fmt::Write as _;
+use std::io::{self, Write};
 
-use super::entries::{self, HelpEntry};
-use super::{EXAMPLE, SUMMARY};
-use crate::subcommands::SUBCOMMANDS;
+use clap::Command;
+use clap_mangen::Man;
 
+use super::{EXAMPLE, FlagSelection};
+
+/// The sections that clap does not generate, in roff.
+const CLOSING_SECTIONS: &str = "\
+.SH ENVIRONMENT
+Each setting has a variable, such as QUIRE_NET_BIND_IP for net.bindIp.
+Flags override variables, which override the configuration file.
+.SH SEE ALSO
+The manual, in /usr/share/doc/quired/manual.
+";
+
+/// Returns the man page in the roff format of man(7).
 pub(crate) fn render() -> String {
-    let mut page = format!(
-        ".TH QUIRED 1 \"\" \"Quire {}\"\n.nh\n.ad l\n.SH NAME\nquired \\- {SUMMARY}\n\
-         .SH SYNOPSIS\n.B quired\n[options]\n.br\n.B quired\nCOMMAND [arguments]\n\
-         .SH EXAMPLE\n{}\n.SH OPTIONS\n",
-        env!("CARGO_PKG_VERSION"),
-        escape(EXAMPLE)
-    );
-    for (title, group) in entries::groups() {
-        let _ = writeln!(page, ".SS {title}");
-        push_flags(&mut page, &group);
-    }
-    page.push_str(".SH COMMANDS\n");
-    for command in SUBCOMMANDS {
-        let _ = writeln!(page, ".SS {}\n{}", escape(&command.usage()), escape(command.summary));
-        push_flags(&mut page, &entries::of_subcommand(command));
-    }
-    page.push_str(
-        ".SH ENVIRONMENT\nEach setting has a variable, such as QUIRE_NET_BIND_IP for net.bindIp.\n\
-         Flags override variables, which override the configuration file.\n\
-         .SH SEE ALSO\nThe manual, in /usr/share/doc/quired/manual.\n",
-    );
-    page
+    let mut page = Vec::new();
+    write_page(&mut page).expect("writing to a vector cannot fail");
+    String::from_utf8_lossy(&page).into_owned()
 }
 
-fn push_flags(page: &mut String, group: &[HelpEntry]) {
-    for entry in group {
-        let _ =
-            writeln!(page, ".TP\n.B {}\n{}", escape(&entry.label()), escape(&entry.description));
-    }
+fn write_page(page: &mut Vec<u8>) -> io::Result<()> {
+    let mut command = super::command(FlagSelection::All)
+        .long_about(format!("Without a command, quired runs the database server.\n\n{EXAMPLE}"))
+        .disable_help_subcommand(true);
+    // Building gives each subcommand its full name, such as `quired backup list`.
+    command.build();
+
+    let source = concat!("Quire ", env!("CARGO_PKG_VERSION"));
+    let man = Man::new(command.clone()).title("QUIRED").source(source);
+    man.render_title(page)?;
+    man.render_name_section(page)?;
+    man.render_synopsis_section(page)?;
+    man.render_description_section(page)?;
+    man.render_options_section(page)?;
+
+    write_subcommands(page, &command)?;
+    page.write_all(CLOSING_SECTIONS.as_bytes())
 }
 
-/// Escapes one line. The leading `\&` prevents roff from reading it as a request.
-fn escape(text: &str) -> String {
-    format!("\\&{}", text.replace('\\', "\\e").replace('-', "\\-"))
+/// Writes a section for each subcommand of `parent`, recursively.
+fn write_subcommands(page: &mut Vec<u8>, parent: &Command) -> io::Result<()> {
+    for command in parent.get_subcommands() {
+        let man = Man::new(command.clone());
+        let mut sections = Vec::new();
+        man.render_synopsis_section(&mut sections)?;
+        man.render_description_section(&mut sections)?;
+        man.render_options_section(&mut sections)?;
+
+        // clap_mangen assumes one page per subcommand, so demote its sections to subsections.
+        let subsections = String::from_utf8_lossy(&sections).replace("\n.SH ", "\n.SS ");
+        let title = command.get_bin_name().unwrap_or(command.get_name()).to_uppercase();
+        write!(page, ".SH {title}\n{subsections}")?;
+
+        write_subcommands(page, command)?;
+    }
+    Ok(())
 }

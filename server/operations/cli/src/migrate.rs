@@ -49,7 +49,7 @@ async fn migrate(setting: &MigrateSetting) -> Result<()> {
             return Err(failed("the check failed, and nothing was written"));
         }
     }
-    let status = match setting.action {
+    let status = match setting.action.as_str() {
         "check" => return Ok(()),
         "verify" => {
             let status = wait(&quire, |it| !it.get_bool("verifying").unwrap_or(false)).await?;
@@ -101,7 +101,7 @@ async fn migrate(setting: &MigrateSetting) -> Result<()> {
 }
 
 fn request(setting: &MigrateSetting) -> Result<Document> {
-    let mut request = doc! { "quireMigrate": setting.action };
+    let mut request = doc! { "quireMigrate": setting.action.as_str() };
     setting.switches.iter().for_each(|name| _ = request.insert(*name, true));
     setting.lists.iter().for_each(|(name, list)| _ = request.insert(*name, list));
     if let Some(from) = &setting.from {
