@@ -3,6 +3,7 @@
 use crate::progress_bar::ProgressBar;
 use crate::restore;
 use quire_backup::{BackupError, BackupResult, BaseSummary, Repository, format_millis};
+use quire_config::exit::FAILURE;
 use quire_config::{BackupAction, BackupLocation};
 use quire_data_directory::backup_repository::{self, read_key, scratch_store};
 use quire_execution::Clock;
@@ -10,8 +11,10 @@ use quire_process::exit::{FatalError, print};
 use quire_process::wall_clock::WallClock;
 use std::path::PathBuf;
 
+/// Opens the backup and performs one action on it.
 pub(crate) fn run(location: &BackupLocation, action: BackupAction) -> Result<(), FatalError> {
     let repository = backup_repository::open(location, false)?;
+
     let outcome = match action {
         BackupAction::Restore(setting) => return restore::run(&repository, &setting),
         BackupAction::List => list(&repository),
@@ -24,16 +27,19 @@ pub(crate) fn run(location: &BackupLocation, action: BackupAction) -> Result<(),
             })
         }
     };
-    outcome.map_err(|error| FatalError::new(1, format!("{}: {error}", location.url)))
+    outcome.map_err(|error| FatalError::new(FAILURE, format!("{}: {error}", location.url)))
 }
 
+/// Prints the restorable ranges, the base backups, any damage, and the last verification.
 fn list(repository: &Repository) -> BackupResult<()> {
     let summary = repository.checked_summary()?;
     if summary.ranges.is_empty() && summary.damaged.is_empty() {
         return Err(BackupError::NoBackup);
     }
-    let ranges = summary.ranges.iter().map(|it| format!("  {} to {}\n", it.from, it.to));
+
+    let ranges = summary.ranges.iter().map(|range| format!("  {} to {}\n", range.from, range.to));
     print(&format!("Restorable ranges:\n{}", ranges.collect::<Vec<_>>().join("  (gap)\n")));
+
     print("Base backups:\n");
     for BaseSummary { point, bytes } in summary.bases {
         print(&format!("  {point}, {:.1} MB before compression\n", bytes as f64 / 1e6));
@@ -41,22 +47,26 @@ fn list(repository: &Repository) -> BackupResult<()> {
     for (object, problem) in summary.damaged {
         print(&format!("Damaged: {object} is {problem}\n"));
     }
-    let verification = summary.verification.map_or_else(
-        || "never".to_owned(),
-        |it| match it.error {
-            None => format!("{}, passed", format_millis(it.millis)),
-            Some(error) => format!("{}, failed: {error}", format_millis(it.millis)),
+
+    let verification = match summary.verification {
+        None => "never".to_owned(),
+        Some(last) => match last.error {
+            None => format!("{}, passed", format_millis(last.millis)),
+            Some(error) => format!("{}, failed: {error}", format_millis(last.millis)),
         },
-    );
+    };
     print(&format!("Last verification: {verification}\n"));
     Ok(())
 }
 
+/// Verifies the backup by restoring it under `directory`, and prints the result.
 fn verify(repository: &Repository, directory: PathBuf) -> BackupResult<()> {
-    let (scratch, mut bar) = (move || scratch_store(Some(&directory)), ProgressBar::start()?);
+    let scratch = move || scratch_store(Some(&directory));
+    let mut bar = ProgressBar::start()?;
     let progress = &mut |phase, fraction| bar.update(phase, fraction);
     let report = quire_backup::verify(repository, &scratch, WallClock.now_millis(), progress)?;
     drop(bar);
+
     if let Some(error) = report.unrecorded {
         print(&format!("Warning: the result was not recorded in the backup: {error}\n"));
     }
@@ -67,6 +77,7 @@ fn verify(repository: &Repository, directory: PathBuf) -> BackupResult<()> {
             problems.join("\n  ")
         )));
     }
+
     print(&format!(
         "The backup is valid: all state hashes match.\nObjects read: {}\nBase backups restored: \
          {}\nLog entries replayed: {}\n",

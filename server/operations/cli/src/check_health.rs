@@ -19,6 +19,7 @@ pub fn run(http: Option<SocketAddr>) -> Result<(), FatalError> {
         let message = "--checkHealth requires --httpPort";
         FatalError::new(BAD_OPTIONS, message)
     })?;
+
     let status = status(address).map_err(|error| {
         FatalError::new(FAILURE, format!("health check request to {address} failed: {error}"))
     })?;
@@ -40,10 +41,12 @@ fn unspecified_to_loopback(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
+/// Requests `/livez` and returns the HTTP status line.
 fn status(address: SocketAddr) -> io::Result<String> {
     let mut server = TcpStream::connect_timeout(&address, TIMEOUT)?;
     server.set_read_timeout(Some(TIMEOUT))?;
     server.write_all(b"GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
+
     let mut line = String::new();
     BufReader::new(server.take(LINE_BYTES_MAX)).read_line(&mut line)?;
     Ok(line.trim_end().to_owned())

@@ -15,6 +15,7 @@ pub mod shutdown_option;
 use quire_config::Tool;
 use quire_process::exit::FatalError;
 
+/// Runs a subcommand to completion.
 pub fn run(tool: Tool) -> Result<(), FatalError> {
     match tool {
         Tool::Backup(location, action) => backup::run(&location, action),

@@ -3,107 +3,122 @@
 
 mod report;
 
+use crate::progress_bar::{CLEAR_LINE, PIPE_INTERVAL};
 use quire_bson::{Document, doc};
 use quire_config::MigrateSetting;
+use quire_config::exit::FAILURE;
 use quire_errors::{CommandError, Result};
 use quire_migration::{QuerySample, Remote, is_transient};
 use quire_process::exit::{FatalError, print};
-use report::{number, text};
+use report::{is_set, number, text};
 use std::io::{BufRead, BufReader, IsTerminal, Write, stderr};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const PIPE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The phases during which a cut-over, in either direction, has no outcome yet.
+const CUTOVER_PHASES: [&str; 5] =
+    ["cuttingOver", "aborting", "catchingUp", "returning", "unblocking"];
 
 /// How long the tool waits for Quire to restart or elect a primary.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) fn run(setting: &MigrateSetting) -> Result<(), FatalError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| FatalError::new(1, error.to_string()))?;
+    let runtime = runtime.map_err(|error| FatalError::new(FAILURE, error.to_string()))?;
     runtime
         .block_on(migrate(setting))
-        .map_err(|error| FatalError::new(1, format!("Error: {}", error.message())))
+        .map_err(|error| FatalError::new(FAILURE, format!("Error: {}", error.message())))
 }
 
 fn failed(message: impl Into<String>) -> CommandError {
     CommandError::illegal_operation(message)
 }
 
+/// Sends the action, waits for its outcome, and prints a report.
 async fn migrate(setting: &MigrateSetting) -> Result<()> {
     let quire = Remote::connect(setting.to.reveal()).await?;
     let status = quire.run("admin", doc! { "quireMigrationStatus": 1 }).await;
     let status = status.map_err(|error| {
         failed(format!("cannot use --to as a Quire server: {}", error.message()))
     })?;
+
     if setting.action == "status" {
         print(&report::status(&status));
         return check_not_stopped(&status);
     }
+
+    // An action that checks the source first replies with the findings.
     let reply = send(&quire, request(setting)?).await?;
     if reply.contains_key("errors") {
         print(&report::check(&reply));
-        if !reply.get_bool("passed").unwrap_or(false) {
+        if !is_set(&reply, "passed") {
             return Err(failed("the check failed, and nothing was written"));
         }
     }
-    let status = match setting.action.as_str() {
+
+    // While MongoDB stays locked, the migration cannot catch up, so there is nothing to wait for.
+    let stays_locked = is_set(&status, "sourceLocked") && !setting.switches.contains(&"unlock");
+    let final_status = match setting.action.as_str() {
         "check" => return Ok(()),
-        "verify" => {
-            let status = wait(&quire, |it| !it.get_bool("verifying").unwrap_or(false)).await?;
-            let result = status
-                .get_document("verification")
-                .map_err(|_| failed("the verification was cancelled"))?;
-            if let Ok(error) = result.get_str("error") {
-                return Err(failed(error));
-            }
-            print(&report::verification(result));
-            return if number(result, "differenceCount") == 0 {
-                Ok(())
-            } else {
-                Err(failed("the data differs"))
-            };
-        }
-        "cutover" => {
-            let is_over = |it: &Document| {
-                !["cuttingOver", "aborting", "catchingUp", "returning", "unblocking"]
-                    .contains(&text(it, "phase"))
-            };
-            let status = wait(&quire, is_over).await?;
-            let wanted = if setting.switches.contains(&"back") { "returned" } else { "switched" };
-            if text(&status, "phase") != wanted {
-                return Err(failed(format!(
-                    "the cut-over was undone: {}",
-                    text(&status, "cutoverError")
-                )));
-            }
-            status
-        }
-        "finish" => wait(&quire, |it| text(it, "phase") == "none").await?,
-        _ if status.get_bool("sourceLocked").unwrap_or(false)
-            && !setting.switches.contains(&"unlock") =>
-        {
-            status
-        }
-        _ => {
-            wait(&quire, |it| {
-                text(it, "phase") != "copying"
-                    && it.get_bool("caughtUp").unwrap_or(true)
-                    && !it.get_bool("sourceLocked").unwrap_or(false)
-            })
-            .await?
-        }
+        "verify" => return wait_for_verification(&quire).await,
+        "cutover" => wait_for_cutover(&quire, setting).await?,
+        "finish" => wait(&quire, |status| text(status, "phase") == "none").await?,
+        _ if stays_locked => status,
+        _ => wait(&quire, has_caught_up).await?,
     };
-    print(&report::status(&status));
+
+    print(&report::status(&final_status));
     Ok(())
 }
 
+/// Waits for the verification and prints its result. Fails if the data differs.
+async fn wait_for_verification(quire: &Remote) -> Result<()> {
+    let status = wait(quire, |status| !is_set(status, "verifying")).await?;
+    let Ok(result) = status.get_document("verification") else {
+        return Err(failed("the verification was cancelled"));
+    };
+    if let Ok(error) = result.get_str("error") {
+        return Err(failed(error));
+    }
+
+    print(&report::verification(result));
+    if number(result, "differenceCount") != 0 {
+        return Err(failed("the data differs"));
+    }
+    Ok(())
+}
+
+/// Waits for the cut-over and returns the status after it. Fails if the cut-over was undone.
+async fn wait_for_cutover(quire: &Remote, setting: &MigrateSetting) -> Result<Document> {
+    let status = wait(quire, |status| !CUTOVER_PHASES.contains(&text(status, "phase"))).await?;
+
+    let expected_phase = if setting.switches.contains(&"back") { "returned" } else { "switched" };
+    if text(&status, "phase") != expected_phase {
+        return Err(failed(format!("the cut-over was undone: {}", text(&status, "cutoverError"))));
+    }
+    Ok(status)
+}
+
+/// Returns whether the copy is complete and up to date, and MongoDB is not locked.
+fn has_caught_up(status: &Document) -> bool {
+    text(status, "phase") != "copying"
+        && status.get_bool("caughtUp").unwrap_or(true)
+        && !is_set(status, "sourceLocked")
+}
+
+/// Builds the `quireMigrate` command from the command line.
 fn request(setting: &MigrateSetting) -> Result<Document> {
     let mut request = doc! { "quireMigrate": setting.action.as_str() };
-    setting.switches.iter().for_each(|name| _ = request.insert(*name, true));
-    setting.lists.iter().for_each(|(name, list)| _ = request.insert(*name, list));
+    for name in &setting.switches {
+        request.insert(*name, true);
+    }
+    for (name, namespaces) in &setting.lists {
+        request.insert(*name, namespaces);
+    }
+
     if let Some(from) = &setting.from {
         request.insert("sourceUri", from.reveal());
     }
@@ -115,6 +130,7 @@ fn request(setting: &MigrateSetting) -> Result<Document> {
     Ok(request)
 }
 
+/// Collects the queries of a MongoDB log file, for the verification to replay.
 fn read_log(path: &Path) -> std::io::Result<QuerySample> {
     let mut sample = QuerySample::default();
     for line in BufReader::new(std::fs::File::open(path)?).split(b'\n') {
@@ -123,6 +139,7 @@ fn read_log(path: &Path) -> std::io::Result<QuerySample> {
     Ok(sample)
 }
 
+/// Runs an admin command, and retries transient errors for up to [`OUTAGE_MAX`].
 async fn send(quire: &Remote, command: Document) -> Result<Document> {
     let started = Instant::now();
     loop {
@@ -135,38 +152,46 @@ async fn send(quire: &Remote, command: Document) -> Result<Document> {
     }
 }
 
+/// Fails if an error has stopped the migration.
 fn check_not_stopped(status: &Document) -> Result<()> {
-    status
-        .get_str("error")
-        .map_or(Ok(()), |error| Err(failed(format!("the migration stopped: {error}"))))
+    if let Ok(error) = status.get_str("error") {
+        return Err(failed(format!("the migration stopped: {error}")));
+    }
+    Ok(())
 }
 
-/// Shows the progress on standard error until `is_done`.
+/// Polls the status until it satisfies `is_done`, and returns it. Shows the progress on standard
+/// error meanwhile.
 async fn wait(quire: &Remote, is_done: impl Fn(&Document) -> bool) -> Result<Document> {
-    let (is_terminal, mut printed) = (stderr().is_terminal(), Instant::now());
+    let is_terminal = stderr().is_terminal();
+    let mut last_line = Instant::now();
+
     loop {
-        let status = send(quire, doc! { "quireMigrationStatus": 1 }).await;
+        let reply = send(quire, doc! { "quireMigrationStatus": 1 }).await;
         if is_terminal {
-            let _ = write!(stderr(), "{}", super::progress_bar::CLEAR_LINE);
+            let _ = write!(stderr(), "{CLEAR_LINE}");
         }
-        let status = status?;
+
+        let status = reply?;
         check_not_stopped(&status)?;
         if is_done(&status) {
             return Ok(status);
         }
-        let is_due = printed.elapsed() >= PIPE_INTERVAL;
-        if is_due && let Ok(error) = status.get_str("retrying") {
-            let _ = writeln!(stderr(), "Retrying after: {error}");
+
+        // A terminal redraws the progress in place on every poll. Whole lines are printed rarely.
+        let is_line_due = last_line.elapsed() >= PIPE_INTERVAL;
+        if is_line_due {
+            last_line = Instant::now();
+            if let Ok(error) = status.get_str("retrying") {
+                let _ = writeln!(stderr(), "Retrying after: {error}");
+            }
         }
-        if is_terminal || is_due {
-            let _ = write!(
-                stderr(),
-                "{}{}",
-                report::progress(&status),
-                if is_terminal { "" } else { "\n" }
-            );
+        if is_terminal {
+            let _ = write!(stderr(), "{}", report::progress(&status));
+        } else if is_line_due {
+            let _ = writeln!(stderr(), "{}", report::progress(&status));
         }
-        printed = if is_due { Instant::now() } else { printed };
+
         sleep(POLL_INTERVAL).await;
     }
 }

@@ -10,31 +10,35 @@ use tokio::task::JoinHandle;
 const WIDTH: usize = 30;
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(100);
 /// A file or pipe receives whole lines, so it is updated rarely.
-const PIPE_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const PIPE_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const CLEAR_LINE: &str = "\r\x1b[K";
 
 pub(crate) struct ProgressBar {
     phase: &'static str,
     phase_started: Instant,
     drawn: Instant,
+    /// A task that finishes when a signal arrives.
     interrupted: JoinHandle<()>,
     _signal_thread: Runtime,
 }
 
 impl ProgressBar {
-    /// From now on, SIGINT and SIGTERM make `update` fail, so that the tool can remove its files.
+    /// Creates the bar and installs signal handlers: SIGINT and SIGTERM now make `update` fail,
+    /// so that the tool can remove its files.
     pub(crate) fn start() -> BackupResult<ProgressBar> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_io().build();
         let runtime = runtime.map_err(BackupError::local)?;
+
         let listen = |kind| runtime.block_on(async { signal(kind) }).map_err(BackupError::local);
-        let (mut interrupt, mut terminate) =
-            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let mut interrupt = listen(SignalKind::interrupt())?;
+        let mut terminate = listen(SignalKind::terminate())?;
         let interrupted = runtime.spawn(async move {
             tokio::select! {
                 _ = interrupt.recv() => {}
                 _ = terminate.recv() => {}
             }
         });
+
         let now = Instant::now();
         Ok(ProgressBar {
             phase: "",
@@ -45,29 +49,42 @@ impl ProgressBar {
         })
     }
 
+    /// Redraws the bar if a phase starts or ends, or an update is due. Fails after a signal.
     pub(crate) fn update(&mut self, phase: &'static str, fraction: f64) -> BackupResult<()> {
         if self.interrupted.is_finished() {
             return Err(BackupError::Interrupted);
         }
-        let (start, end, interval) = match stderr().is_terminal() {
-            true => (CLEAR_LINE, "", TERMINAL_INTERVAL),
-            false => ("", "\n", PIPE_INTERVAL),
-        };
+
+        let is_terminal = stderr().is_terminal();
+        let interval = if is_terminal { TERMINAL_INTERVAL } else { PIPE_INTERVAL };
         if phase != self.phase {
-            (self.phase, self.phase_started) = (phase, Instant::now());
+            self.phase = phase;
+            self.phase_started = Instant::now();
         } else if self.drawn.elapsed() < interval && fraction != 1.0 {
             return Ok(());
         }
+
         self.drawn = Instant::now();
-        let (fraction, elapsed) = (fraction.min(1.0), self.phase_started.elapsed().as_secs_f64());
+        let line = self.render(fraction.min(1.0));
+        if is_terminal {
+            let _ = write!(stderr(), "{CLEAR_LINE}{line}");
+        } else {
+            let _ = writeln!(stderr(), "{line}");
+        }
+        Ok(())
+    }
+
+    /// Formats the phase, the bar and, after two seconds, an estimate of the remaining time.
+    fn render(&self, fraction: f64) -> String {
         let bar = "#".repeat((fraction * WIDTH as f64) as usize);
-        let mut line = format!("{phase:<24} [{bar:<WIDTH$}] {:3.0}%", fraction * 100.0);
+        let mut line = format!("{:<24} [{bar:<WIDTH$}] {:3.0}%", self.phase, fraction * 100.0);
+
+        let elapsed = self.phase_started.elapsed().as_secs_f64();
         if elapsed >= 2.0 && fraction < 1.0 {
             let seconds = (elapsed / fraction - elapsed) as u64;
             line += &format!("  {}:{:02} left", seconds / 60, seconds % 60);
         }
-        let _ = write!(stderr(), "{start}{line}{end}");
-        Ok(())
+        line
     }
 }
 

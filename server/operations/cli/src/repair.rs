@@ -31,10 +31,11 @@ const READ_BYTES: usize = 4 << 20;
 /// Validates every collection, and fails if any is corrupt.
 pub fn run(storage: &Storage) -> Result<(), FatalError> {
     let mut damaged = check_stores(storage)?;
-    let own = local_group::storage_within(storage);
-    if local_group::exists(&own) {
-        damaged.extend(check_stores(&own)?);
+    let local = local_group::storage_within(storage);
+    if local_group::exists(&local) {
+        damaged.extend(check_stores(&local)?);
     }
+
     if damaged.is_empty() {
         tracing::info!(
             target: "STORAGE",
@@ -66,6 +67,7 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
         }
         standalone::open(log, machine, retention)
     })?;
+
     let view = stores.group.documents.view();
     let mut damaged = Vec::new();
     for collection in view.catalog().collections() {
@@ -93,6 +95,7 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
             }
         }
     }
+
     let flushed = stores.group.replica().shut_down();
     flushed.map_err(|fatal| {
         FatalError::new(
@@ -110,7 +113,8 @@ fn discard_log(
     first: LogIndex,
     directory: &Path,
 ) -> Result<(), RecoveryError> {
-    let (applied, last) = (machine.applied().index, log.last_index());
+    let applied = machine.applied().index;
+    let last = log.last_index();
     if first <= applied || first > last {
         let reason = format!(
             "--discardLogFrom {first} must name an unapplied entry, but the data includes entry \
@@ -118,7 +122,9 @@ fn discard_log(
         );
         return Err(Fatal::retryable(reason).into());
     }
-    let (discarded, mut next) = (DiscardedEntryFiles::in_directory(directory), first);
+
+    let discarded = DiscardedEntryFiles::in_directory(directory);
+    let mut next = first;
     while next <= last {
         let entries = log.read(next.0..=last.0, READ_BYTES)?;
         discarded.write(&entries).map_err(LogError::from)?;
@@ -160,8 +166,10 @@ fn replay(
     {
         return Ok(());
     }
+
     let path = directory.join(POSITION_FILE);
     let position = File::create(&path).map_err(LogError::from)?;
+
     // Without a replica set, every entry in the log counts as committed.
     let is_member = belongs_to_replica_set(log, machine)?;
     let last = if is_member { log.hard_state().commit } else { log.last_index() };
@@ -175,16 +183,17 @@ fn replay(
             machine.apply(&[entry])?;
         }
     }
+
     Ok(std::fs::remove_file(path).map_err(LogError::from)?)
 }
 
 /// Validates a collection. Returns an error if it could not be read completely.
 fn check(view: &ReadView, collection: &Collection) -> Result<ValidationReport, String> {
     let rules = rules_of(collection).map_err(|error| error.to_string())?;
-    let member = |index: &quire_documents::Index, doc: quire_bson::RawDoc<'_>| {
+    let is_indexed = |index: &quire_documents::Index, doc: quire_bson::RawDoc<'_>| {
         rules.partial_of(doc).is_ok_and(|members| members.contains(&index.id))
     };
-    view.validate(collection, Some(&member)).map_err(|error| error.to_string())
+    view.validate(collection, Some(&is_indexed)).map_err(|error| error.to_string())
 }
 
 fn log_corruption(collection: &Collection, index: Option<&str>, finding: &str) {

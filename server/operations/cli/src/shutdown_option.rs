@@ -22,11 +22,13 @@ pub fn run(storage: &Storage) -> Result<(), FatalError> {
         let message = format!("There doesn't seem to be a server running with dbpath: {shown}");
         FatalError::new(FAILURE, message)
     };
+
     let lock = File::open(&path).map_err(|_| not_running())?;
     if !is_held(&lock)? {
         return Err(not_running());
     }
     drop(lock);
+
     let pid = read_pid(&path).ok_or_else(|| {
         FatalError::new(FAILURE, format!("{} does not contain a valid process id", path.display()))
     })?;
@@ -37,6 +39,7 @@ pub fn run(storage: &Storage) -> Result<(), FatalError> {
             format!("failed to kill process: {}: {error}", pid.as_raw_nonzero()),
         )
     })?;
+
     while is_running(pid) {
         std::thread::sleep(POLL_INTERVAL);
     }
