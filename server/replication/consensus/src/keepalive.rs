@@ -19,8 +19,11 @@ use std::time::{Duration, Instant};
 
 impl MemberView {
     /// Returns the heartbeats, with their recipients, that a busy leader keeps sending.
+    ///
+    /// A leader whose log disk is full sends none. It keeps its role until it can reopen the log,
+    /// and heartbeats during slow attempts to do so would prevent the election of a successor.
     pub fn heartbeats(&self) -> Vec<(u64, Message)> {
-        if self.role != Role::Leader || self.halted {
+        if self.role != Role::Leader || self.halted || self.is_disk_full {
             return Vec::new();
         }
         let others = self.peers.iter().map(|peer| peer.node);
@@ -156,6 +159,12 @@ mod tests {
         assert_eq!(view(Role::Follower).heartbeats(), []);
         let halted = MemberView { halted: true, ..view(Role::Leader) };
         assert_eq!(halted.heartbeats(), []);
+    }
+
+    #[test]
+    fn leader_with_full_log_disk_sends_no_heartbeats() {
+        let full = MemberView { is_disk_full: true, ..view(Role::Leader) };
+        assert_eq!(full.heartbeats(), []);
     }
 
     #[test]
