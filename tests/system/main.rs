@@ -3,6 +3,9 @@
 //! Run them with `cargo test -p quired --test system`. Each server has its own directory and port, so the
 //! tests run in parallel, and none asserts a duration. `QUIRE_BIN` selects another binary than the one
 //! Cargo built; `QUIRE_KILL_ROUNDS` sets the number of rounds of the crash test.
+//!
+//! A test waits for a condition with `quire_harness::wait_until`, and sleeps only to show that something
+//! does not happen. It reserves any port that must outlive a process with `quire_harness::free_port`.
 
 #![allow(clippy::print_stderr)]
 

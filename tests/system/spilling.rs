@@ -85,6 +85,9 @@ fn large_queries_spill_while_others_are_served() {
             if large.is_finished() {
                 break;
             }
+
+            // Leave CPU time to the large queries.
+            std::thread::sleep(std::time::Duration::from_millis(20));
         }
     });
     assert!(spills(&mut other).iter().all(|spills| *spills > 0));

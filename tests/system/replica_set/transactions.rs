@@ -124,7 +124,9 @@ fn log_megabytes(set: &TestReplicaSet, slot: usize) -> i32 {
 
 #[test]
 fn large_commit_is_atomic_across_failover() {
-    let (mut set, primary) = started(&["--requestMemoryGB", "1"]);
+    // On a busy machine, the writes can outlast the default lifetime of a transaction.
+    let args = ["--requestMemoryGB=1", "--setParameter=transactionLifetimeLimitSeconds=600"];
+    let (mut set, primary) = started(&args);
     let secondary = set.secondaries()[0];
     let before = log_megabytes(&set, secondary);
     let mut client = set.connect(primary);

@@ -10,6 +10,9 @@ use std::time::Instant;
 /// Number of lines shown when a test fails.
 const LAST_LINES: usize = 40;
 
+/// Identifies the lines for accepted and ended connections, with which a polling test fills the log.
+const CONNECTION_MARKERS: [&str; 2] = ["\"id\":22943,", "\"id\":22944,"];
+
 #[derive(Clone, Default)]
 pub struct Log {
     shared: Arc<Shared>,
@@ -67,10 +70,11 @@ impl Log {
         self.len() == 0
     }
 
+    /// Returns the last lines, apart from those for accepted and ended connections.
     pub fn tail(&self) -> String {
-        let state = self.state();
-        let from = state.lines.len().saturating_sub(LAST_LINES);
-        state.lines.iter().skip(from).map(String::as_str).collect::<Vec<_>>().join("\n")
+        let mut lines = self.lines();
+        lines.retain(|line| !CONNECTION_MARKERS.iter().any(|marker| line.contains(marker)));
+        lines[lines.len().saturating_sub(LAST_LINES)..].join("\n")
     }
 
     pub fn wait_for_end(&self) {
