@@ -1,11 +1,21 @@
-# `make run` starts a server and `make test` runs the merge gate. `make help` lists all targets.
+# `make run` starts a server and `make test` tests it. `make help` lists all targets.
 
 SHELL := /bin/bash
 
 # Build output, tools and test environments are kept outside the checkout.
 export QUIRE_CACHE ?= $(HOME)/.cache/quire
 export CARGO_TARGET_DIR ?= $(QUIRE_CACHE)/target
-export PATH := $(QUIRE_CACHE)/bin:$(HOME)/.cargo/bin:$(PATH)
+export QUIRE_TOOLS ?= $(QUIRE_CACHE)/tools
+
+# Programs that deploy/tool has installed take precedence over the machine's own.
+TOOLS_ON_PATH := rust compiler python node go nextest coverage cargo-deny ruff biome shellcheck actionlint mdbook
+export PATH := $(shell printf '$(QUIRE_TOOLS)/%s/bin:' $(TOOLS_ON_PATH))$(HOME)/.cargo/bin:$(PATH)
+
+# The rocksdb crate generates its bindings with libclang. The copy in the cache has no C headers, and uses the
+# compiler's. These variables are evaluated for each recipe, so they see what deploy/prepare has just installed.
+SYSTEM_LIBCLANG = $(shell ls /usr/lib/llvm-*/lib/libclang.so /usr/lib*/libclang.so 2>/dev/null)
+export LIBCLANG_PATH ?= $(firstword $(SYSTEM_LIBCLANG) $(QUIRE_TOOLS)/libclang/lib)
+export BINDGEN_EXTRA_CLANG_ARGS ?= -ffreestanding -idirafter $(shell PATH="$(PATH)" cc -print-file-name=include 2>/dev/null)
 
 # RocksDB is compiled once by deploy/rocksdb, and shared by all profiles.
 ROCKSDB_LIB_DIR ?= $(shell deploy/rocksdb --directory)
@@ -17,7 +27,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE := 16
 endif
 
-# The release binary. Set QUIRE_BIN to test another one.
+# The release binary, for packages, benchmarks and the long test tier. Set QUIRE_BIN to test another one.
 QUIRED := $(or $(QUIRE_BIN),$(CARGO_TARGET_DIR)/release/quired)
 BINARIES = "$(QUIRED)" $(ALSO_FOR:%="$(CARGO_TARGET_DIR)/%-unknown-linux-gnu/release/quired")
 
@@ -26,13 +36,9 @@ DATA ?= ./data
 HTTP_PORT ?= $(if $(filter --port --port=%,$(ARGS)),0,9216)
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 PACKAGES ?= $(QUIRE_CACHE)/packages
-# The suites of tests/run in the merge gate.
-SUITES := python older_python node unified unified_timeouts mongosh console django django_atomic beanie parse socketio \
-	anywhere harnesses projects readme security recovery differential scaling
-# These mostly wait for timeouts and other servers, so they run beside the others.
-CONCURRENT_SUITES := bucket migration release search
 # An optional directory of recorded MongoDB replies; see tests/compatibility/answers.
-ANSWERS ?= $(wildcard ../shared/conformance/answers)
+export QUIRE_ANSWERS ?= $(wildcard ../shared/conformance/answers)
+TIMES ?= 10
 LONG_SECONDS ?= 600
 FUZZ_SECONDS ?= 60
 SIM_SECONDS ?= 60
@@ -44,8 +50,10 @@ IDLE_CONNECTIONS ?= 10000
 
 # Runs all of the given targets, one at a time, even after a failure, and then fails if any did.
 ALL_OF = $(MAKE) --no-print-directory --keep-going --jobs=1
-# Builds a test program. Naming a test target as well selects the features of `cargo test`, whose output is then reused.
-TEST_PROGRAM = cargo build --locked --workspace --test golden --bin
+# Builds programs with the features that `cargo test --workspace` enables, so that no crate is compiled twice. Cargo
+# selects those features whenever a test target is named; `golden` is a small one.
+CARGO_BUILD = cargo build --locked --workspace --test golden
+SHELL_SCRIPTS = $(shell grep -rlE '^.!(/usr/bin/env bash|/bin/sh)' .cargo .ci deploy tests)
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
@@ -54,11 +62,15 @@ help: ## List the targets
 
 # ---- Build and run
 
-run: build ## Start a server on 127.0.0.1:27017 with its data in ./data (DATA=, HTTP_PORT=, ARGS="--port 27018")
+run: server ## Start a server on 127.0.0.1:27017 with its data in ./data (DATA=, HTTP_PORT=, ARGS="--port 27018")
 	@mkdir -p "$(DATA)"
-	@exec "$(QUIRED)" --dbpath "$(DATA)" --bind_ip 127.0.0.1 $(if $(filter --httpPort%,$(ARGS)),,--httpPort $(HTTP_PORT)) $(ARGS)
+	@exec "$(CARGO_TARGET_DIR)/debug/quired" --dbpath "$(DATA)" --bind_ip 127.0.0.1 \
+		$(if $(filter --httpPort%,$(ARGS)),,--httpPort $(HTTP_PORT)) $(ARGS)
 
-build: prepare-build rocksdb ## Build the statically linked release binary
+server: rocksdb ## Build the optimised server that `make run` and `make test` share
+	$(CARGO_BUILD) --bin quired
+
+build: rocksdb ## Build the release binary, with link-time optimisation and static linking
 	deploy/build
 
 install: build ## Install quired into /usr/local/bin as root, otherwise into ~/.local/bin (PREFIX=)
@@ -85,11 +97,14 @@ image: ## Build the Docker image `quire` from source, in a container
 image-mongosh: image ## Build `quire-mongosh:8.0`, which adds a shell and mongosh
 	docker build --tag quire-mongosh:8.0 - <deploy/mongosh.Dockerfile
 
-docs: prepare-docs ## Build the documentation site into ~/.cache/quire/docs
+docs: ## Build the documentation site into ~/.cache/quire/docs
+	@deploy/tool mdbook >/dev/null
 	mdbook build docs --dest-dir "$(QUIRE_CACHE)/docs"
 
-env: ## Print the variables with which plain cargo shares make's cache: eval "$(make -s env)"
-	@printf 'export %q\n' "CARGO_TARGET_DIR=$$CARGO_TARGET_DIR" "ROCKSDB_LIB_DIR=$$ROCKSDB_LIB_DIR" ROCKSDB_STATIC=1
+env: rocksdb ## Print the variables with which plain cargo shares make's tools and cache: eval "$(make -s env)"
+	@for name in PATH CARGO_TARGET_DIR LIBCLANG_PATH BINDGEN_EXTRA_CLANG_ARGS $${!ROCKSDB_*} $${!JEMALLOC_*}; do \
+		printf 'export %s=%q\n' "$$name" "$${!name}"; \
+	done
 
 prepare-%:
 	@deploy/prepare $*
@@ -97,46 +112,52 @@ prepare-%:
 rocksdb: prepare-build
 	@deploy/rocksdb
 
-# ---- The merge gate
+# ---- The merge gate. CONTRIBUTING.md describes the test tiers.
 
-test: prepare-test ## Run the Rust tests, the driver and tool suites, and the comparison with mongod
-	@$(ALL_OF) test-rust test-drivers
+test: prepare-test server ## Tier 1: the Rust tests, the specifications through stock drivers, and each feature end to end
+	@tests/run --tier 1
 
-test-rust: rocksdb ## Run only the Rust tests
-	cargo test --locked --workspace --no-fail-fast
+test-extended: prepare-extended next-format ## Tier 2: slow tests, frameworks, Kubernetes, the browser and other MongoDB versions
+	@tests/run --tier 2
 
-test-drivers: prepare-test build
-	@trap 'kill 0' INT; $(ALL_OF) $(CONCURRENT_SUITES:%=suite-%) >"$(QUIRE_CACHE)/concurrent-suites.log" 2>&1 & \
-	$(ALL_OF) $(SUITES:%=suite-%) test-secured-node test-answers; status=$$?; \
-	wait $$! || status=$$?; cat "$(QUIRE_CACHE)/concurrent-suites.log"; exit $$status
+suite-%: prepare-test next-format ## Run one suite, e.g. suite-python (ARGS=); `tests/run --list` lists them
+	@tests/run $* $(ARGS)
 
-suite-%: ## Run one suite of tests/run against the last release build, e.g. suite-python
-	tests/run $*
+test-repeat: prepare-test next-format ## Find races: run each test of tier 1, or of one SUITE=, TIMES=10 times (ARGS=)
+	@tests/run --repeat $(TIMES) $(or $(SUITE),--tier 1) $(ARGS)
 
-next-format: rocksdb
-	cargo build --locked --workspace --test golden --example next_format
+# A server that supports one more format version, for the upgrade tests.
+next-format: server
+	$(CARGO_BUILD) --example next_format
 
-test-secured-node:
-	QUIRE_SECURED=yes tests/run node
+coverage: prepare-test rocksdb ## Measure the line coverage of the Rust tests (PACKAGE=quire-bson for one crate)
+	@deploy/tool coverage >/dev/null
+	export LLVM_COV=llvm-cov LLVM_PROFDATA=llvm-profdata; \
+	cargo llvm-cov nextest --locked $(or $(PACKAGE:%=--package %),--workspace) --html --output-dir "$(QUIRE_CACHE)/coverage"
 
-test-answers:
-	PYTHONDONTWRITEBYTECODE=1 python3 -m unittest discover tests/compatibility/answers
-	$(if $(ANSWERS),tests/run answers "$(ANSWERS)",@echo "Skipping recorded replies: ANSWERS is not set")
+lint: lint-scripts lint-rust ## Run all linters
 
-lint: prepare-lint rocksdb ## Check formatting, clippy, rustdoc and the dependency rules
+lint-scripts: prepare-lint ## Lint Python, JavaScript, shell scripts and the GitHub workflows
+	ruff check --no-cache
+	biome lint --error-on-warnings
+	shellcheck $(SHELL_SCRIPTS)
+	actionlint .github/workflows/*.yml
+
+lint-rust: prepare-lint rocksdb ## Check formatting, clippy, rustdoc and the dependency rules
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --locked --workspace --no-deps
 	cargo deny --locked check --hide-inclusion-graph bans licenses sources
 
-fmt: ## Format the code
+fmt: prepare-build ## Format the code
 	cargo fmt --all
 
 # ---- The long run
 
-test-long: prepare-long build ## Test packages, containers and advisories, and search for bugs with fresh seeds
-	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration long-search long-bucket long-release evicted-suites models sim chaos fuzz \
-		SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) MEMBERS=5 SECURED=yes
+test-long: prepare-long build next-format ## Tier 3: packages, containers and advisories, and a search for bugs with fresh seeds
+	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration \
+		long-search long-bucket long-release evicted-suites models sim chaos fuzz \
+		QUIRE_BIN="$(QUIRED)" SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) MEMBERS=5 SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
 	tests/deploy/run
@@ -161,17 +182,17 @@ long-backup: build
 	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \
 		cargo test --locked --workspace --test system -- backup::history
 
-models: ## Model-check the replication protocol in all scenarios, and with each guard removed
-	QUIRE_LONG=1 cargo test --locked -p quire-models --test models -- --nocapture
+models: rocksdb ## Model-check the replication protocol in all scenarios, and with each guard removed
+	QUIRE_LONG=1 cargo test --locked --workspace --test models -- --nocapture
 
 sim: rocksdb ## Simulate a replica set with fresh seeds (SIM_SECONDS=), one SEED=, or SIM_SEEDS= from SIM_FROM=
-	$(TEST_PROGRAM) quire-sim
+	$(CARGO_BUILD) --bin quire-sim
 	"$(CARGO_TARGET_DIR)/debug/quire-sim" $(if $(SEED),--seed $(SEED),--seconds $(SIM_SECONDS)) \
 		$(SIM_FROM:%=--from %) $(SIM_SEEDS:%=--count %)
 
 # Chaos and benchmark data go to the cache, because /tmp may be a tmpfs, where fsync does nothing.
 chaos: build ## Inject process, network and disk faults under load (MEMBERS=5, CHAOS_SECONDS=, CHAOS_SEED=, SECURED=yes, SHORT_LOG=yes)
-	$(TEST_PROGRAM) quire-chaos
+	$(CARGO_BUILD) --bin quire-chaos
 	"$(CARGO_TARGET_DIR)/debug/quire-chaos" chaos --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/chaos" \
 		--members $(MEMBERS) --seconds $(CHAOS_SECONDS) $(CHAOS_SEED:%=--seed %) $(if $(SHORT_LOG),--short-log) $(if $(SECURED),--secured)
 
@@ -184,13 +205,13 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 # ---- Measurements
 
 # conda-forge's 8.x packages are debug builds, so the baseline is 7.0.
-MONGOD ?= $(addsuffix /mongod,$(shell tests/mongodb 7.0.34))
+MONGOD ?= $(addsuffix /mongod,$(shell deploy/tool mongodb-7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
 ifneq ($(filter migration search bucket,$(WORKLOAD)),)
-	tests/run $(WORKLOAD) benchmark.py -s
+	QUIRE_BIN="$(QUIRED)" tests/run $(WORKLOAD) benchmark.py -s
 else
-	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell tests/conda mongo-tools mongo-tools))" \
+	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell deploy/tool mongo-tools))" \
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \
 		$(MONGOD:%=--mongod %) $(WORKLOAD:%=--workload '%') $(BENCH_ARGS) | tee "$(QUIRE_CACHE)/benchmark.md"
 	$(if $(WORKLOAD)$(BENCH_ARGS),,$(if $(MONGOD),tests/bench/chart "$(QUIRE_CACHE)/benchmark.md" >"$(QUIRE_CACHE)/benchmark.svg"))
@@ -203,7 +224,7 @@ bench-counts: rocksdb ## Compare instruction counts with another revision (REV=m
 	tests/bench/compare "$(REV)" --instructions
 
 failover: build ## Measure how long writes are unavailable after the primary fails (ROUNDS=)
-	$(TEST_PROGRAM) quire-chaos
+	$(CARGO_BUILD) --bin quire-chaos
 	"$(CARGO_TARGET_DIR)/debug/quire-chaos" failover --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/chaos" --rounds $(ROUNDS)
 
 idle-connections: build ## Measure the memory per idle connection (IDLE_CONNECTIONS=, at most `ulimit -Hn`)

@@ -13,7 +13,7 @@ COPY . .
 # The commit that buildInfo reports.
 ARG QUIRE_REVISION=
 RUN --mount=type=cache,target=/cache --mount=type=cache,target=/usr/local/cargo/registry \
-    make build QUIRE_CACHE=/cache YES=1 \
+    make build QUIRE_CACHE=/cache \
     && deploy/rootfs /cache/target/release/quired /image
 
 FROM scratch AS prebuilt

@@ -1,3 +1,4 @@
+# The steps of .ci/run, as parallel jobs.
 name: Merge gate
 
 on:
@@ -13,8 +14,24 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  gate:
+  lint:
     uses: ./.github/workflows/run.yml
     with:
-      command: .ci/run
-      timeout-minutes: 90
+      targets: lint docs
+
+  test:
+    uses: ./.github/workflows/run.yml
+    with:
+      targets: test
+      as-root: true
+
+  extended:
+    uses: ./.github/workflows/run.yml
+    with:
+      targets: test-extended
+      as-root: true
+
+  simulator:
+    uses: ./.github/workflows/run.yml
+    with:
+      targets: sim SIM_FROM=1 SIM_SEEDS=150

@@ -12,5 +12,6 @@ jobs:
   long:
     uses: ./.github/workflows/run.yml
     with:
-      command: make test-long
+      targets: test-long
+      as-root: true
       timeout-minutes: 240

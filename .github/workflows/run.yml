@@ -1,38 +1,72 @@
-# The steps that the merge gate and the nightly run share.
-name: Run a command
+# One job of the merge gate or of the nightly run: make, with a cache of the compiled dependencies.
+name: Run make
 
 on:
   workflow_call:
     inputs:
-      command:
+      targets:
+        description: The arguments of make.
         type: string
         required: true
+      as-root:
+        description: Some tests mount file systems or install packages, and in CI no test may be skipped.
+        type: boolean
+        default: false
       timeout-minutes:
         type: number
-        required: true
+        default: 60
+
+env:
+  CARGO_INCREMENTAL: "0"
+  # The test programs are not cached, so that every run tests their installation.
+  CACHED_PATHS: |
+    ~/.cache/quire/rocksdb
+    ~/.cache/quire/target
+    ~/.cargo/registry
 
 jobs:
-  run:
+  make:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.timeout-minutes }}
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - uses: actions/cache@v4
+
+      - id: cache
+        uses: actions/cache/restore@v4
         with:
-          path: ~/.cache/quire/rocksdb
-          key: rocksdb-${{ runner.arch }}-${{ hashFiles('deploy/rocksdb', 'Cargo.lock') }}
-          restore-keys: rocksdb-${{ runner.arch }}-
-      # As root, because tests mount small file systems and install packages. CI is set, so no test can be skipped.
-      - name: ${{ inputs.command }}
+          path: ${{ env.CACHED_PATHS }}
+          key: ${{ inputs.targets }}-${{ runner.arch }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'deploy/rocksdb') }}
+
+      - name: make ${{ inputs.targets }}
         env:
-          COMMAND: ${{ inputs.command }}
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" sh -c "$COMMAND"
-      - name: Upload failing fuzzer inputs
+          TARGETS: ${{ inputs.targets }}
+          RUN_AS: ${{ inputs.as-root && 'root' || 'runner' }}
+        run: sudo --preserve-env --user "$RUN_AS" env "PATH=$PATH" "HOME=$HOME" sh -c "make $TARGETS"
+
+      # Cargo recompiles the workspace's own crates after every checkout, so only the dependencies are worth saving.
+      - name: Remove the workspace's crates from the cache
+        if: ${{ !cancelled() }}
+        run: |
+          sudo chown --recursive "$USER" ~/.cache/quire ~/.cargo
+          eval "$(make -s env)"
+          cargo clean --workspace
+
+      # A failed test does not invalidate the dependencies.
+      - if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@v4
+        with:
+          path: ${{ env.CACHED_PATHS }}
+          key: ${{ steps.cache.outputs.cache-primary-key }}
+
+      - name: Upload test logs and failing fuzzer inputs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: fuzz-failures
-          path: ~/.cache/quire/fuzz/failures
+          name: failures of ${{ inputs.targets }}
+          path: |
+            ~/.cache/quire/test-results
+            ~/.cache/quire/fuzz/failures
+          include-hidden-files: true
           if-no-files-found: ignore
