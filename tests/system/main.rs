@@ -1,6 +1,6 @@
 //! System tests: the `quired` process with real sockets, disks and crashes.
 //!
-//! Run them with `cargo test -p quired --test system`. Each server has its own directory and port, so the
+//! Run them with `cargo test --workspace --test system`. Each server has its own directory and port, so the
 //! tests run in parallel, and none asserts a duration. `QUIRE_BIN` selects another binary than the one
 //! Cargo built; `QUIRE_KILL_ROUNDS` sets the number of rounds of the crash test.
 //!

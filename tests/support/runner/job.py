@@ -110,7 +110,7 @@ class Job:
             return
 
         if not os.access(QUIRED, os.X_OK):
-            raise Aborted(f"{QUIRED} not found; run make build, or set QUIRE_BIN")
+            raise Aborted(f"{QUIRED} not found; run make server, or set QUIRE_BIN")
 
         # Killed tests cannot remove their data, so all of it goes into one directory. Some run as another user.
         scratch = tempfile.mkdtemp(prefix="quire-")

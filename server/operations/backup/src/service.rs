@@ -7,7 +7,7 @@
 //!
 //! # Fencing
 //!
-//! After an election, the old and the new leader can both believe that they are the writer. The
+//! After an election, the old and the new leader can both act as the writer. The
 //! invariant is that neither deletes an object that the manifest references, now or later:
 //!
 //! 1. A new writer increments the *epoch* of the fencing token in the manifest.

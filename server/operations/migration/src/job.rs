@@ -3,21 +3,22 @@
 //! | Phase | Writable | Job | Next phase | After a fatal error |
 //! |---|---|---|---|---|
 //! | `Following` | MongoDB | copy data, apply changes | `CuttingOver`, on request | stop |
-//! | `CuttingOver` | MongoDB at first | block and drain MongoDB | `Switched` | `Aborting` |
-//! | `Aborting` | MongoDB at the end | unblock MongoDB | `Following` | stop |
+//! | `CuttingOver` | MongoDB, until blocked | block and drain MongoDB | `Switched` | `Aborting` |
+//! | `Aborting` | MongoDB, once unblocked | unblock MongoDB | `Following` | stop |
 //! | `Switched` | Quire | replicate to MongoDB | `CatchingUp`, on request | stop |
 //! | `CatchingUp` | Quire | reduce MongoDB's lag | `Returning` | `Switched` |
 //! | `Returning` | neither | send the last changes | `Unblocking` | `Switched` |
-//! | `Unblocking` | MongoDB at the end | unblock MongoDB | `Returned` | stop |
+//! | `Unblocking` | MongoDB, once unblocked | unblock MongoDB | `Returned` | stop |
 //! | `Returned` | MongoDB | none | | |
-//! | `Finishing` | Quire | delete the records | | stop |
+//! | `Finishing` | Quire | delete the migration's metadata | | stop |
 //!
 //! The operator enters `Finishing` to end or abandon the migration. The copy of a standalone goes
 //! directly from `Following` to `Switched`, and relies on the operator to stop MongoDB's writers.
 //!
 //! **Invariant:** until a live migration is finished, at most one side accepts the applications'
 //! writes, and that side has all earlier writes. This assumes that MongoDB stays blocked; see
-//! [`crate::cutover`]. Before 6.0, nothing blocks it once the operator releases the fsync lock.
+//! [`crate::cutover`]. Before MongoDB 6.0, the block ends when the operator releases
+//! the fsync lock.
 //!
 //! - Quire's write block is committed in the same log entry as the phase, so they always agree.
 //! - Quire first accepts writes in `Switched`, after MongoDB was blocked and drained.

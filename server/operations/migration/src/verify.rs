@@ -3,11 +3,11 @@
 //! | Subject | Comparison | Protection from concurrent writes |
 //! |---|---|---|
 //! | options and indexes | ignoring default values | namespaces that changed are read again |
-//! | users and roles | byte for byte | a difference must survive a new copy |
+//! | users and roles | byte for byte | they are copied again before a difference is reported |
 //! | documents | byte for byte, range by range | both sides are at the same oplog timestamp |
 //! | sample queries | by hashes of their results | a query is repeated if its data changed |
 //!
-//! The verification drives replication itself, so Quire's copy changes only between comparisons.
+//! The verification applies MongoDB's changes to Quire itself, and only between comparisons.
 
 mod definitions;
 mod digest;

@@ -315,7 +315,7 @@ impl TableReader for OpenTable {
         let first_chunk = offset / CHUNK_BYTES;
 
         // RocksDB opens an SST file with one read of the index, filter and footer at its end. The
-        // offset of that read tells us where these metadata blocks start.
+        // offset of that read shows where these metadata blocks start.
         self.first_read.call_once(|| {
             if offset + length == self.table.bytes {
                 self.table.extend_metadata_to(first_chunk);

@@ -102,8 +102,8 @@ pub struct HolderReport {
     pub members: BTreeSet<u64>,
     /// The number of forced reconfigurations that the replica set has had.
     pub incarnation: u64,
-    /// RocksDB's MANIFEST file, or empty if some table files are not uploaded yet. A report that
-    /// includes the MANIFEST is a checkpoint, from which a new member can open a copy of the store.
+    /// The contents of RocksDB's MANIFEST file, or empty until all table files are uploaded. With
+    /// those files, it forms a checkpoint, from which a new member can open a copy of the store.
     #[serde(skip)]
     pub manifest: Vec<u8>,
 }

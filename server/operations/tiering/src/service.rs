@@ -157,7 +157,7 @@ impl Tiering {
         (self.options.clock)()
     }
 
-    /// Returns whether the data directory records that it depends on the bucket.
+    /// Returns whether the data directory is marked as requiring the bucket.
     fn is_bound(&self) -> bool {
         self.objects.expected_id.get().is_some()
     }

@@ -24,7 +24,7 @@ const PANIC: &str = "\"id\":7100050,";
 /// If neither is available. Cargo provides the binary only to test targets of the `quired` package.
 pub fn binary() -> PathBuf {
     let path = std::env::var_os("QUIRE_BIN").or_else(|| std::env::var_os("CARGO_BIN_EXE_quired"));
-    path.expect("no server to test: run `cargo test -p quired`, or set QUIRE_BIN").into()
+    path.expect("no server to test: run `cargo test --workspace`, or set QUIRE_BIN").into()
 }
 
 /// Builder for a server's command line and environment.

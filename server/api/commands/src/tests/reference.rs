@@ -57,7 +57,7 @@ fn reference_page_is_up_to_date() {
     }
     assert!(
         listed == wanted,
-        "commands.md is out of date; run QUIRE_UPDATE=1 cargo test -p quire-commands reference"
+        "commands.md is out of date; run QUIRE_UPDATE=1 cargo test --workspace --lib tests::reference"
     );
 }
 

@@ -185,7 +185,8 @@ impl BackupService {
 
     /// Archives the applied log entries that the backup lacks, and renews the writer's lease.
     ///
-    /// This is safe without `leadership` too, because applied entries are the same on every member.
+    /// A member that is no longer the leader passes `None` for `leadership`. That is safe, because
+    /// applied entries are the same on every member.
     pub(super) fn append(
         &self,
         manifest: &Manifest,

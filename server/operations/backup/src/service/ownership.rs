@@ -270,9 +270,9 @@ impl BackupService {
             evidence.observe_lease(writer);
         }
 
-        // A leader that lacks archived entries must be a clone, because Raft's leaders have all
-        // committed entries. The exceptions are a forced reconfiguration, which can discard
-        // entries, and a leader that has just been deposed.
+        // A Raft leader has all committed entries. If the backup has entries that this leader
+        // lacks, the leader belongs to a copy of the replica set. The exceptions are a forced
+        // reconfiguration, which can discard entries, and a leader that has just been deposed.
         let lacks_archived_entries = match head {
             ArchiveHead::Differs => true,
             ArchiveHead::Ahead => shares_node_id || archived_term < leadership.term,

@@ -20,8 +20,8 @@ const BATCH_BYTES_TARGET: usize = 512 << 10;
 /// The estimated size of a row's key and metadata.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
-/// The extra size that a time series bucket counts for in a batch, because even a small compressed
-/// bucket can unpack to a thousand measurements.
+/// The number of bytes added to a batch's size for each time series bucket, because even a small
+/// compressed bucket can unpack to a thousand measurements.
 const BUCKET_OVERHEAD_BYTES: usize = 16 << 10;
 
 /// A batch of uncommitted writes to Quire, held as each document's state before and after.

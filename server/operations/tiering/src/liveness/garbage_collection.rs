@@ -58,8 +58,8 @@ impl Listing {
         })
     }
 
-    /// Returns the names of the objects to delete: unreferenced tables, expired registrations, and
-    /// outdated reports.
+    /// Returns the names of the objects to delete: table files that no live store uses, the
+    /// registrations of expired stores, and outdated reports of which files a store uses.
     fn garbage(&self, live: &LiveHolders) -> Vec<String> {
         let tables = self.tables.iter().filter(|table| !live.needs_table(table));
         let registrations =
@@ -75,8 +75,8 @@ impl Listing {
 struct ReportIndex<'a> {
     /// The object name of the latest report that each store has published.
     latest_reports: BTreeMap<HolderId, &'a String>,
-    /// Maps each member's Raft id to the generation number of its current store: the newest one
-    /// that has both registered and published a report.
+    /// Maps each member's Raft id to its latest generation, a counter that increases on restart.
+    /// A generation counts only if it is registered and has reported which files it uses.
     newest_generations: BTreeMap<u64, u64>,
 }
 

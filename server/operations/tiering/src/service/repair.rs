@@ -126,8 +126,10 @@ impl Tiering {
     }
 }
 
-/// Turns each table with a damaged object back into a local file, so that it is uploaded again.
-/// Returns a description of the damage if that is impossible because the data is not cached.
+/// Repairs table files that are damaged in the bucket: turns the cached copy into an ordinary local
+/// file, which is then uploaded again.
+///
+/// Returns a description of the damage if the data is not cached.
 fn repair_from_cache(files: &StoreFiles) -> io::Result<Option<String>> {
     let mut unrepaired = None;
     for table in files.cache.tables().iter().filter(|table| table.is_damaged()) {
