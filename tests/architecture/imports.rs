@@ -11,9 +11,6 @@ use crate::root;
 /// crates in earlier rows, so the crates within a row are independent of each other.
 const ORDER: &[(&str, &[&str])] = &[
     ("config", &["quire-config"]),
-    ("clap", &["quire-config"]),
-    ("clap_complete", &["quire-config"]),
-    ("clap_mangen", &["quire-config"]),
     ("wire", &["quire-errors", "quire-x509", "quire-sasl"]),
     ("wire", &["quire-bson"]),
     ("wire", &["quire-protocol"]),

@@ -9,7 +9,8 @@ use quire_query::sort::SortPattern;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-fn scalar() -> impl Strategy<Value = Bson> {
+/// The strategies for scalars and conditions are boxed: inline, they overflow the stack when nested.
+fn scalar() -> BoxedStrategy<Bson> {
     prop_oneof![
         6 => (-3..6_i32).prop_map(Bson::Int32),
         2 => prop_oneof![Just(0.5), Just(2.0), Just(f64::NAN)].prop_map(Bson::Double),
@@ -17,6 +18,7 @@ fn scalar() -> impl Strategy<Value = Bson> {
         2 => Just(Bson::Null),
         1 => any::<bool>().prop_map(Bson::Boolean),
     ]
+    .boxed()
 }
 
 fn value() -> impl Strategy<Value = Bson> {
@@ -40,7 +42,7 @@ fn path() -> impl Strategy<Value = &'static str> {
     prop::sample::select(vec!["a", "b", "a.b", "b.c", "c", "_id"])
 }
 
-fn condition() -> impl Strategy<Value = Document> {
+fn condition() -> BoxedStrategy<Document> {
     let list = || prop::collection::vec(scalar(), 0..3);
     let operand = prop_oneof![
         4 => value(),
@@ -61,6 +63,7 @@ fn condition() -> impl Strategy<Value = Document> {
             doc! { "$expr": { operator: [format!("${path}"), value] } }
         }),
     ]
+    .boxed()
 }
 
 fn filter() -> impl Strategy<Value = Document> {

@@ -101,6 +101,13 @@ fn malformed_expressions_are_rejected() {
 
 #[test]
 fn nesting_depth_is_limited() {
+    // The server's threads have a larger stack than a test's thread.
+    const STACK_BYTES: usize = 4 << 20;
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+    thread.spawn(check_nesting_depth).unwrap().join().unwrap();
+}
+
+fn check_nesting_depth() {
     let mut deep = bson!("$a");
     for _ in 0..150 {
         deep = bson!({ "$not": [deep] });
