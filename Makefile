@@ -138,8 +138,8 @@ coverage: prepare-test rocksdb ## Measure the line coverage of the Rust tests (P
 lint: lint-scripts lint-rust ## Run all linters
 
 lint-scripts: prepare-lint ## Lint Python, JavaScript, shell scripts and the GitHub workflows
-	ruff check --no-cache
-	biome lint --error-on-warnings
+	ruff check --no-cache --config .config/ruff.toml
+	biome lint --error-on-warnings --config-path .config/biome-lint.json
 	shellcheck $(SHELL_SCRIPTS)
 	actionlint .github/workflows/*.yml
 

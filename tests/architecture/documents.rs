@@ -77,7 +77,6 @@ fn top_level_has_only_allowed_entries() {
         "NOTICE",
         "README.md",
         "SECURITY.md",
-        "biome.json",
         "clippy.toml",
         "config",
         "deny.toml",
