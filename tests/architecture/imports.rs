@@ -32,7 +32,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("server", &["quire-replset", "quire-compat"]),
     ("server", &["quire-groups", "quire-request"]),
     ("server", &["quire-telemetry", "quire-oplog", "quire-process"]),
-    ("server", &["quire-security", "quire-transport"]),
+    ("server", &["quire-security", "quire-transport", "quire-change-streams"]),
     ("server", &["quire-transactions", "quire-logging", "quire-peers"]),
     ("server", &["quire-server-state"]),
     ("server", &["quire-migration", "quire-threads"]),

@@ -5,7 +5,6 @@ use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_errors::{Code, CommandError, Result};
 use quire_failpoints::FailCommand;
-use quire_oplog::change_streams;
 use quire_request::arguments::integer;
 use quire_request::command::CommandProperties;
 use quire_request::reply::{
@@ -57,7 +56,7 @@ impl TrailerRequest<'_> {
             _ => None,
         };
         let stages = command.and_then(|command| command.get("pipeline")?.as_array());
-        stages.is_some_and(change_streams::is_change_stream)
+        stages.is_some_and(quire_change_streams::is_change_stream)
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::command::CommandRegistry;
 use quire_backup::BackupService;
 use quire_bson::ObjectId;
+use quire_change_streams::ChangeFeed;
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::parameters::Parameters;
 use quire_compat::server_info::ServerInfo;
@@ -11,7 +12,6 @@ use quire_execution::{IdentitySource, TemporaryCollections};
 use quire_failpoints::{AppNameFilter, FailPoints};
 use quire_groups::commit_quorums::CommitQuorums;
 use quire_groups::{GroupRouter, LocalGroup, RaftGroup, Topology};
-use quire_oplog::change_streams::ChangeFeed;
 use quire_query::Workspace;
 use quire_query::scripts::ScriptEngine;
 use quire_replset::ReplicaSet;

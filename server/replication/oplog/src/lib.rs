@@ -1,6 +1,4 @@
-//! Readers of the Raft log: the oplog view (`local.oplog.rs`) and change streams. Also parses
-//! entries in MongoDB's oplog format.
+//! MongoDB's oplog format: presents the Raft log as `local.oplog.rs`, and parses oplog entries.
 
-pub mod change_streams;
 pub mod oplog_entry;
 pub mod oplog_view;

@@ -13,7 +13,7 @@ use quire_groups::GroupRouter;
 
 pub use bounds::OplogBounds;
 pub use modification::Modification;
-pub(crate) use operation::{command_of, effects_of, identity_of, time_of};
+pub use operation::{command_of, effects_of, identity_of, time_of};
 pub use scan::{OplogDirection, OplogScan};
 
 pub const DATABASE: &str = "local";

@@ -3,6 +3,7 @@
 
 use super::aggregate::prepare_source;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, RawValue};
+use quire_change_streams::{ChangeStream, LargeEvents};
 use quire_documents::{Collection, FieldOrder, IndexKind};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
@@ -11,7 +12,6 @@ use quire_execution::{
     PlanRequest, PlanShapeHash, Query, RejectedPlan, Scan, choose_with, filter_for, local_failure,
     series_fields,
 };
-use quire_oplog::change_streams::{ChangeStream, LargeEvents};
 use quire_query::filter::Filter;
 use quire_query::path::FieldPath;
 use quire_query::pipeline::{Pipeline, PushedDown, StageSpec};

@@ -94,7 +94,7 @@ pub fn of_part(entry: &Entry, is_last: bool) -> Result<Vec<OplogOperation>> {
     }))
 }
 
-pub(crate) fn effects_of(entry: &Entry) -> Result<Effects> {
+pub fn effects_of(entry: &Entry) -> Result<Effects> {
     Effects::decode(&entry.payload).map_err(|why| {
         let index = entry.index;
         CommandError::new(
@@ -142,7 +142,7 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
 /// Returns the oplog timestamp of one change in a log entry. A document write carries its own
 /// timestamp. Any other change gets the entry's timestamp minus the number of changes that follow
 /// it.
-pub(crate) fn time_of(effect: &Effect, effects_after: usize, entry_time: Timestamp) -> Timestamp {
+pub fn time_of(effect: &Effect, effects_after: usize, entry_time: Timestamp) -> Timestamp {
     effect.row_revision().unwrap_or(Timestamp(entry_time.0.saturating_sub(effects_after as u64)))
 }
 
@@ -234,15 +234,12 @@ fn target(content: &Effects, id: CollectionId) -> Option<Target<'_>> {
 }
 
 /// Returns a collection's UUID and name as recorded in the entry. Views have no UUID.
-pub(crate) fn identity_of(
-    content: &Effects,
-    id: CollectionId,
-) -> Option<(Option<&[u8; 16]>, &Namespace)> {
+pub fn identity_of(content: &Effects, id: CollectionId) -> Option<(Option<&[u8; 16]>, &Namespace)> {
     target(content, id).map(|Target { uuid, namespace }| (uuid, namespace))
 }
 
 /// Returns the oplog command, such as `create`, for a logged catalog change.
-pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
+pub fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
     match commands::of(content, effect, None)? {
         Operation::Command { o, .. } => Some(o),
         _ => None,

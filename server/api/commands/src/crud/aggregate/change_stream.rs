@@ -8,11 +8,11 @@ use super::{AggregateRequest, DATABASE_TARGET, PlannedAggregate, check_database_
 use crate::administration::image_lifetime;
 use crate::crud::preparation::PreparedQuery;
 use quire_bson::RawValue;
-use quire_documents::Namespace;
-use quire_errors::{Code, CommandError, Result};
-use quire_oplog::change_streams::{
+use quire_change_streams::{
     ChangeStream, LargeEvents, PreImage, STAGE, StreamOptions, StreamScope,
 };
+use quire_documents::Namespace;
+use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::Pipeline;
 use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_request::namespaces::namespace;

@@ -2,10 +2,10 @@
 
 use super::{Watcher, delete, insert, name, update};
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
+use quire_change_streams::{ChangeStream, StreamOptions, StreamScope};
 use quire_documents::Namespace;
 use quire_execution::DocumentGenerator;
 use quire_in_process::Rig;
-use quire_oplog::change_streams::{ChangeStream, StreamOptions, StreamScope};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

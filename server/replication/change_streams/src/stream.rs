@@ -1,14 +1,14 @@
 //! A single change stream: tracks its log position and produces its events.
 
-use super::catch_up::{CatchUpPosition, CatchUpStep};
-use super::change::{ChangeKind, LoggedChange};
-use super::feed::{ChangeFeed, WatchedEntry, history_lost};
-use super::images::EventImages;
-use super::options::{StreamOptions, StreamStart};
-use super::resume_token::{EventPosition, ResumeToken};
-use super::resumption::Resumption;
-use super::scope::StreamScope;
-use super::watchers::WatchRegistration;
+use crate::catch_up::{CatchUpPosition, CatchUpStep};
+use crate::change::{ChangeKind, LoggedChange};
+use crate::feed::{ChangeFeed, WatchedEntry, history_lost};
+use crate::images::EventImages;
+use crate::options::{StreamOptions, StreamStart};
+use crate::resume_token::{EventPosition, ResumeToken};
+use crate::resumption::Resumption;
+use crate::scope::StreamScope;
+use crate::watchers::WatchRegistration;
 use quire_bson::DocBuf;
 use quire_documents::{Collection, ReadView};
 use quire_errors::{Code, Result};

@@ -8,9 +8,9 @@
 //! scanned document is reported from the log as usual; other changes are picked up when the scan
 //! reaches their document.
 
-use super::change::{ChangeKind, LoggedChange, append_namespace};
-use super::options::{CATCH_UP, PreImage, StreamOptions};
-use super::resume_token::ResumeToken;
+use crate::change::{ChangeKind, LoggedChange, append_namespace};
+use crate::options::{CATCH_UP, PreImage, StreamOptions};
+use crate::resume_token::ResumeToken;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::{Namespace, Range, ReadView, id_document, id_row_key};
 use quire_errors::Result;
@@ -32,7 +32,7 @@ const STEP_EVENT_BYTES: usize = 1 << 20;
 /// The progress of a change stream that is rescanning its collection because its resume point was
 /// truncated from the log. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
-pub(super) struct CatchUpPosition {
+pub(crate) struct CatchUpPosition {
     /// The rescan reports changes since this timestamp, possibly with duplicates. Rounded down to
     /// the second, because a transaction's documents and its change events can have different
     /// timestamps within one second.
@@ -44,12 +44,12 @@ pub(super) struct CatchUpPosition {
     listed: Option<DocBuf>,
 }
 
-pub(super) struct CatchUpStep<'a> {
-    pub(super) view: &'a ReadView,
-    pub(super) watched: &'a Namespace,
-    pub(super) options: &'a StreamOptions,
+pub(crate) struct CatchUpStep<'a> {
+    pub(crate) view: &'a ReadView,
+    pub(crate) watched: &'a Namespace,
+    pub(crate) options: &'a StreamOptions,
     /// A resume token positioned after all log entries that `view` includes.
-    pub(super) token: &'a ResumeToken,
+    pub(crate) token: &'a ResumeToken,
 }
 
 /// A batch of consecutive documents from a change stream's rescan of its collection.
@@ -62,17 +62,17 @@ struct CatchUpBatch {
 }
 
 impl CatchUpPosition {
-    pub(super) fn since(since: Timestamp) -> CatchUpPosition {
+    pub(crate) fn since(since: Timestamp) -> CatchUpPosition {
         CatchUpPosition { since, reported: None, listed: None }
     }
 
-    pub(super) fn restart(&self) -> CatchUpPosition {
+    pub(crate) fn restart(&self) -> CatchUpPosition {
         CatchUpPosition::since(self.since)
     }
 
     /// Parses the progress of a collection rescan from a resume token. Returns `None` if the token
     /// has none.
-    pub(super) fn parse(position: RawDoc<'_>) -> Option<CatchUpPosition> {
+    pub(crate) fn parse(position: RawDoc<'_>) -> Option<CatchUpPosition> {
         let RawValue::Timestamp { time, increment } = position.get("since")? else { return None };
         let id = |name| position.get(name).and_then(RawValue::as_document).map(DocBuf::from);
         let since = Timestamp::new(time, increment);
@@ -80,7 +80,7 @@ impl CatchUpPosition {
     }
 
     /// Encodes a resume token that includes the progress of the collection rescan.
-    pub(super) fn mark(&self, token: &ResumeToken) -> DocBuf {
+    pub(crate) fn mark(&self, token: &ResumeToken) -> DocBuf {
         let (time, increment) = (self.since.seconds(), self.since.increment());
         let mut b = DocBuilder::new();
         b.append("since", RawValue::Timestamp { time, increment });
@@ -94,7 +94,7 @@ impl CatchUpPosition {
 
     /// Returns a copy of a change event with the progress of the collection rescan added to its
     /// resume token.
-    pub(super) fn mark_event(&self, event: RawDoc<'_>, token: &ResumeToken) -> DocBuf {
+    pub(crate) fn mark_event(&self, event: RawDoc<'_>, token: &ResumeToken) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("_id", self.mark(token).as_raw());
         let others = event.iter().filter(|field| field.key() != "_id");
@@ -104,7 +104,7 @@ impl CatchUpPosition {
 
     /// Returns whether the rescan of the collection has already gone past the document that
     /// `change` affects. If so, the change must be reported from the log.
-    pub(super) fn has_passed(&self, change: &LoggedChange<'_>) -> bool {
+    pub(crate) fn has_passed(&self, change: &LoggedChange<'_>) -> bool {
         let Some(changed) = change.kind.document_key() else { return true };
         let key = id_key(&changed);
         let is_within = |end: Option<&DocBuf>| end.is_some_and(|end| key <= id_key(end));
@@ -116,7 +116,7 @@ impl CatchUpPosition {
 impl CatchUpStep<'_> {
     /// Appends events for the next batch of documents. Returns the new position, or `None` at the
     /// end.
-    pub(super) fn emit_events(
+    pub(crate) fn emit_events(
         &self,
         from: &CatchUpPosition,
         events: &mut Vec<DocBuf>,

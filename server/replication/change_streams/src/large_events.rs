@@ -3,8 +3,8 @@
 //! Each fragment holds some of the fields and has its own resume token. Without the stage, an
 //! oversized event fails like any oversized document.
 
-use super::options::StreamStart;
-use super::resume_token::ResumeToken;
+use crate::options::StreamStart;
+use crate::resume_token::ResumeToken;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
@@ -145,7 +145,7 @@ fn split(event: RawDoc<'_>, token: &ResumeToken, bytes_max: usize) -> Result<Vec
 #[cfg(test)]
 mod tests {
     use super::{EVENT_BYTES_MAX, LargeEvents, split};
-    use crate::change_streams::{EventPosition, ResumeToken, StreamStart};
+    use crate::{EventPosition, ResumeToken, StreamStart};
     use quire_bson::{DocBuf, Document, RawValue, doc};
     use quire_errors::Result;
     use quire_log::Timestamp;

@@ -1,6 +1,6 @@
 use super::LoggedChange;
-use crate::change_streams::StreamOptions;
-use crate::change_streams::images::EventImages;
+use crate::StreamOptions;
+use crate::images::EventImages;
 use quire_bson::{Bson, DocBuf, Document, Timestamp as BsonTime, doc};
 use quire_documents::{
     CollectionId, CollectionName, Effect, Effects, EntryNames, Namespace, SessionKey, Statements,

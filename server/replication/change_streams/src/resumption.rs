@@ -1,28 +1,28 @@
 //! Locates the resume point when a change stream is resumed.
 
-use super::resume_token::{EventPosition, ResumeToken};
+use crate::resume_token::{EventPosition, ResumeToken};
 use quire_bson::shell_text;
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 
 /// Filters out events up to and including a resume token's position.
-pub(super) struct Resumption {
+pub(crate) struct Resumption {
     token: ResumeToken,
     is_found: bool,
 }
 
 impl Resumption {
-    pub(super) fn after(token: ResumeToken) -> Resumption {
+    pub(crate) fn after(token: ResumeToken) -> Resumption {
         Resumption { token, is_found: false }
     }
 
-    pub(super) fn token(&self) -> &ResumeToken {
+    pub(crate) fn token(&self) -> &ResumeToken {
         &self.token
     }
 
     /// Returns whether an event comes after the resume point. Fails if the stream passes that point
     /// without finding the token's event.
-    pub(super) fn is_passed(
+    pub(crate) fn is_passed(
         &mut self,
         position: EventPosition,
         token: impl FnOnce() -> ResumeToken,

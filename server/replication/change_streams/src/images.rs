@@ -3,8 +3,8 @@
 //! A collection can record pre-images in the log. The post-image of an update is computed from the
 //! pre-image and the update's diff.
 
-use super::change::{ChangeKind, LoggedChange};
-use super::options::{PostImage, PreImage, StreamOptions};
+use crate::change::{ChangeKind, LoggedChange};
+use crate::options::{PostImage, PreImage, StreamOptions};
 use quire_bson::{DocBuf, RawValue, shell_text};
 use quire_documents::ReadView;
 use quire_errors::{Code, CommandError, Result};
@@ -12,7 +12,7 @@ use quire_execution::local_failure;
 use quire_log::Timestamp;
 
 #[derive(Default)]
-pub(super) enum EventImage {
+pub(crate) enum EventImage {
     #[default]
     NotRequested,
     /// The image was requested but is unavailable, and is reported as null.
@@ -21,13 +21,13 @@ pub(super) enum EventImage {
 }
 
 #[derive(Default)]
-pub(super) struct EventImages {
-    pub(super) before: EventImage,
-    pub(super) after: EventImage,
+pub(crate) struct EventImages {
+    pub(crate) before: EventImage,
+    pub(crate) after: EventImage,
 }
 
 impl EventImage {
-    pub(super) fn value(&self) -> Option<RawValue<'_>> {
+    pub(crate) fn value(&self) -> Option<RawValue<'_>> {
         match self {
             EventImage::NotRequested => None,
             EventImage::Missing => Some(RawValue::Null),
@@ -42,7 +42,7 @@ impl EventImage {
 
 impl EventImages {
     /// Returns the images that `options` request for a change. `updateLookup` reads from `view`.
-    pub(super) fn of(
+    pub(crate) fn of(
         change: &LoggedChange<'_>,
         options: &StreamOptions,
         (view, now): (&ReadView, Timestamp),
@@ -86,7 +86,7 @@ impl EventImages {
         Ok(EventImages { before, after })
     }
 
-    pub(super) fn none_requested(&self) -> bool {
+    pub(crate) fn none_requested(&self) -> bool {
         matches!((&self.before, &self.after), (EventImage::NotRequested, EventImage::NotRequested))
     }
 }

@@ -15,7 +15,7 @@
 //! During catch-up, the progress is appended after the terminator, so `_data` alone is enough to
 //! resume.
 
-use super::key_string::{self, KeyStringReader};
+use crate::key_string::{self, KeyStringReader};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits, RawDoc, RawValue, shell_text, validate};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -91,7 +91,7 @@ impl ResumeToken {
     }
 
     /// Advances the token's high-water mark to `time`, recording the collection's `uuid` if given.
-    pub(super) fn advance_to(&mut self, time: Timestamp, uuid: Option<&[u8; 16]>) {
+    pub(crate) fn advance_to(&mut self, time: Timestamp, uuid: Option<&[u8; 16]>) {
         let position = EventPosition::before(time);
         if position > self.position || uuid.is_some() && !self.position.is_event {
             *self = ResumeToken::at(position.max(self.position), uuid);
@@ -112,7 +112,7 @@ impl ResumeToken {
 
     /// Returns the collection UUID recorded in a resume token. Returns `None` if there is none, or
     /// if the token belongs to a rename or `invalidate` event.
-    pub(super) fn uuid(&self) -> Option<[u8; 16]> {
+    pub(crate) fn uuid(&self) -> Option<[u8; 16]> {
         let mut values = KeyStringReader::new(&self.key);
         values.timestamp()?;
         // Skip the version, token type and transaction index.
@@ -141,7 +141,7 @@ impl ResumeToken {
 
     /// Encodes the resume token, appending the position of the `catchUp` collection scan so that
     /// the scan can be resumed.
-    pub(super) fn to_doc_catching_up(&self, position: RawDoc<'_>) -> DocBuf {
+    pub(crate) fn to_doc_catching_up(&self, position: RawDoc<'_>) -> DocBuf {
         let position = position.as_bytes();
         let length = u32::try_from(position.len()).unwrap_or(u32::MAX).to_be_bytes();
         self.to_doc_with(&[position, &length, &[CATCH_UP_END]].concat())
@@ -189,7 +189,7 @@ impl ResumeToken {
 
 /// Returns the position of an unfinished `catchUp` collection scan stored in a resume token, if
 /// any.
-pub(super) fn catch_up_of(token: RawDoc<'_>) -> Option<DocBuf> {
+pub(crate) fn catch_up_of(token: RawDoc<'_>) -> Option<DocBuf> {
     let Some(RawValue::String(text)) = token.get(DATA) else { return None };
     catch_up_in(&decode_hex(text)?).map(|(_, position)| position)
 }

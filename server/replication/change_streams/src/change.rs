@@ -3,23 +3,23 @@
 #[cfg(test)]
 mod tests;
 
-use super::ddl::{self, DdlEvent};
-use super::images::EventImages;
-use super::options::StreamOptions;
-use super::resume_token::{EventPosition, ResumeToken};
-use super::update_description;
-use crate::oplog_view::{identity_of, time_of};
+use crate::ddl::{self, DdlEvent};
+use crate::images::EventImages;
+use crate::options::StreamOptions;
+use crate::resume_token::{EventPosition, ResumeToken};
+use crate::update_description;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
 use quire_documents::{CollectionId, Effect, Effects, Namespace, SessionKey, UpdatedRow};
 use quire_log::Timestamp;
+use quire_oplog::oplog_view::{identity_of, time_of};
 
 /// Estimated size of an event, excluding its full document.
 const EVENT_BYTES: usize = 512;
 
 /// A change to a collection or database, read from the log.
-pub(super) struct LoggedChange<'a> {
-    pub(super) event_position: EventPosition,
-    pub(super) kind: ChangeKind<'a>,
+pub(crate) struct LoggedChange<'a> {
+    pub(crate) event_position: EventPosition,
+    pub(crate) kind: ChangeKind<'a>,
     /// The collection's UUID and its name at the time of the change. A view has no UUID.
     collection: Option<(Option<&'a [u8; 16]>, &'a Namespace)>,
     /// The pre-image, if the collection records them.
@@ -29,7 +29,7 @@ pub(super) struct LoggedChange<'a> {
     transaction: Option<(&'a SessionKey, i64)>,
 }
 
-pub(super) enum ChangeKind<'a> {
+pub(crate) enum ChangeKind<'a> {
     Insert(RawDoc<'a>),
     Replace(RawDoc<'a>),
     Update {
@@ -52,7 +52,7 @@ pub(super) enum ChangeKind<'a> {
 impl<'a> LoggedChange<'a> {
     /// Returns the change at `position` in a log entry, or `None` if it produces no change stream
     /// event.
-    pub(super) fn at(
+    pub(crate) fn at(
         position: usize,
         content: &'a Effects,
         entry_time: Timestamp,
@@ -77,7 +77,7 @@ impl<'a> LoggedChange<'a> {
         Some(LoggedChange { event_position, kind, collection, image, wall_millis, transaction })
     }
 
-    pub(super) fn namespace(&self) -> Option<&'a Namespace> {
+    pub(crate) fn namespace(&self) -> Option<&'a Namespace> {
         self.collection.map(|(_, namespace)| namespace)
     }
 
@@ -86,15 +86,15 @@ impl<'a> LoggedChange<'a> {
     }
 
     /// Returns whether the change concerns a view or a time series collection.
-    pub(super) fn is_of_view(&self) -> bool {
+    pub(crate) fn is_of_view(&self) -> bool {
         self.collection.is_some_and(|(uuid, _)| uuid.is_none())
     }
 
-    pub(super) fn before(&self) -> Option<DocBuf> {
+    pub(crate) fn before(&self) -> Option<DocBuf> {
         self.image.map(DocBuf::from)
     }
 
-    pub(super) fn after(&self) -> Option<DocBuf> {
+    pub(crate) fn after(&self) -> Option<DocBuf> {
         let ChangeKind::Update { difference, row, .. } = self.kind else { return None };
         let before = self.image?;
         match row {
@@ -104,11 +104,11 @@ impl<'a> LoggedChange<'a> {
     }
 
     /// Returns the position of the `invalidate` event that follows this change.
-    pub(super) fn invalidation(&self) -> EventPosition {
+    pub(crate) fn invalidation(&self) -> EventPosition {
         EventPosition { is_invalidation: true, ..self.event_position }
     }
 
-    pub(super) fn token_at(&self, event_position: EventPosition) -> ResumeToken {
+    pub(crate) fn token_at(&self, event_position: EventPosition) -> ResumeToken {
         let mut identifier = DocBuilder::new();
         identifier.append_str("operationType", self.kind.name());
         if let Some(key) = self.kind.document_key() {
@@ -121,7 +121,7 @@ impl<'a> LoggedChange<'a> {
     }
 
     /// Builds the change event document. `showExpandedEvents` adds further fields.
-    pub(super) fn document(&self, options: &StreamOptions, images: &EventImages) -> DocBuf {
+    pub(crate) fn document(&self, options: &StreamOptions, images: &EventImages) -> DocBuf {
         let expanded = options.expanded;
         let after = match self.kind {
             ChangeKind::Insert(doc) | ChangeKind::Replace(doc) => Some(RawValue::Document(doc)),
@@ -181,7 +181,7 @@ impl<'a> LoggedChange<'a> {
 
     /// Returns a short description of the event for error messages; the full event may exceed the
     /// reply size limit.
-    pub(super) fn summary(&self) -> DocBuf {
+    pub(crate) fn summary(&self) -> DocBuf {
         let (time, increment) =
             (self.event_position.time.seconds(), self.event_position.time.increment());
         let mut b = DocBuilder::new();
@@ -196,7 +196,7 @@ impl<'a> LoggedChange<'a> {
         b.finish()
     }
 
-    pub(super) fn invalidate(&self) -> DocBuf {
+    pub(crate) fn invalidate(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         self.append_head(&mut b, (self.invalidation(), "invalidate"), None);
         b.finish()
@@ -219,7 +219,7 @@ impl<'a> LoggedChange<'a> {
     }
 }
 
-pub(super) fn append_namespace(b: &mut DocBuilder, name: &str, namespace: &Namespace) {
+pub(crate) fn append_namespace(b: &mut DocBuilder, name: &str, namespace: &Namespace) {
     b.append_with(name, |b| {
         b.append_str("db", namespace.database()).append_str("coll", namespace.collection());
     });
@@ -264,16 +264,16 @@ impl<'a> ChangeKind<'a> {
     }
 
     /// Returns whether this is an insert, replace, update or delete.
-    pub(super) fn is_of_document(&self) -> bool {
+    pub(crate) fn is_of_document(&self) -> bool {
         matches!(self, ChangeKind::Insert(_)) || self.had_document()
     }
 
     /// Returns whether the change modified or deleted an existing document.
-    pub(super) fn had_document(&self) -> bool {
+    pub(crate) fn had_document(&self) -> bool {
         matches!(self, ChangeKind::Replace(_) | ChangeKind::Update { .. } | ChangeKind::Delete(_))
     }
 
-    pub(super) fn document_key(&self) -> Option<DocBuf> {
+    pub(crate) fn document_key(&self) -> Option<DocBuf> {
         let doc = match self {
             ChangeKind::Insert(doc) | ChangeKind::Replace(doc) | ChangeKind::Delete(doc) => *doc,
             ChangeKind::Update { row: UpdatedRow::Full { doc, .. }, .. } => doc.as_raw(),

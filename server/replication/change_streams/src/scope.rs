@@ -15,7 +15,7 @@ pub enum StreamScope {
 
 impl StreamScope {
     /// Returns all scopes that a change to this namespace may affect.
-    pub(super) fn containing(namespace: &Namespace) -> impl Iterator<Item = StreamScope> + use<> {
+    pub(crate) fn containing(namespace: &Namespace) -> impl Iterator<Item = StreamScope> + use<> {
         let database = namespace.database();
         let deployment = StreamScope::Deployment;
         let whole = deployment.includes_database(database).then_some(deployment);

@@ -8,35 +8,35 @@ use quire_bson::{Number, RawDoc, RawValue};
 /// Type tags. Each field of a document starts with a tag shared by all comparable types (such as
 /// all numbers), so fields sort by type, then name, then value.
 mod tag {
-    pub(super) const MIN_KEY: u8 = 10;
-    pub(super) const UNDEFINED: u8 = 15;
-    pub(super) const NULL: u8 = 20;
-    pub(super) const NUMBER: u8 = 30;
-    pub(super) const NOT_A_NUMBER: u8 = 30;
-    pub(super) const BELOW_INTEGERS: u8 = 31;
-    pub(super) const NEGATIVE_OF_8_BYTES: u8 = 32;
-    pub(super) const NEGATIVE_FRACTION: u8 = 40;
-    pub(super) const ZERO: u8 = 41;
-    pub(super) const FRACTION: u8 = 42;
-    pub(super) const POSITIVE_OF_8_BYTES: u8 = 50;
-    pub(super) const ABOVE_INTEGERS: u8 = 51;
-    pub(super) const STRING: u8 = 60;
-    pub(super) const DOCUMENT: u8 = 70;
-    pub(super) const ARRAY: u8 = 80;
-    pub(super) const BINARY: u8 = 90;
-    pub(super) const OBJECT_ID: u8 = 100;
-    pub(super) const FALSE: u8 = 110;
-    pub(super) const TRUE: u8 = 111;
-    pub(super) const DATE: u8 = 120;
-    pub(super) const TIMESTAMP: u8 = 130;
-    pub(super) const REGEX: u8 = 140;
-    pub(super) const DB_POINTER: u8 = 150;
-    pub(super) const CODE: u8 = 160;
-    pub(super) const CODE_WITH_SCOPE: u8 = 170;
-    pub(super) const MAX_KEY: u8 = 240;
+    pub(crate) const MIN_KEY: u8 = 10;
+    pub(crate) const UNDEFINED: u8 = 15;
+    pub(crate) const NULL: u8 = 20;
+    pub(crate) const NUMBER: u8 = 30;
+    pub(crate) const NOT_A_NUMBER: u8 = 30;
+    pub(crate) const BELOW_INTEGERS: u8 = 31;
+    pub(crate) const NEGATIVE_OF_8_BYTES: u8 = 32;
+    pub(crate) const NEGATIVE_FRACTION: u8 = 40;
+    pub(crate) const ZERO: u8 = 41;
+    pub(crate) const FRACTION: u8 = 42;
+    pub(crate) const POSITIVE_OF_8_BYTES: u8 = 50;
+    pub(crate) const ABOVE_INTEGERS: u8 = 51;
+    pub(crate) const STRING: u8 = 60;
+    pub(crate) const DOCUMENT: u8 = 70;
+    pub(crate) const ARRAY: u8 = 80;
+    pub(crate) const BINARY: u8 = 90;
+    pub(crate) const OBJECT_ID: u8 = 100;
+    pub(crate) const FALSE: u8 = 110;
+    pub(crate) const TRUE: u8 = 111;
+    pub(crate) const DATE: u8 = 120;
+    pub(crate) const TIMESTAMP: u8 = 130;
+    pub(crate) const REGEX: u8 = 140;
+    pub(crate) const DB_POINTER: u8 = 150;
+    pub(crate) const CODE: u8 = 160;
+    pub(crate) const CODE_WITH_SCOPE: u8 = 170;
+    pub(crate) const MAX_KEY: u8 = 240;
 }
 
-pub(super) const END: u8 = 4;
+pub(crate) const END: u8 = 4;
 
 const SIGN: u64 = 1 << 63;
 
@@ -47,7 +47,7 @@ const INTEGERS_END: f64 = 9_223_372_036_854_775_808.0;
 const SMALL: f64 = f64::from_bits((1023 - 255) << 52);
 const RAISED: f64 = f64::from_bits((1023 + 256) << 52);
 
-pub(super) fn append(out: &mut Vec<u8>, value: RawValue<'_>) {
+pub(crate) fn append(out: &mut Vec<u8>, value: RawValue<'_>) {
     match value {
         RawValue::MinKey | RawValue::MaxKey | RawValue::Undefined | RawValue::Null => {
             out.push(kind(value));
@@ -250,16 +250,16 @@ fn append_mixed(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
 
 /// Decodes the leading values of a `KeyString`. Each method returns `None` if the next value is
 /// missing or has another type.
-pub(super) struct KeyStringReader<'a> {
+pub(crate) struct KeyStringReader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> KeyStringReader<'a> {
-    pub(super) fn new(key: &'a [u8]) -> KeyStringReader<'a> {
+    pub(crate) fn new(key: &'a [u8]) -> KeyStringReader<'a> {
         KeyStringReader { rest: key }
     }
 
-    pub(super) fn is_at_end(&self) -> bool {
+    pub(crate) fn is_at_end(&self) -> bool {
         self.rest.is_empty()
     }
 
@@ -270,13 +270,13 @@ impl<'a> KeyStringReader<'a> {
     }
 
     /// Reads a timestamp: seconds in the high 32 bits, the increment in the low 32 bits.
-    pub(super) fn timestamp(&mut self) -> Option<u64> {
+    pub(crate) fn timestamp(&mut self) -> Option<u64> {
         let (bytes, rest) = self.rest.strip_prefix(&[tag::TIMESTAMP])?.split_first_chunk::<8>()?;
         self.rest = rest;
         Some(u64::from_be_bytes(*bytes))
     }
 
-    pub(super) fn flag(&mut self) -> Option<bool> {
+    pub(crate) fn flag(&mut self) -> Option<bool> {
         match self.byte()? {
             tag::FALSE => Some(false),
             tag::TRUE => Some(true),
@@ -284,14 +284,14 @@ impl<'a> KeyStringReader<'a> {
         }
     }
 
-    pub(super) fn uuid(&mut self) -> Option<[u8; 16]> {
+    pub(crate) fn uuid(&mut self) -> Option<[u8; 16]> {
         let (bytes, rest) = self.rest.strip_prefix(&[tag::BINARY, 16, 4])?.split_first_chunk()?;
         self.rest = rest;
         Some(*bytes)
     }
 
     /// Returns whether the next value is a document that starts with this `operationType`.
-    pub(super) fn has_operation_type(&self, name: &str) -> bool {
+    pub(crate) fn has_operation_type(&self, name: &str) -> bool {
         let mut prefix = vec![tag::DOCUMENT, tag::STRING];
         prefix.extend_from_slice(b"operationType\0");
         append(&mut prefix, RawValue::String(name));
@@ -299,7 +299,7 @@ impl<'a> KeyStringReader<'a> {
     }
 
     /// Reads a non-negative integer.
-    pub(super) fn count(&mut self) -> Option<u64> {
+    pub(crate) fn count(&mut self) -> Option<u64> {
         let first = self.byte()?;
         if first == tag::ZERO {
             return Some(0);

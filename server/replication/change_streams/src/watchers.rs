@@ -5,8 +5,8 @@
 //! background task ([`super::ChangeFeed::follow`]) scans each log entry once, records it here and
 //! wakes the affected streams at a limited rate.
 
-use super::scope::StreamScope;
-use super::wake_round::WakeRound;
+use crate::scope::StreamScope;
+use crate::wake_round::WakeRound;
 use parking_lot::Mutex;
 use quire_execution::wait::Signal;
 use std::collections::{HashMap, VecDeque};
@@ -18,7 +18,7 @@ use std::time::Instant;
 /// lags further behind scans the log itself.
 const TRACKED_ENTRIES_MAX: usize = 64;
 
-pub(super) struct Watchers {
+pub(crate) struct Watchers {
     state: Mutex<WatchersState>,
     /// Notified when a stream is opened.
     opened: Signal,
@@ -92,15 +92,15 @@ impl WatchedScope {
 }
 
 impl Watchers {
-    pub(super) fn new(processors: u32) -> Watchers {
+    pub(crate) fn new(processors: u32) -> Watchers {
         Watchers { state: Mutex::default(), opened: Signal::default(), processors }
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.state.lock().scopes.values().map(|it| it.streams).sum()
     }
 
-    pub(super) async fn first(&self) {
+    pub(crate) async fn first(&self) {
         loop {
             let generation = self.opened.generation();
             if self.has_streams() {
@@ -111,7 +111,7 @@ impl Watchers {
     }
 
     /// Returns whether any change stream is open. If not, marks the log scanner as idle.
-    pub(super) fn has_streams(&self) -> bool {
+    pub(crate) fn has_streams(&self) -> bool {
         let mut state = self.state.lock();
         let has_streams = !state.scopes.is_empty();
         state.is_followed &= has_streams;
@@ -120,7 +120,7 @@ impl Watchers {
 
     /// Returns the index of the next log entry to scan, if any. Skips the backlog if no change
     /// stream was open.
-    pub(super) fn begin(&self, applied: u64) -> Option<u64> {
+    pub(crate) fn begin(&self, applied: u64) -> Option<u64> {
         let mut state = self.state.lock();
         if !state.is_followed || state.scopes.is_empty() {
             (state.is_followed, state.next) = (true, applied + 1);
@@ -130,7 +130,7 @@ impl Watchers {
     }
 
     /// Records which namespaces each scanned log entry affects. The scan resumes at index `next`.
-    pub(super) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
+    pub(crate) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
         let mut state = self.state.lock();
         let WatchersState { scopes, waking, .. } = &mut *state;
         for (entry, scope) in touched {
@@ -150,7 +150,7 @@ impl Watchers {
 
     /// Skips ahead to log index `next` because earlier entries are unavailable. All change streams
     /// are woken to check whether they have lost history.
-    pub(super) fn skip(&self, next: u64) {
+    pub(crate) fn skip(&self, next: u64) {
         let mut state = self.state.lock();
         state.next = next;
         let WatchersState { scopes, waking, .. } = &mut *state;
@@ -161,7 +161,7 @@ impl Watchers {
     }
 
     /// Wakes the streams that are due. Returns whether more wake-ups are pending.
-    pub(super) fn wake_due(&self, now: Instant) -> bool {
+    pub(crate) fn wake_due(&self, now: Instant) -> bool {
         let mut due = Vec::new();
         let mut state = self.state.lock();
         let WatchersState { scopes, waking, .. } = &mut *state;
@@ -177,13 +177,13 @@ impl Watchers {
 }
 
 /// A change stream's registration as a watcher of its namespace, removed on drop.
-pub(super) struct WatchRegistration {
+pub(crate) struct WatchRegistration {
     watchers: Arc<Watchers>,
     scope: StreamScope,
 }
 
 impl WatchRegistration {
-    pub(super) fn begin(watchers: &Arc<Watchers>, scope: &StreamScope) -> WatchRegistration {
+    pub(crate) fn begin(watchers: &Arc<Watchers>, scope: &StreamScope) -> WatchRegistration {
         let mut state = watchers.state.lock();
         let next = state.next;
         let watched = state.scopes.entry(scope.clone()).or_default();
@@ -198,7 +198,7 @@ impl WatchRegistration {
 
     /// Returns the signal that fires when the watched namespace changes. Returns `None` if the
     /// background task that scans the log for change streams is idle.
-    pub(super) fn signal(&self) -> Option<Arc<Signal>> {
+    pub(crate) fn signal(&self) -> Option<Arc<Signal>> {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed)?;
         Some(watched.signal.clone())
@@ -206,7 +206,7 @@ impl WatchRegistration {
 
     /// Returns whether the namespace's change streams were woken for this log index or a later one.
     /// Always true while the background log scan is idle.
-    pub(super) fn was_woken(&self, next: u64) -> bool {
+    pub(crate) fn was_woken(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);
         watched.is_none_or(|watched| next < watched.woken)
@@ -214,7 +214,7 @@ impl WatchRegistration {
 
     /// Returns the first and last index of the next run of consecutive log entries, at or after
     /// `next`, that may affect the watched namespace.
-    pub(super) fn first_from(&self, next: u64) -> (u64, u64) {
+    pub(crate) fn first_from(&self, next: u64) -> (u64, u64) {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope);
         let Some(watched) = watched.filter(|watched| watched.since <= next) else {
@@ -240,7 +240,7 @@ impl Drop for WatchRegistration {
 #[cfg(test)]
 mod tests {
     use super::{TRACKED_ENTRIES_MAX, WatchRegistration, Watchers};
-    use crate::change_streams::StreamScope;
+    use crate::StreamScope;
     use quire_documents::Namespace;
     use std::pin::pin;
     use std::sync::Arc;

@@ -3,17 +3,17 @@
 //! As in MongoDB, a time series appears as a view on its buckets, and only changes to that view
 //! produce events.
 
-use crate::oplog_view::{Modification, command_of, identity_of};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{CollectionId, Effect, Effects, IndexId, Layout};
+use quire_oplog::oplog_view::{Modification, command_of, identity_of};
 use quire_time_series::system_buckets::view_definition;
 
 /// The type-specific fields of a DDL change event.
-pub(super) struct DdlEvent<'a> {
-    pub(super) name: &'static str,
-    pub(super) description: DocBuf,
-    pub(super) namespace_type: Option<&'static str>,
-    pub(super) state_before: Option<RawDoc<'a>>,
+pub(crate) struct DdlEvent<'a> {
+    pub(crate) name: &'static str,
+    pub(crate) description: DocBuf,
+    pub(crate) namespace_type: Option<&'static str>,
+    pub(crate) state_before: Option<RawDoc<'a>>,
 }
 
 impl<'a> DdlEvent<'a> {
@@ -24,7 +24,7 @@ impl<'a> DdlEvent<'a> {
 
 /// Returns the DDL event for a logged catalog change, if any. `image` is the state before the
 /// change.
-pub(super) fn event<'a>(
+pub(crate) fn event<'a>(
     content: &'a Effects,
     effect: &'a Effect,
     image: Option<RawDoc<'a>>,

@@ -20,7 +20,7 @@ const DELAY_PER_STREAM: Duration = Duration::from_micros(140);
 /// Maximum time to wake all change streams on one namespace.
 const ROUND_MAX: Duration = Duration::from_millis(250);
 
-pub(super) struct WakeRound {
+pub(crate) struct WakeRound {
     started: Instant,
     length: Duration,
     /// Streams not yet woken, longest waiting first.
@@ -30,7 +30,7 @@ pub(super) struct WakeRound {
 }
 
 impl WakeRound {
-    pub(super) fn begin(
+    pub(crate) fn begin(
         waiting: IntoValues<u64, Waker>,
         processors: u32,
         now: Instant,
@@ -42,7 +42,7 @@ impl WakeRound {
     }
 
     /// Returns the wakers that are due at `now`.
-    pub(super) fn due(&mut self, now: Instant) -> impl Iterator<Item = Waker> {
+    pub(crate) fn due(&mut self, now: Instant) -> impl Iterator<Item = Waker> {
         let time_remaining = self.time_remaining(now);
         let later = match time_remaining.is_zero() {
             true => 0,
@@ -54,7 +54,7 @@ impl WakeRound {
 
     /// Returns whether all waiting change streams have been woken, so that the next round of
     /// wake-ups may start.
-    pub(super) fn is_over(&self, now: Instant) -> bool {
+    pub(crate) fn is_over(&self, now: Instant) -> bool {
         self.left.len() == 0 && self.time_remaining(now).is_zero()
     }
 

@@ -11,12 +11,11 @@
 #[cfg(test)]
 mod tests;
 
-use super::change::LoggedChange;
-use super::images::EventImages;
-use super::options::StreamOptions;
-use super::scope::StreamScope;
-use super::watchers::{WatchRegistration, Watchers};
-use crate::oplog_view::effects_of;
+use crate::change::LoggedChange;
+use crate::images::EventImages;
+use crate::options::StreamOptions;
+use crate::scope::StreamScope;
+use crate::watchers::{WatchRegistration, Watchers};
 use parking_lot::Mutex;
 use quire_bson::DocBuf;
 use quire_documents::{Effect, Effects};
@@ -24,6 +23,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::yield_now;
 use quire_groups::RaftGroup;
 use quire_log::{AppliedPosition, Entry, EntryKind, LogError, LogStore, Timestamp};
+use quire_oplog::oplog_view::effects_of;
 use quire_request::host::Host;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -50,10 +50,10 @@ const PAUSE: Duration = Duration::from_millis(1);
 const FIRST_ENTRIES: u64 = 8;
 
 /// A decoded log entry, shared by change streams.
-pub(super) struct WatchedEntry {
-    pub(super) index: u64,
-    pub(super) time: Timestamp,
-    pub(super) bytes: usize,
+pub(crate) struct WatchedEntry {
+    pub(crate) index: u64,
+    pub(crate) time: Timestamp,
+    pub(crate) bytes: usize,
     content: Effects,
     /// Cached change events for streams with default options, one per change. Large events are
     /// omitted.
@@ -73,23 +73,23 @@ impl WatchedEntry {
 
     /// Returns the number of row and catalog changes in the log entry, each of which may produce an
     /// event.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.content.effects.len()
     }
 
     /// Returns whether the log entry is one part of a large transaction that was split over several
     /// entries, and which may never commit.
-    pub(super) fn is_part(&self) -> bool {
+    pub(crate) fn is_part(&self) -> bool {
         self.content.part().is_some()
     }
 
     /// If this entry commits a multi-entry transaction, returns how many preceding entries belong
     /// to the transaction.
-    pub(super) fn parts(&self) -> Option<u64> {
+    pub(crate) fn parts(&self) -> Option<u64> {
         self.content.published_parts().map(u64::from).filter(|parts| *parts > 0)
     }
 
-    pub(super) fn change(&self, position: usize) -> Option<LoggedChange<'_>> {
+    pub(crate) fn change(&self, position: usize) -> Option<LoggedChange<'_>> {
         LoggedChange::at(position, &self.content, self.time)
     }
 
@@ -111,7 +111,7 @@ impl WatchedEntry {
     }
 
     /// Returns the event for the change at `position` with default options, using the cache.
-    pub(super) fn plain_event(&self, position: usize, change: &LoggedChange<'_>) -> DocBuf {
+    pub(crate) fn plain_event(&self, position: usize, change: &LoggedChange<'_>) -> DocBuf {
         let cache = self.plain.get(position);
         if let Some(event) = cache.and_then(OnceLock::get) {
             return event.clone();
@@ -162,7 +162,7 @@ impl ChangeFeed {
         self.watchers.count()
     }
 
-    pub(super) fn watch(&self, scope: &StreamScope) -> WatchRegistration {
+    pub(crate) fn watch(&self, scope: &StreamScope) -> WatchRegistration {
         WatchRegistration::begin(&self.watchers, scope)
     }
 
@@ -216,13 +216,13 @@ impl ChangeFeed {
     }
 
     /// Returns one batch of entries in `next..=through`.
-    pub(super) fn read(&self, next: u64, through: u64) -> Result<VecDeque<Arc<WatchedEntry>>> {
+    pub(crate) fn read(&self, next: u64, through: u64) -> Result<VecDeque<Arc<WatchedEntry>>> {
         self.read_shared(&self.recent, next, through)
     }
 
     /// Reads the log entries of a committed multi-entry transaction. Uses a separate cache, so that
     /// they do not evict recent entries.
-    pub(super) fn read_parts(
+    pub(crate) fn read_parts(
         &self,
         next: u64,
         through: u64,
@@ -267,7 +267,7 @@ impl ChangeFeed {
 
     /// Returns the index of the first entry at or after `time`. Fails with
     /// `ChangeStreamHistoryLost` if relevant entries may have been truncated.
-    pub(super) fn seek(&self, time: Timestamp, applied: AppliedPosition) -> Result<u64> {
+    pub(crate) fn seek(&self, time: Timestamp, applied: AppliedPosition) -> Result<u64> {
         let found = self.log.first_since(time).map_err(unreadable)?;
         // Check the log's retained range after the search, to detect a truncation during the
         // search.
@@ -343,7 +343,7 @@ fn complete_since(first: &Entry) -> Result<Timestamp> {
     })
 }
 
-pub(super) fn history_lost() -> CommandError {
+pub(crate) fn history_lost() -> CommandError {
     CommandError::new(
         Code::ChangeStreamHistoryLost,
         "Resume of change stream was not possible, as the resume point may no longer be in the oplog.",

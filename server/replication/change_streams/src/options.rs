@@ -1,7 +1,7 @@
 //! Options of the `$changeStream` stage.
 
-use super::STAGE;
-use super::resume_token::{ResumeToken, catch_up_of};
+use crate::STAGE;
+use crate::resume_token::{ResumeToken, catch_up_of};
 use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -9,7 +9,7 @@ use quire_log::Timestamp;
 /// The name of Quire's `catchUp` option: if the resume point is no longer in the log, report the
 /// collection's current documents instead of failing. It is also accepted inside the resume token,
 /// for drivers that do not pass on unknown options.
-pub(super) const CATCH_UP: &str = "catchUp";
+pub(crate) const CATCH_UP: &str = "catchUp";
 
 /// The `fullDocument` option: which post-image an update event includes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub struct StreamOptions {
 
 impl StreamOptions {
     /// Returns whether events use the default format, which streams share through a cache.
-    pub(super) fn uses_default_format(&self) -> bool {
+    pub(crate) fn uses_default_format(&self) -> bool {
         !self.expanded && !self.raw_differences
     }
 

@@ -24,7 +24,7 @@ struct DescriptionBuilder<'a> {
 }
 
 /// Appends the fields of an `updateDescription`.
-pub(super) fn append(b: &mut DocBuilder, difference: RawDoc<'_>, disambiguate: bool) {
+pub(crate) fn append(b: &mut DocBuilder, difference: RawDoc<'_>, disambiguate: bool) {
     let mut found = DescriptionBuilder {
         path: Vec::new(),
         updated: DocBuilder::new(),
