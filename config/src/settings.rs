@@ -68,7 +68,7 @@ pub struct Net {
     /// Wire compressors, in the order in which they are offered.
     pub compressors: Vec<CompressorName>,
     /// The HTTP address for health checks and metrics.
-    pub admin: Option<SocketAddr>,
+    pub http_address: Option<SocketAddr>,
     /// `None` if the console is disabled or there is no HTTP port.
     pub console: Option<ConsoleSettings>,
     pub tls: Option<TlsSettings>,
@@ -373,7 +373,7 @@ fn net(all: &SettingFields<'_>) -> Result<Net, InvalidConfig> {
     }
     let paths = paths.into_iter().map(PathBuf::from).collect();
     let port = all.number("net.port")?;
-    let admin = admin(all, port)?;
+    let http_address = http_address(all, port)?;
     Ok(Net {
         port,
         addresses,
@@ -383,8 +383,8 @@ fn net(all: &SettingFields<'_>) -> Result<Net, InvalidConfig> {
         connections_override: all.optional_words("net.maxIncomingConnectionsOverride")?,
         unix_sockets: unix_sockets(all, paths)?,
         compressors: compressors(&all.words("net.compression.compressors")?)?,
-        admin,
-        console: console(all)?.filter(|_| admin.is_some()),
+        http_address,
+        console: console(all)?.filter(|_| http_address.is_some()),
         tls: TlsSettings::read(all)?,
     })
 }
@@ -446,7 +446,10 @@ fn console(all: &SettingFields<'_>) -> Result<Option<ConsoleSettings>, InvalidCo
     Ok(all.flag("net.http.console")?.then_some(ConsoleSettings { allowed_hosts }))
 }
 
-fn admin(all: &SettingFields<'_>, client_port: u16) -> Result<Option<SocketAddr>, InvalidConfig> {
+fn http_address(
+    all: &SettingFields<'_>,
+    client_port: u16,
+) -> Result<Option<SocketAddr>, InvalidConfig> {
     let key = "net.http.bindIp";
     let text = all.text(key)?;
     let address: IpAddr = match text.parse() {

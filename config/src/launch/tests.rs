@@ -103,7 +103,7 @@ fn defaults_match_mongod() {
         settings.net.compressors,
         [CompressorName::Snappy, CompressorName::Zstd, CompressorName::Zlib]
     );
-    assert_eq!(settings.net.admin, None);
+    assert_eq!(settings.net.http_address, None);
     let sockets = settings.net.unix_sockets.expect("on by default");
     assert_eq!(sockets.path(27017), PathBuf::from("/tmp/mongodb-27017.sock"));
     assert_eq!(sockets.permissions, 0o700);
@@ -200,7 +200,7 @@ fn flags_set_their_fields() {
     let sockets = settings.net.unix_sockets.expect("on");
     assert_eq!((sockets.path(5), sockets.permissions), ("/run/mongodb-5.sock".into(), 0o770));
     assert_eq!(settings.net.compressors, [CompressorName::Zlib]);
-    assert_eq!(settings.net.admin, Some(([127, 0, 0, 1], 9216).into()));
+    assert_eq!(settings.net.http_address, Some(([127, 0, 0, 1], 9216).into()));
     assert!(settings.process.fork);
     assert_eq!(settings.process.pid_file, Some("/p".into()));
     assert_eq!(settings.profiling.slow_operation_ms, -1);
@@ -660,7 +660,7 @@ fn rest_port_defaults_to_port_plus_1000() {
     ];
     for (args, address) in cases {
         let expected = address.map(|address| address.parse().expect("an address"));
-        assert_eq!(flags(args).net.admin, expected, "{args:?}");
+        assert_eq!(flags(args).net.http_address, expected, "{args:?}");
     }
 }
 

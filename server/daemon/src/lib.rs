@@ -46,7 +46,7 @@ fn run() -> Result<(), FatalError> {
             shutdown_option::run(&settings.storage)
         }
         Launch::Run(settings) if settings.process.check_health => {
-            check_health::run(settings.net.admin)
+            check_health::run(settings.net.http_address)
         }
         // `--repair` serves no clients, so it runs in the foreground even with `--fork`.
         Launch::Run(settings) if settings.storage.repair => serve::serve(*settings),

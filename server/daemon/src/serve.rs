@@ -245,7 +245,7 @@ async fn bind_http(
     tls: Option<Arc<TlsContext>>,
     http_runtime: &Handle,
 ) -> Result<Option<HttpServer>, FatalError> {
-    let Some(address) = net.admin else { return Ok(None) };
+    let Some(address) = net.http_address else { return Ok(None) };
     let binding = http_runtime.spawn(HttpServer::bind(address, HttpLimits::default(), tls));
     let bound = binding.await.map_err(|error| FatalError::new(ABRUPT, error.to_string()))?;
     let failed = |error| {

@@ -19,7 +19,7 @@ use quire_log::Timestamp;
 use std::ops::{Bound, ControlFlow};
 
 /// The name of [`CatchUpPosition::reported`] in a resume token. Clients store tokens, so it is fixed.
-const REPORTED_FIELD: &str = "told";
+const REPORTED_FIELD: &str = "reported";
 
 /// Maximum documents and bytes read per step of a change stream's collection rescan.
 const STEP_ROWS: usize = 1000;

@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn catch_up_progress_follows_terminator() {
-        let position = DocBuf::from(&doc! {"told": {"_id": 4}});
+        let position = DocBuf::from(&doc! {"reported": {"_id": 4}});
         let token = event(4, 0, insert(1));
         let marked = token.to_doc_catching_up(position.as_raw());
         assert_eq!(marked.as_raw().iter().count(), 1, "_data alone must be enough to resume");
