@@ -6,6 +6,7 @@ const { execFileSync } = require('node:child_process');
 const { afterEach, beforeEach, describe, test } = require('node:test');
 const { MongoClient } = require('mongodb');
 const { MongoMemoryReplSet, MongoMemoryServer } = require('mongodb-memory-server-core');
+const { reservePort } = require('../../support/node/ports.js');
 
 const versionOutput = execFileSync(process.env.QUIRE_BIN, ['--version']).toString();
 const binary = { systemBinary: process.env.QUIRE_BIN, version: versionOutput.match(/v(\d+\.\d+\.\d+)/)[1] };
@@ -27,25 +28,31 @@ describe('mongodb-memory-server', () => {
   });
 
   test('starts a server', async () => {
-    const server = await MongoMemoryServer.create({ binary });
+    const server = await MongoMemoryServer.create({ binary, instance: await onReservedPort() });
     await writeAndRead(server.getUri());
     await server.stop();
   });
 
   test('starts a server with authentication', async () => {
     const auth = { enable: true, customRootName: 'root', customRootPwd: 'secret' };
-    const server = await MongoMemoryServer.create({ auth, binary });
+    const server = await MongoMemoryServer.create({ auth, binary, instance: await onReservedPort() });
     await assert.rejects(writeAndRead(server.getUri()), { code: 13 });
     await writeAndRead(server.getUri(), { auth: { username: 'root', password: 'secret' } });
     await server.stop();
   });
 
   test('starts a replica set', async () => {
-    const set = await MongoMemoryReplSet.create({ binary, replSet: { count: 3 } });
+    const instanceOpts = await Promise.all(Array.from({ length: 3 }, onReservedPort));
+    const set = await MongoMemoryReplSet.create({ binary, instanceOpts, replSet: { count: 3 } });
     await writeAndRead(set.getUri(), { writeConcern: { w: 3 } });
     await set.stop();
   });
 });
+
+// By default the library finds a free port and releases it, so another process can take it before the server starts.
+async function onReservedPort() {
+  return { port: await reservePort() };
+}
 
 async function writeAndRead(uri, options) {
   const client = await MongoClient.connect(uri, options);
