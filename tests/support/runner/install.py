@@ -48,7 +48,7 @@ def cached(name: str, inputs: str, fill: Callable[[Path], None]) -> Path:
 
 def tool(job: Job, name: str) -> Path:
     """Installs a program with deploy/tool, and returns the directory of its executables."""
-    return Path(job.run(REPOSITORY / "deploy/tool", name).splitlines()[-1])
+    return Path(job.run(REPOSITORY / "deploy/tool", name, quiet=True).splitlines()[-1])
 
 
 def optional_tools(job: Job, *names: str) -> None:

@@ -179,8 +179,11 @@ class Job:
         except CommandFailed:
             self.results.failed[name] += 1
 
-    def run(self, *command: str | Path, cwd: Path | None = None) -> str:
-        """Runs a command, by default in the suite's folder, and returns its output. Raises `CommandFailed`."""
+    def run(self, *command: str | Path, cwd: Path | None = None, quiet: bool = False) -> str:
+        """Runs a command, by default in the suite's folder, and returns its output. Raises `CommandFailed`.
+
+        The output of a `quiet` command is shown only if it fails.
+        """
         command_line = shlex.join(map(str, command))
         with self.log.open("a") as log:
             print(f"$ {command_line}", file=log, flush=True)
@@ -196,7 +199,7 @@ class Job:
             )
 
         try:
-            self._follow(process, offset)
+            self._follow(process, offset, self.shows_output and not quiet)
         finally:
             self._end_processes(process)
             output = self.log.read_bytes()[offset:].decode(errors="replace")
@@ -204,10 +207,12 @@ class Job:
                 self.failure_output += output
 
         if process.returncode != 0:
+            if quiet and self.shows_output:
+                print(output, end="")
             raise CommandFailed(f"exit code {process.returncode} from {command_line}")
         return output
 
-    def _follow(self, process: subprocess.Popen, offset: int) -> None:
+    def _follow(self, process: subprocess.Popen, offset: int, shows_output: bool) -> None:
         """Waits for the process, and shows either all of its output or only the downloads that it announces."""
         with self.log.open(errors="replace") as log:
             log.seek(offset)
@@ -222,7 +227,7 @@ class Job:
                 for line in log.readlines():
                     if line.startswith("==> downloading"):
                         self.announce(line.removeprefix("==> ").strip())
-                    elif self.shows_output:
+                    elif shows_output:
                         print(line, end="", flush=True)
 
     def _end_processes(self, process: subprocess.Popen) -> None:

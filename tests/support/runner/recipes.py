@@ -1,5 +1,6 @@
 """How each suite is set up and run. Most need only `pytest` or `node_test`."""
 
+import json
 import os
 import re
 import shutil
@@ -24,10 +25,14 @@ def nextest(job: Job, profile: str) -> None:
     if job.options.repeat > 1:
         command += ["--stress-count", str(job.options.repeat)]
 
-    report = REPOSITORY / "target/nextest" / profile / "junit.xml"
+    # By default, nextest writes its report into the checkout. Only a settings file can change that.
+    store = job.log.with_suffix("")
+    settings = job.log.with_suffix(".toml")
+    settings.write_text(f"store.dir = {json.dumps(str(store))}\n")
+    command += ["--tool-config-file", f"runner:{settings}"]
+
+    report = store / profile / "junit.xml"
     job.test(*command, *job.options.arguments, report=report, cwd=REPOSITORY)
-    if report.exists():
-        shutil.copy(report, job.new_report())
 
 
 def pytest(job: Job, *arguments: str, packages_of: Path | None = None) -> None:
