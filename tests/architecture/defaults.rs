@@ -41,7 +41,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/operations/tiering/src/engine.rs", 2, "cleanup, which the next start repeats; a failed spawn closes the store in place"),
     ("server/operations/tiering/src/objects.rs", 1, "the probe stores its result in the circuit breaker"),
     ("server/operations/tiering/src/service/tasks.rs", 1, "the probe stores its result in the circuit breaker"),
-    ("server/replication/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),
+    ("server/replication/consensus/src/raft_core.rs", 2, "Raft ignores messages that it rejects"),
     ("server/replication/consensus/src/member/progress.rs", 1, "a peer has not reported yet"),
     ("server/replication/consensus/src/member/snapshot_sender.rs", 1, "the last chunk is empty"),
     ("server/replication/consensus/src/proposal.rs", 1, "the client has disconnected"),

@@ -5,12 +5,12 @@
 //! commits them with one disk sync (group commit). Small messages from peers are also processed
 //! inline, on the receiving thread. Timer ticks and retries always run on the replica thread.
 
-use crate::core::Candidacy;
 use crate::member::{Member, MemberView, ReadyOutcome};
 use crate::message::{Message, Transport};
 use crate::options::ReplicaOptions;
 use crate::proposal::{LostCause, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
 use crate::queue::ProposalQueue;
+use crate::raft_core::Candidacy;
 use crate::replica::{Observer, ReplicaContext};
 use crate::timers::ReplicaTimers;
 use crate::watchdog::{ClientProbe, Stall};

@@ -8,11 +8,11 @@
 //! The same thread runs the watchdog. Keepalives stop while the member is stalled, as with a hung
 //! disk, so that the other members can elect a new leader.
 
-use crate::core::HEARTBEAT_TICKS;
 use crate::driver::ReplicaShared;
 use crate::member::MemberView;
 use crate::message::{Consensus, ConsensusKind, Message};
 use crate::queue::ProposalQueue;
+use crate::raft_core::HEARTBEAT_TICKS;
 use crate::watchdog::{SAMPLE_INTERVAL_MAX, STALL_TICKS, Sample, Stall, Watchdog};
 use crate::{ELECTION_TICKS, Role};
 use std::time::{Duration, Instant};

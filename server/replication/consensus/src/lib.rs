@@ -4,7 +4,6 @@
 //! Payloads are opaque bytes. [`Member`] is the algorithm without threads, clocks or sockets;
 //! [`Replica`] drives a member in the server. A standalone server is a single-node replica set.
 
-mod core;
 mod driver;
 mod identity;
 mod incarnation;
@@ -15,6 +14,7 @@ mod message;
 mod options;
 mod proposal;
 mod queue;
+mod raft_core;
 mod recovery;
 mod replica;
 mod retention;
@@ -22,7 +22,6 @@ mod timers;
 mod watchdog;
 mod work_meter;
 
-pub use core::{Candidacy, ELECTION_TICKS, Role};
 pub use driver::Submitted;
 pub use identity::establish_identity;
 pub use incarnation::incarnation_of;
@@ -36,6 +35,7 @@ pub use message::{
 };
 pub use options::{ConfiguredDelay, ReplicaOptions, StartMode};
 pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
+pub use raft_core::{Candidacy, ELECTION_TICKS, Role};
 pub use recovery::{RecoveryError, belongs_to_replica_set, commit_log_of_single_member};
 pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};
 pub use retention::{LogHold, Retention};

@@ -40,10 +40,10 @@ pub use seeding::Seeder;
 pub use snapshot_receiver::InstallProgress;
 pub use status::{MemberView, PeerProgress};
 
-use crate::core::{Candidacy, Core, CoreStart};
 use crate::message::{Message, Transport};
 use crate::options::{ConfiguredDelay, ReplicaOptions, StartMode};
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
+use crate::raft_core::{Candidacy, Core, CoreStart};
 use crate::recovery::{self, RecoveryError};
 use crate::work_meter::WorkMeter;
 use crate::{Consensus, ConsensusKind, LogHold, Membership, Retention};

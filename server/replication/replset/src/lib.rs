@@ -6,7 +6,7 @@
 //! `server/replication/consensus`.
 
 pub mod config;
-pub mod election;
+pub mod election_policy;
 pub mod hello;
 mod host_port;
 pub mod membership;

@@ -32,7 +32,7 @@ pub use single_node::AdvertisedAddress;
 pub use stats::{MemberStats, ReplicaSetStats};
 pub use step_down::StepDownOptions;
 
-use crate::election::CandidateOrder;
+use crate::election_policy::CandidateOrder;
 use crate::{BoundConfig, HostPort, MemberId, OpTime, RaftId};
 use gossip::Gossip;
 use parking_lot::Mutex;

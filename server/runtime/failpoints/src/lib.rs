@@ -8,24 +8,24 @@
 //! can use them only if test commands are enabled. A disabled fail point costs one relaxed atomic
 //! load.
 
+mod definitions;
 mod direction;
 mod fields;
 mod mode;
 mod point;
-mod points;
 mod registry;
 mod requests;
 
+pub use definitions::fail_command::{CommandOutcome, FailCommand};
+pub use definitions::fail_get_more_after_cursor_checkout::FailGetMore;
+pub use definitions::on_primary_transactional_write::OnTransactionalWrite;
+pub use definitions::quire_block_client_threads::BlockClientThreads;
+pub use definitions::quire_client_bytes::{ClientBytes, ClientMessage};
+pub use definitions::quire_disk::{Disk, DiskFault, DiskTarget};
+pub use definitions::quire_election::Election;
+pub use definitions::quire_peer_traffic::{PeerFault, PeerMessage, PeerTraffic};
 pub use direction::TrafficDirection;
 pub use mode::FailPointMode;
 pub use point::{FailPoint, FailPointControl, FailPointData};
-pub use points::fail_command::{CommandOutcome, FailCommand};
-pub use points::fail_get_more_after_cursor_checkout::FailGetMore;
-pub use points::on_primary_transactional_write::OnTransactionalWrite;
-pub use points::quire_block_client_threads::BlockClientThreads;
-pub use points::quire_client_bytes::{ClientBytes, ClientMessage};
-pub use points::quire_disk::{Disk, DiskFault, DiskTarget};
-pub use points::quire_election::Election;
-pub use points::quire_peer_traffic::{PeerFault, PeerMessage, PeerTraffic};
 pub use registry::{FailPoints, RegisteredFailPoint, registered};
 pub use requests::{AppNameFilter, FailPointRequest};

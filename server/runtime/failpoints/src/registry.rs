@@ -1,23 +1,23 @@
 //! The fail points of a node, and their lookup by name.
 //!
-//! To add a fail point, add a file in `points`, a field of `FailPoints` and an entry in the
+//! To add a fail point, add a file in `definitions`, a field of `FailPoints` and an entry in the
 //! registry table.
 
-use crate::point::{FailPoint, FailPointControl};
-use crate::points::fail_command::FailCommand;
-use crate::points::fail_get_more_after_cursor_checkout::FailGetMore;
-use crate::points::on_primary_transactional_write::OnTransactionalWrite;
-use crate::points::quire_block_client_threads::BlockClientThreads;
-use crate::points::quire_client_bytes::ClientBytes;
-use crate::points::quire_disk::Disk;
-use crate::points::quire_election::Election;
-use crate::points::quire_peer_traffic::PeerTraffic;
-use crate::points::{
+use crate::definitions::fail_command::FailCommand;
+use crate::definitions::fail_get_more_after_cursor_checkout::FailGetMore;
+use crate::definitions::on_primary_transactional_write::OnTransactionalWrite;
+use crate::definitions::quire_block_client_threads::BlockClientThreads;
+use crate::definitions::quire_client_bytes::ClientBytes;
+use crate::definitions::quire_disk::Disk;
+use crate::definitions::quire_election::Election;
+use crate::definitions::quire_peer_traffic::PeerTraffic;
+use crate::definitions::{
     disable_stapling, fail_command, fail_get_more_after_cursor_checkout, max_time_always_time_out,
     max_time_never_time_out, on_primary_transactional_write, quire_block_client_threads,
     quire_client_bytes, quire_disk, quire_election, quire_fail_apply, quire_peer_traffic,
     rs_sync_apply_stop, stepdown_hang, stop_repl_producer,
 };
+use crate::point::{FailPoint, FailPointControl};
 use crate::requests::AppNameFilter;
 use quire_errors::{Code, CommandError, Result};
 

@@ -9,7 +9,7 @@
 
 use super::failure_count::FailureCount;
 use crate::Role;
-use crate::core::Core;
+use crate::raft_core::Core;
 use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
 

@@ -6,8 +6,8 @@
 //! candidates for some time. If an unapplied membership change forbids it to stand, it first applies
 //! the backlog.
 
-use crate::core::Core;
 use crate::message::{Consensus, ConsensusKind};
+use crate::raft_core::Core;
 use crate::{ELECTION_TICKS, Role};
 use quire_log::{Entry, EntryKind, LogIndex};
 

@@ -6,8 +6,8 @@
 //! `docs/src/design/0005-lost-log-entries.md`.
 
 use super::outbox::MemberOutbox;
-use crate::core::Core;
 use crate::message::{Consensus, ConsensusKind};
+use crate::raft_core::Core;
 
 /// Removes a commit index up to which this log has not been seen to match the leader's since
 /// startup, and makes the leader probe the log again.

@@ -7,9 +7,9 @@
 //! nothing. See `docs/src/design/0003-term-guard.md`.
 
 use super::outbox::MemberOutbox;
-use crate::core::Core;
 use crate::incarnation::{is_impossible_term, is_plausible_term};
 use crate::message::{Consensus, ConsensusKind, LeaderClaim, Message};
+use crate::raft_core::Core;
 use quire_log::{LogIndex, LogStore, Term};
 
 pub(super) struct Confirmations {

@@ -6,8 +6,8 @@
 //! See `docs/src/design/0006-divergence-detection.md`.
 
 use super::forced_reconfiguration::has_superseded_log;
-use crate::core::Core;
 use crate::message::{Consensus, ConsensusKind, LeaderClaim};
+use crate::raft_core::Core;
 use quire_log::{LogError, LogIndex, LogStore, Term};
 
 /// The first position that a leader's message and this member's log disagree about.

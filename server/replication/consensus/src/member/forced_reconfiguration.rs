@@ -5,8 +5,8 @@
 //! archived. See `docs/src/design/0004-forced-reconfiguration.md`.
 
 use crate::Membership;
-use crate::core::Core;
 use crate::incarnation::{first_term, incarnation_of, next_incarnation};
+use crate::raft_core::Core;
 use quire_log::{Entry, HardState, LogError, LogIndex, LogStore, Term};
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Appends to the Raft log and compacts it, and reopens it after a failed write.
 
 use super::failure_count::FailureCount;
-use crate::core::{Core, CoreWork};
+use crate::raft_core::{Core, CoreWork};
 use crate::work_meter::WorkMeter;
 use crate::{LogHold, Retention};
 use quire_log::{Entry, EntryKind, HardState, LogError, LogIndex, LogStore, Term};

@@ -1,8 +1,8 @@
 //! Tracks how far each follower has applied the log. Raft does not track this, so followers report
 //! it to the leader.
 
-use crate::core::ELECTION_TICKS;
 use crate::message::{Message, Transport};
+use crate::raft_core::ELECTION_TICKS;
 use quire_log::LogIndex;
 use std::collections::BTreeMap;
 

@@ -9,8 +9,8 @@
 //! `docs/src/design/0007-resynchronisation.md`.
 
 use super::outbox::MemberOutbox;
-use crate::core::ELECTION_TICKS;
 use crate::message::Message;
+use crate::raft_core::ELECTION_TICKS;
 use quire_log::{Fatal, LogIndex};
 use std::sync::Arc;
 

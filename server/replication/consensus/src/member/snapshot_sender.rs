@@ -1,8 +1,8 @@
 //! Serves snapshots to the members that fetch them. `snapshot_receiver` describes the protocol.
 
 use super::snapshot_receiver::log_failure;
-use crate::core::Core;
 use crate::message::Message;
+use crate::raft_core::Core;
 use quire_log::{SnapshotExport, StateMachine};
 use std::collections::BTreeMap;
 

@@ -3,10 +3,10 @@
 use super::log_writer::payload_bytes;
 use super::{Member, ReadyOutcome};
 use crate::Membership;
-use crate::core::{CoreWork, Synced};
 use crate::message::{Consensus, ConsensusKind, Message, Transport};
 use crate::options::StartMode;
 use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
+use crate::raft_core::{CoreWork, Synced};
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
 use std::sync::Arc;
 

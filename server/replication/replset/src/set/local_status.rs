@@ -2,7 +2,7 @@
 //! publishes changes.
 
 use super::{Elected, Inner, ReplicaSet};
-use crate::election::{self, CandidacyMode};
+use crate::election_policy::{self, CandidacyMode};
 use crate::{BoundConfig, HostPort, MemberConfig, MemberState};
 use quire_consensus::{Candidacy, ELECTION_TICKS, Membership, Observer, Role};
 use std::sync::Arc;
@@ -313,7 +313,7 @@ impl ReplicaSet {
         let Some(own) = inner.own_member(node) else { return never };
         let state = inner.local_status(node).state;
         let is_only_voter = inner.view.membership.voters.iter().eq([&node]);
-        let local_status = election::CandidateStatus {
+        let local_status = election_policy::CandidateStatus {
             own,
             // Treat a primary as a secondary: its eligibility matters only after it loses
             // leadership.
@@ -327,7 +327,10 @@ impl ReplicaSet {
         else {
             return never;
         };
-        if election::protects_delay(config, own) && !inner.view.blocks_election && !is_only_voter {
+        if election_policy::protects_delay(config, own)
+            && !inner.view.blocks_election
+            && !is_only_voter
+        {
             return never;
         }
 
@@ -336,7 +339,7 @@ impl ReplicaSet {
                 let is_up = |member| inner.is_up(member);
                 let order = inner.candidate_order;
                 let among_equals = order.map_or(0, |order| order.rank(config, own, is_up));
-                let rank = election::rank(config, own, is_up).saturating_add(among_equals);
+                let rank = election_policy::rank(config, own, is_up).saturating_add(among_equals);
                 let ticks = u32::try_from(ELECTION_TICKS).unwrap_or(u32::MAX);
                 // Add a quarter of the election timeout for each member that should campaign before
                 // this one.

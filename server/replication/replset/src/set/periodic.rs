@@ -5,7 +5,7 @@
 
 use super::ReplicaSet;
 use super::quorum_check::PROBE_TIMEOUT;
-use crate::{BoundConfig, MemberState, RaftId, RaftSets, election};
+use crate::{BoundConfig, MemberState, RaftId, RaftSets, election_policy};
 use quire_consensus::Role;
 use quire_errors::Result;
 use std::time::{Duration, Instant};
@@ -90,7 +90,7 @@ impl ReplicaSet {
         let is_needed = replica.view().peers.iter().any(|peer| peer.active && peer.needs_snapshot);
 
         let source =
-            election::snapshot_source(&detail.config, &self.followers(), last.0, is_needed);
+            election_policy::snapshot_source(&detail.config, &self.followers(), last.0, is_needed);
         if let Some(node) = source.and_then(|member| detail.node_of(member)) {
             replica.transfer(node);
         }
@@ -171,7 +171,7 @@ impl ReplicaSet {
         let last = parts.replica.applied().index;
         let better = self.followers().into_iter().filter_map(|follower| {
             let member = detail.config.member(follower.member)?;
-            let delay = election::takeover_delay_millis(&detail.config, member, own)?;
+            let delay = election_policy::takeover_delay_millis(&detail.config, member, own)?;
             let is_fit = follower.is_ready
                 && follower.votes
                 && follower.matched.saturating_add(LAG_MAX) >= last.0;

@@ -2,7 +2,7 @@
 
 use super::info_message::MemberCondition;
 use super::{Inner, PeerGossip, ReplicaSet};
-use crate::election::ElectionReason;
+use crate::election_policy::ElectionReason;
 use crate::status::{
     self, CandidateMetrics, InitialSync, MemberPositions, MemberStatus, SelfStatus, Status,
     TimedPosition,

@@ -6,7 +6,7 @@
 
 use super::ReplicaSet;
 use super::wait::not_primary;
-use crate::election::{self, CandidateOrder, Follower};
+use crate::election_policy::{self, CandidateOrder, Follower};
 use crate::{MemberId, MemberState, RaftId};
 use quire_bson::DateTime;
 use quire_consensus::Role;
@@ -116,7 +116,7 @@ impl ReplicaSet {
     fn successor_with(&self, last: u64) -> Option<RaftId> {
         let detail = self.bound_config()?;
         let own = detail.member_of(self.startup.node)?.id;
-        let next = election::successor(&detail.config, own, &self.followers(), last)?;
+        let next = election_policy::successor(&detail.config, own, &self.followers(), last)?;
         detail.node_of(next)
     }
 

@@ -2,7 +2,7 @@
 
 use super::date;
 use crate::config::{MemberId, ReplicaSetConfig};
-use crate::election::ElectionReason;
+use crate::election_policy::ElectionReason;
 use crate::optime::OpTime;
 use quire_bson::{Document, doc};
 

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::config::ReplicaSetConfig;
 use crate::config::tests::{parsed, with_members};
-use crate::election::ElectionReason;
+use crate::election_policy::ElectionReason;
 use crate::host_port::HostPort;
 use crate::optime::OpTime;
 use crate::state::MemberState;
