@@ -1,14 +1,18 @@
 //! `quired`: starts the server's parts, connects them, and shuts them down in order.
 //!
-//! Start reading at `serve`. `first_start` creates the first user and runs the init scripts. Each
-//! of the other modules connects one subsystem to the rest of the process.
+//! Start reading at `serve`, which builds the `parts` and ends with `shutdown`. `first_start`
+//! creates the first user and runs the init scripts. Each of the other modules connects one
+//! subsystem to the rest of the process.
 
 mod backup;
 mod first_start;
 mod host;
+mod http;
 mod migration;
+mod parts;
 mod replication;
 mod serve;
+mod shutdown;
 mod single_node;
 
 use quire_cli::{check_health, shutdown_option};
