@@ -25,6 +25,12 @@ jobs:
       targets: test
       as-root: true
 
+  # Tests that run as root cannot notice that the server needs a privilege.
+  test-unprivileged:
+    uses: ./.github/workflows/run.yml
+    with:
+      targets: test QUIRE_WITHOUT=mounts
+
   extended:
     uses: ./.github/workflows/run.yml
     with:

@@ -7,7 +7,7 @@ use quire_engine::{
 };
 use quire_tiering::Tiering;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 type OpenStore = (Arc<dyn Engine>, Option<Arc<Tiering>>);
@@ -20,8 +20,8 @@ pub fn options(
     cache_bytes: Option<u64>,
     disk_scheduler: Option<Arc<dyn DiskScheduler>>,
 ) -> Result<RocksOptions, EngineError> {
-    let root = directory.unwrap_or(Path::new("/quire"));
-    let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
+    let path = directory.map_or_else(PathBuf::new, |directory| directory.join("data"));
+    let mut options = RocksOptions::data(path, DATA_SPACES);
     // Tune these key spaces for point lookups: every write and many queries read a row or an entry
     // of the `_id` index.
     options.point_lookup_spaces = &["rows", "index"];

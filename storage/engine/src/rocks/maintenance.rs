@@ -100,7 +100,7 @@ impl Store {
         let cache = Cache::new_hyper_clock_cache(INSPECTION_CACHE_BYTES, 0);
         let inspected = DB::open_cf_descriptors_read_only(
             &tuning::inspection(&self.options),
-            &self.options.path,
+            self.options.database_directory(),
             families(&self.options, &cache)?,
             false,
         )

@@ -74,8 +74,8 @@ impl RocksEngine {
         let cache = Cache::new_hyper_clock_cache(options.cache_capacity(), 0);
         let families = families(&options, &cache)?;
         let database = tuning::database(&options, &cache);
-        let db =
-            DB::open_cf_descriptors(&database, &options.path, families).map_err(to_engine_error)?;
+        let db = DB::open_cf_descriptors(&database, options.database_directory(), families)
+            .map_err(to_engine_error)?;
 
         let pages = scan_cache::ScanCache::new(
             options.page_bytes,

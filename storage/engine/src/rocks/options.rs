@@ -2,7 +2,7 @@
 
 use crate::{DiskScheduler, EngineError, EngineResult, TableFiles};
 use rocksdb::Env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Bounds of the total memtable size. Larger memtables reduce flush and compaction work, but
@@ -41,7 +41,7 @@ pub struct RocksOptions {
     pub open_files_max: i32,
     /// The number of threads for flushes and compactions.
     pub background_jobs: i32,
-    /// If set, all files are kept in memory instead of on disk.
+    /// If set, all files are kept in memory, and `path` is ignored.
     pub memory_files: Option<MemoryFileSystem>,
     /// Runs the reads that wait for a slow disk. If `None`, every read simply blocks its thread.
     pub disk_scheduler: Option<Arc<dyn DiskScheduler>>,
@@ -75,6 +75,16 @@ impl RocksOptions {
         let memtable_bytes =
             (bytes / MEMTABLE_DIVISOR).clamp(MIN_MEMTABLE_BYTES, MAX_MEMTABLE_BYTES);
         RocksOptions { cache_bytes: bytes, memtable_bytes, ..self }
+    }
+
+    /// Returns the directory to pass to RocksDB.
+    pub(super) fn database_directory(&self) -> &Path {
+        match self.memory_files {
+            // The rocksdb crate creates the directory on disk even for an in-memory store, so use
+            // one that always exists. The in-memory file system cannot list a plain `/`.
+            Some(_) => Path::new("/."),
+            None => &self.path,
+        }
     }
 
     /// Returns the cache capacity, leaving one eighth of the budget for allocator overhead and

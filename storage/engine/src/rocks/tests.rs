@@ -259,10 +259,10 @@ fn in_memory_store_writes_no_files() {
     let directory = tempfile::tempdir().unwrap();
     let files = MemoryFileSystem::new().unwrap();
     let options = RocksOptions { memory_files: Some(files), ..data(&directory) };
-    let engine = RocksEngine::open(options.clone()).unwrap();
+    let engine = RocksEngine::open(options).unwrap();
     put(&engine, ROWS, b"key", b"value", Durability::Synced);
     assert_eq!(engine.stats().name, "rocksdb in memory");
-    assert_eq!(std::fs::read_dir(&options.path).unwrap().count(), 0);
+    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
 
 #[test]
