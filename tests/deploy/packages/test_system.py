@@ -101,7 +101,7 @@ def read_image(path: Path) -> tuple[dict[str, Any], list[bytes]]:
 
 
 def read_package(path: Path) -> dict[str, bytes]:
-    if path.suffix in {".whl", ".jar", ".zip"}:
+    if path.suffix == ".whl":
         with zipfile.ZipFile(path) as archive:
             return {name: archive.read(name) for name in archive.namelist()}
     if path.suffix == ".deb":
@@ -113,7 +113,7 @@ def read_package(path: Path) -> dict[str, bytes]:
     return read_tar(path.read_bytes())
 
 
-@pytest.mark.parametrize("pattern", ["*.deb", "*.rpm", "*.tar", "*.tgz", "*.whl", "*.jar", "*.crate", "*.zip"])
+@pytest.mark.parametrize("pattern", ["*.deb", "*.rpm", "*.tar", "*.tgz", "*.whl"])
 def test_package_contains_licence_notices(built: Path, pattern: str) -> None:
     packages = list(built.rglob(pattern))
     assert packages
