@@ -8,7 +8,7 @@ export CARGO_TARGET_DIR ?= $(QUIRE_CACHE)/target
 export QUIRE_TOOLS ?= $(QUIRE_CACHE)/tools
 
 # Programs that deploy/tool has installed take precedence over the machine's own.
-TOOLS_ON_PATH := rust compiler python node go nextest coverage cargo-deny ruff biome shellcheck actionlint mdbook
+TOOLS_ON_PATH := rust compiler python node nextest coverage cargo-deny ruff biome shellcheck actionlint mdbook
 export PATH := $(shell printf '$(QUIRE_TOOLS)/%s/bin:' $(TOOLS_ON_PATH))$(HOME)/.cargo/bin:$(PATH)
 
 # The rocksdb crate generates its bindings with libclang. The copy in the cache has no C headers, and uses the
