@@ -161,10 +161,7 @@ impl Host for ProcessHost {
     }
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
-        let working = tokio::task::spawn_blocking(work);
-        Box::pin(async move {
-            let _ = working.await;
-        })
+        quire_threads::dedicated_thread::spawn(work)
     }
 
     fn persist_retention(&self, retention: Retention) -> Result<(), String> {

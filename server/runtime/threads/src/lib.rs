@@ -8,4 +8,5 @@
 pub mod background_tasks;
 pub mod client_probe;
 pub mod compute_threads;
+pub mod dedicated_thread;
 pub mod disk_waits;
