@@ -7,9 +7,14 @@ export QUIRE_CACHE ?= $(HOME)/.cache/quire
 export CARGO_TARGET_DIR ?= $(QUIRE_CACHE)/target
 export QUIRE_TOOLS ?= $(QUIRE_CACHE)/tools
 
+# jemalloc cannot be built in a directory whose path contains a space.
+ifneq ($(words $(QUIRE_CACHE)$(CARGO_TARGET_DIR)$(QUIRE_TOOLS)),1)
+$(error the cache's path must not contain spaces; set QUIRE_CACHE to another directory)
+endif
+
 # Programs that deploy/tool has installed take precedence over the machine's own.
 TOOLS_ON_PATH := rust compiler python node nextest coverage cargo-deny ruff biome shellcheck actionlint mdbook
-export PATH := $(shell printf '$(QUIRE_TOOLS)/%s/bin:' $(TOOLS_ON_PATH))$(HOME)/.cargo/bin:$(PATH)
+export PATH := $(subst : ,:,$(foreach name,$(TOOLS_ON_PATH),$(QUIRE_TOOLS)/$(name)/bin:))$(HOME)/.cargo/bin:$(PATH)
 
 # The rocksdb crate generates its bindings with libclang. The copy in the cache has no C headers, and uses the
 # compiler's. These variables are evaluated for each recipe, so they see what deploy/prepare has just installed.
@@ -17,8 +22,9 @@ SYSTEM_LIBCLANG = $(shell ls /usr/lib/llvm-*/lib/libclang.so /usr/lib*/libclang.
 export LIBCLANG_PATH ?= $(firstword $(SYSTEM_LIBCLANG) $(QUIRE_TOOLS)/libclang/lib)
 export BINDGEN_EXTRA_CLANG_ARGS ?= -ffreestanding -idirafter $(shell PATH="$(PATH)" cc -print-file-name=include 2>/dev/null)
 
-# RocksDB is compiled once by deploy/rocksdb, and shared by all profiles.
-ROCKSDB_LIB_DIR ?= $(shell deploy/rocksdb --directory)
+# RocksDB is compiled once by deploy/rocksdb, and shared by all profiles. Before version 4.4, make exports no
+# variables to $(shell).
+ROCKSDB_LIB_DIR ?= $(shell QUIRE_CACHE="$(QUIRE_CACHE)" deploy/rocksdb --directory)
 export ROCKSDB_LIB_DIR
 export ROCKSDB_STATIC := 1
 
@@ -204,14 +210,17 @@ kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for l
 
 # ---- Measurements
 
+# Installs a program, and expands to its directory.
+tool = $(shell QUIRE_TOOLS="$(QUIRE_TOOLS)" deploy/tool $(1))
+
 # conda-forge's 8.x packages are debug builds, so the baseline is 7.0.
-MONGOD ?= $(addsuffix /mongod,$(shell deploy/tool mongodb-7.0.34))
+MONGOD ?= $(addsuffix /mongod,$(call tool,mongodb-7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
 ifneq ($(filter migration search bucket,$(WORKLOAD)),)
 	QUIRE_BIN="$(QUIRED)" tests/run $(WORKLOAD) benchmark.py -s
 else
-	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(shell deploy/tool mongo-tools))" \
+	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(call tool,mongo-tools))" \
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \
 		$(MONGOD:%=--mongod %) $(WORKLOAD:%=--workload '%') $(BENCH_ARGS) | tee "$(QUIRE_CACHE)/benchmark.md"
 	$(if $(WORKLOAD)$(BENCH_ARGS),,$(if $(MONGOD),tests/bench/chart "$(QUIRE_CACHE)/benchmark.md" >"$(QUIRE_CACHE)/benchmark.svg"))

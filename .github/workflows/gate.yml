@@ -1,4 +1,4 @@
-# The steps of .ci/run, as parallel jobs.
+# The steps of .ci/run as parallel jobs, and two more for which it has no time.
 name: Merge gate
 
 on:
@@ -36,6 +36,11 @@ jobs:
     with:
       targets: test-extended
       as-root: true
+
+  release-build:
+    uses: ./.github/workflows/run.yml
+    with:
+      targets: build
 
   simulator:
     uses: ./.github/workflows/run.yml
