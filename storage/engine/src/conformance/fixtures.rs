@@ -142,14 +142,13 @@ pub(super) mod rocks {
 
     impl InMemory {
         pub(in super::super) fn new() -> InMemory {
-            let mut disk = Disk::data();
-            disk.options.memory_files = Some(MemoryFileSystem::new().unwrap());
-            InMemory { disk }
+            InMemory { disk: Disk::data() }
         }
     }
 
     impl EngineFixture for InMemory {
         fn open(&mut self) -> Arc<dyn Engine> {
+            self.disk.options.memory_files = Some(MemoryFileSystem::new().unwrap());
             self.disk.open()
         }
 

@@ -101,8 +101,8 @@ fn background_jobs() -> i32 {
     cores.div_ceil(2).clamp(2, 6) as i32
 }
 
-/// An in-memory file system. Clones share the same files, which are freed when the last clone is
-/// dropped.
+/// An in-memory file system that holds one store. Clones share the same files, which are freed when
+/// the last clone is dropped.
 #[derive(Clone)]
 pub struct MemoryFileSystem {
     pub(super) env: Env,
