@@ -18,7 +18,7 @@ pub(crate) struct NodeProcesses {
 
 struct SocketScan {
     started: Instant,
-    tcp_table: String,
+    sockets: SocketTable,
     /// Maps the target of each open file descriptor to its node.
     owners: HashMap<PathBuf, usize>,
 }
@@ -44,13 +44,13 @@ impl NodeProcesses {
         }
 
         let scan = latest_scan.as_ref()?;
-        let socket = inode(&scan.tcp_table, own, other)?;
+        let socket = scan.sockets.inode(own, other)?;
         scan.owners.get(&PathBuf::from(format!("socket:[{socket}]"))).copied()
     }
 
     fn scan(&self) -> Option<SocketScan> {
         let started = Instant::now();
-        let tcp_table = fs::read_to_string("/proc/net/tcp").ok()?;
+        let sockets = SocketTable::parse(&fs::read_to_string("/proc/net/tcp").ok()?);
 
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut owners = HashMap::new();
@@ -58,18 +58,37 @@ impl NodeProcesses {
             let Some(process) = process else { continue };
             owners.extend(open_files(process).map(|target| (target, node)));
         }
-        Some(SocketScan { started, tcp_table, owners })
+        Some(SocketScan { started, sockets, owners })
     }
 }
 
-fn inode(table: &str, own: SocketAddr, other: SocketAddr) -> Option<String> {
-    let (own, other) = (proc_format(own)?, proc_format(other)?);
-    table.lines().skip(1).find_map(|line| {
-        let mut fields = line.split_whitespace().skip(1);
-        let ends = (fields.next()?, fields.next()?);
+/// The contents of `/proc/net/tcp`, indexed by local and remote address.
+///
+/// The file lists every socket of the machine, which can be tens of thousands during a test run.
+/// Searching it for each connection would delay handshakes until they time out.
+struct SocketTable {
+    /// Maps the two address columns to the columns that follow them.
+    rows: HashMap<String, String>,
+}
+
+impl SocketTable {
+    fn parse(text: &str) -> SocketTable {
+        const ADDRESSES_WIDTH: usize = "0100007F:4E20 0100007F:9C41".len();
+        const TIME_WAIT: &str = " 06";
+
+        let rows = text.lines().filter_map(|line| {
+            let (_number, columns) = line.split_once(':')?;
+            let (addresses, rest) = columns.trim_start().split_at_checked(ADDRESSES_WIDTH)?;
+            (!rest.starts_with(TIME_WAIT)).then(|| (addresses.to_owned(), rest.to_owned()))
+        });
+        SocketTable { rows: rows.collect() }
+    }
+
+    fn inode(&self, own: SocketAddr, other: SocketAddr) -> Option<&str> {
+        let addresses = format!("{} {}", proc_format(own)?, proc_format(other)?);
         // Skip the state, queue, timer, retransmission, uid and timeout columns.
-        (ends == (own.as_str(), other.as_str())).then(|| fields.nth(6))?.map(str::to_owned)
-    })
+        self.rows.get(&addresses)?.split_whitespace().nth(6)
+    }
 }
 
 /// Formats an address as `/proc/net/tcp` does: the IP's bytes reversed and the port, in
@@ -100,8 +119,9 @@ mod tests {
                      uid  timeout inode\n   0: 0100007F:4E20 0100007F:9C41 01 00000000:00000000 \
                      00:00000000 00000000     0        0 4711 1 0000000000000000\n";
         let (own, other) = ("127.0.0.1:20000".parse().unwrap(), "127.0.0.1:40001".parse().unwrap());
-        assert_eq!(inode(table, own, other).as_deref(), Some("4711"));
-        assert_eq!(inode(table, other, own), None);
+        let sockets = SocketTable::parse(table);
+        assert_eq!(sockets.inode(own, other), Some("4711"));
+        assert_eq!(sockets.inode(other, own), None);
     }
 
     #[test]
