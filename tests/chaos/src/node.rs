@@ -13,6 +13,10 @@ const ERROR_MARKERS: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 const DISK_FULL_ERRORS: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
+/// Matches a failed periodic or final checkpoint, which is expected only with [`INJECTED_REASON`].
+const CHECKPOINT_ERRORS: [&str; 2] = ["\"id\":7100012,", "\"id\":7100020,"];
+const INJECTED_REASON: &str = "injected by the quireDisk fail point";
+
 /// Matches the errors expected from the backup: an outage, and a gap after a member that was
 /// resynced becomes primary.
 const BACKUP_ERRORS: [&str; 2] = ["cannot access the backup destination", "\"id\":7300001,"];
@@ -78,12 +82,22 @@ impl ChaosNode {
 
 fn is_unexpected_error(line: &str) -> bool {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
-    has(&ERROR_MARKERS) && !has(&DISK_FULL_ERRORS) && !has(&BACKUP_ERRORS)
+    let is_disk_full =
+        has(&DISK_FULL_ERRORS) || has(&CHECKPOINT_ERRORS) && line.contains(INJECTED_REASON);
+    has(&ERROR_MARKERS) && !is_disk_full && !has(&BACKUP_ERRORS)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn injected_disk_fault_explains_a_failed_checkpoint_but_no_panic() {
+        let line = |id: u32, reason: &str| format!(r#"{{"s":"E","id":{id},"reason":"{reason}"}}"#);
+        assert!(!is_unexpected_error(&line(7_100_012, INJECTED_REASON)));
+        assert!(is_unexpected_error(&line(7_100_012, "corruption")));
+        assert!(is_unexpected_error(&line(7_100_050, INJECTED_REASON)));
+    }
 
     #[test]
     fn only_unexplained_errors_are_reported() {
