@@ -48,20 +48,21 @@ fn hidden_member_replicates_but_is_unlisted() {
     assert_eq!(tags.get_str("use").ok(), Some("backup"));
 }
 
-fn bytes_under(path: &Path) -> u64 {
+/// Returns the size of a directory, without the Raft log.
+fn bytes_outside_log(path: &Path) -> u64 {
     let entries = std::fs::read_dir(path).expect("a directory");
     entries
         .map(|entry| entry.expect("an entry"))
+        .filter(|entry| entry.file_name() != "log")
         .map(|entry| match entry.metadata() {
-            Ok(known) if known.is_dir() => bytes_under(&entry.path()),
+            Ok(known) if known.is_dir() => bytes_outside_log(&entry.path()),
             known => known.map_or(0, |known| known.len()),
         })
         .sum()
 }
 
 fn bytes_of_data(set: &TestReplicaSet, index: usize) -> u64 {
-    let data = set.data(index);
-    bytes_under(data) - bytes_under(&data.join("log"))
+    bytes_outside_log(set.data(index))
 }
 
 fn add(set: &TestReplicaSet, primary: usize, index: usize, id: i32, fields: &Document) {
