@@ -14,8 +14,8 @@ use quire_process::wall_clock::WallClock;
 use quire_process::{machine, random, system_metrics};
 use quire_request::adjustable_clock::ClockSetting;
 use quire_request::host::{
-    CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
-    NetworkCounts, ShutdownRequest,
+    BlockingWork, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
+    MemoryUse, NetworkCounts, ShutdownRequest,
 };
 use quire_request::tls::TlsHost;
 use quire_transport::http_client;
@@ -160,8 +160,12 @@ impl Host for ProcessHost {
         machine::disk(&directory.join("data")).or_else(|| machine::disk(directory))
     }
 
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
-        quire_threads::dedicated_thread::spawn(work)
+    fn spawn_blocking(
+        &self,
+        kind: BlockingWork,
+        work: Box<dyn FnOnce() + Send>,
+    ) -> BoxedFuture<'static, ()> {
+        quire_threads::blocking_work::spawn(kind, work)
     }
 
     fn persist_retention(&self, retention: Retention) -> Result<(), String> {

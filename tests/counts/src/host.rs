@@ -6,8 +6,8 @@ use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
 use quire_request::adjustable_clock::ClockSetting;
 use quire_request::host::{
-    CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
-    NetworkCounts, ShutdownRequest,
+    BlockingWork, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
+    MemoryUse, NetworkCounts, ShutdownRequest,
 };
 use quire_request::tls::TlsHost;
 use std::time::{Duration, SystemTime};
@@ -108,7 +108,11 @@ impl Host for FrozenHost {
         None
     }
 
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
+    fn spawn_blocking(
+        &self,
+        _: BlockingWork,
+        work: Box<dyn FnOnce() + Send>,
+    ) -> BoxedFuture<'static, ()> {
         work();
         Box::pin(std::future::ready(()))
     }

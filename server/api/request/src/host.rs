@@ -86,6 +86,15 @@ pub struct DiskSpace {
     pub total: u64,
 }
 
+/// How long blocking work can take, which determines the thread that runs it.
+#[derive(Clone, Copy, Debug)]
+pub enum BlockingWork {
+    /// The duration does not depend on the amount of data, as with hashing a password.
+    Short,
+    /// The work can take minutes, as with validating a collection.
+    Long,
+}
+
 /// Services that the server process provides to commands.
 pub trait Host: Send + Sync {
     fn now(&self) -> SystemTime;
@@ -160,7 +169,11 @@ pub trait Host: Send + Sync {
     fn disk(&self) -> Option<DiskSpace>;
 
     /// Runs blocking work, such as disk I/O, on a thread where it delays no other request.
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()>;
+    fn spawn_blocking(
+        &self,
+        kind: BlockingWork,
+        work: Box<dyn FnOnce() + Send>,
+    ) -> BoxedFuture<'static, ()>;
 
     /// Persists the log retention setting across restarts. Blocks on disk I/O.
     fn persist_retention(&self, retention: Retention) -> Result<(), String>;
@@ -179,11 +192,12 @@ impl dyn Host + '_ {
     /// panics. Once started, the work runs to completion even if the future is dropped.
     pub async fn run_blocking<T: Send + 'static>(
         &self,
+        kind: BlockingWork,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, CommandError> {
         let slot = Arc::new(Mutex::new(None));
         let worker_slot = slot.clone();
-        self.spawn_blocking(Box::new(move || *worker_slot.lock() = Some(work()))).await;
+        self.spawn_blocking(kind, Box::new(move || *worker_slot.lock() = Some(work()))).await;
 
         let result = slot.lock().take();
         result.ok_or_else(|| CommandError::internal("a blocking task exited without a result"))

@@ -11,16 +11,12 @@ use quire_javascript::{RunCommand, ShellScript};
 use quire_process::shutdown::Shutdown;
 use quire_protocol::Request;
 use quire_query::scripts::Check;
+use quire_request::host::BlockingWork;
 use quire_request::reply::error_reply;
 use quire_server_state::Server;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
-
-/// Stack size of the script thread: the JavaScript engine's limit plus room for the server's own
-/// frames.
-const STACK_BYTES: usize = 4 << 20;
 
 /// The name and source of each script, sorted by name, which is the execution order.
 #[derive(Debug)]
@@ -79,19 +75,17 @@ pub(super) async fn run(
     shutdown: &Arc<Shutdown>,
     scripts: &Arc<InitScripts>,
 ) -> Result<(), String> {
-    let (answer, answered) = oneshot::channel();
+    let host = server.host();
     let (server, scripts, runtime) = (server.clone(), scripts.clone(), Handle::current());
     let ending = shutdown.clone();
     let check: Check = Arc::new(move || match ending.has_started() {
         false => Ok(()),
         true => Err(CommandError::new(Code::InterruptedAtShutdown, "the server is shutting down")),
     });
-    let work = move || drop(answer.send(run_all(&server, &runtime, &scripts, &check)));
-    let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
-    thread
-        .spawn(work)
-        .map_err(|error| format!("failed to start the init script thread: {error}"))?;
-    answered.await.map_err(|_| "the init script thread terminated unexpectedly".to_owned())?
+
+    let work = move || run_all(&server, &runtime, &scripts, &check);
+    let outcome = host.run_blocking(BlockingWork::Long, work).await;
+    outcome.map_err(|_| "the init script thread terminated unexpectedly".to_owned())?
 }
 
 fn run_all(

@@ -6,7 +6,7 @@
 //! from `quire-clients`.
 
 pub mod background_tasks;
+pub mod blocking_work;
 pub mod client_probe;
 pub mod compute_threads;
-pub mod dedicated_thread;
 pub mod disk_waits;

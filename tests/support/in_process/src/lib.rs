@@ -29,8 +29,8 @@ use quire_replset::ReplicaSet;
 use quire_request::adjustable_clock::{AdjustableClock, ClockSetting};
 use quire_request::client::Client;
 use quire_request::host::{
-    CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
-    NetworkCounts, ShutdownRequest,
+    BlockingWork, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
+    MemoryUse, NetworkCounts, ShutdownRequest,
 };
 use quire_request::reply::FinishedReply;
 use quire_request::tls::TlsHost;
@@ -465,7 +465,11 @@ impl Host for FakeHost {
 
     fn clear_log(&self) {}
 
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
+    fn spawn_blocking(
+        &self,
+        _: BlockingWork,
+        work: Box<dyn FnOnce() + Send>,
+    ) -> BoxedFuture<'static, ()> {
         work();
         Box::pin(std::future::ready(()))
     }

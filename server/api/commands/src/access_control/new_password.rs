@@ -5,6 +5,7 @@
 use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_privileges::{EXTERNAL, UserName, append_credentials};
+use quire_request::host::BlockingWork;
 use quire_sasl::{ScramCredentials, ScramError, ScramMechanism, Zeroizing};
 use quire_security::access_control::salt;
 use quire_server_state::Context;
@@ -76,7 +77,7 @@ impl NewPassword {
 
         // Key derivation is deliberately slow, so run it on a blocking thread.
         let derive_keys = move || derive(&name, &text, is_digested, &derivations);
-        let credentials = server.host().run_blocking(derive_keys).await??;
+        let credentials = server.host().run_blocking(BlockingWork::Short, derive_keys).await??;
 
         let mut builder = DocBuilder::new();
         append_credentials(&mut builder, &credentials);

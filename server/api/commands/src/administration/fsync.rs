@@ -7,6 +7,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_request::arguments::is_true;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, Server};
 use std::time::Duration;
@@ -106,7 +107,7 @@ fn release(server: &Server) -> Option<u32> {
 async fn make_durable(context: &Context<'_>) -> Result<()> {
     let server = context.server.clone();
     let flush = move || server.groups().all().try_for_each(|group| group.replica().checkpoint());
-    let durable = context.server.host().run_blocking(flush).await?;
+    let durable = context.server.host().run_blocking(BlockingWork::Long, flush).await?;
     durable.map_err(|fatal| {
         CommandError::new(Code::OperationFailed, format!("fsync failed: {}", fatal.reason))
     })

@@ -3,6 +3,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_request::tls::tls_not_enabled;
 use quire_server_state::{Command, Context, Handler};
@@ -36,7 +37,7 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
     );
 
     let reload = move || host.tls().map(|tls| tls.rotate());
-    match context.server.host().run_blocking(reload).await? {
+    match context.server.host().run_blocking(BlockingWork::Short, reload).await? {
         Some(Ok(())) => Ok(Reply::ok()),
         Some(Err(why)) => Err(CommandError::new(Code::InvalidSSLConfiguration, why)),
         None => Err(CommandError::internal("failed to reload the TLS certificates")),

@@ -22,7 +22,7 @@ use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_privileges::AccessTarget;
 use quire_request::command::PrivilegeAction::{self, CreateCollection, CreateIndex, Find, Insert};
 use quire_request::command::{AccessRequest, Authorization, DataUse, RequiredPrivileges, Resource};
-use quire_request::host::Host;
+use quire_request::host::{BlockingWork, Host};
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
 use quire_security::audit::AuditEvent;
@@ -202,7 +202,7 @@ impl PastState {
 impl Drop for PastState {
     fn drop(&mut self) {
         let store = self.store.take();
-        drop(self.host.spawn_blocking(Box::new(move || drop(store))));
+        drop(self.host.spawn_blocking(BlockingWork::Long, Box::new(move || drop(store))));
     }
 }
 
@@ -215,7 +215,7 @@ async fn restore(context: &Context<'_>, time: RestoreTarget) -> Result<PastState
 
     let operation = context.operation.clone();
     let host = context.server.host().clone();
-    let restoring = context.server.host().run_blocking(move || {
+    let restoring = context.server.host().run_blocking(BlockingWork::Long, move || {
         let restored = service.restore_temporarily(permit, time, &mut |_, _| {
             check_disk_space(&*host)?;
             operation.check().map_err(|_| BackupError::Interrupted)
@@ -365,7 +365,8 @@ async fn copy_collection<'a>(
         context.operation.check()?;
         let store = past.store()?;
         let id = source.id;
-        let batch = server.host().run_blocking(move || read_batch(&store, id, start)).await??;
+        let read = move || read_batch(&store, id, start);
+        let batch = server.host().run_blocking(BlockingWork::Long, read).await??;
 
         let raw_documents: Vec<_> = batch.documents.iter().map(DocBuf::as_raw).collect();
         temporary.insert(writer, &raw_documents, true).await?;

@@ -9,6 +9,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::arguments::number;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -52,7 +53,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     if target.is_none_or(|target| before as f64 >= target * MIB) {
         let (documents, compacted) = (context.group().documents.clone(), collection.clone());
         let compact = move || documents.compact(&compacted);
-        context.server.host().run_blocking(compact).await?.map_err(local_failure)?;
+        let outcome = context.server.host().run_blocking(BlockingWork::Long, compact).await?;
+        outcome.map_err(local_failure)?;
         freed = before.saturating_sub(occupied());
     }
     Ok(Reply::with(|reply| sizes::append_count(reply, "bytesFreed", freed)))

@@ -14,6 +14,7 @@ use quire_errors::{Code, Result};
 use quire_execution::{DocumentRules, local_failure, rules_of};
 use quire_query::Constants;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
@@ -48,7 +49,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let constants = context.constants(None, collection.order())?;
     let checked = collection.clone();
     let validate = move || check(&view, &checked, &rules, &constants);
-    let found = context.server.host().run_blocking(validate).await??;
+    let found = context.server.host().run_blocking(BlockingWork::Long, validate).await??;
     Ok(reply(&collection, &found, repair))
 }
 

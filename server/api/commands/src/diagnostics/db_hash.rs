@@ -9,6 +9,7 @@ use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::command::{AccessTarget, Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::collections::BTreeSet;
@@ -45,7 +46,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let (hashed, caller) = (collections.clone(), CancelGuard::default());
     let is_awaited = Arc::clone(&caller.is_awaited);
     let hash_all = move || digests(&view, &hashed, &is_awaited);
-    let digests = context.server.host().run_blocking(hash_all).await?;
+    let digests = context.server.host().run_blocking(BlockingWork::Long, hash_all).await?;
     let digests = digests.map_err(local_failure)?;
     let digests = digests.ok_or_else(|| CommandError::internal("dbHash was interrupted"))?;
     Ok(reply(context, &collections, &digests))

@@ -4,6 +4,7 @@ use quire_bson::{FieldReader, RawValue};
 use quire_consensus::Retention;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
@@ -52,7 +53,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             Ok(now)
         })
     };
-    let resized = context.server.host().run_blocking(resize).await?;
+    let resized = context.server.host().run_blocking(BlockingWork::Short, resize).await?;
     resized.map_err(|reason: String| {
         let message = format!("Failed to persist the oplog size: {reason}");
         CommandError::new(Code::InternalError, message)

@@ -6,6 +6,7 @@ use quire_bson::{RawValue, hex_text};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::command::DataUse;
+use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -25,7 +26,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let at = view.applied().map_err(local_failure)?.timestamp;
     let check = move |_| operation.check().map_err(|_| BackupError::Interrupted);
     let compute_hash = move || view.interruptible_state_hash(check);
-    let hash = context.server.host().run_blocking(compute_hash).await?;
+    let hash = context.server.host().run_blocking(BlockingWork::Long, compute_hash).await?;
     context.operation.check()?;
     let hash = hash.map_err(|error| CommandError::internal(error.to_string()))?;
     Ok(Reply::with(|b| {
