@@ -1,11 +1,12 @@
 """The runner reports every kind of failure, and leaves no process behind."""
 
 import os
+import subprocess
 from argparse import Namespace
 from pathlib import Path
 
 import pytest
-from job import Job, Suite
+from job import TESTS, Job, Suite
 
 from harness.waiting import until
 
@@ -73,3 +74,12 @@ def test_daemon_is_killed(execute, tmp_path):
     process = Path("/proc", (tmp_path / "pid").read_text().strip())
 
     until(lambda: not os.path.exists(process / "cwd"), "the daemon to exit")
+
+
+@pytest.mark.parametrize(("disposition", "exit_code"), [("--default-signal=HUP", 130), ("--ignore-signal=HUP", 0)])
+def test_hangup_interrupts_the_runner_except_under_nohup(tmp_path, disposition, exit_code):
+    test = tmp_path / "test_hangup.py"
+    test.write_text("import os, signal\ndef test_hangup(): os.kill(os.getppid(), signal.SIGHUP)\n")
+
+    runner = subprocess.run(["env", disposition, TESTS / "run", "runner", test], check=False)
+    assert runner.returncode == exit_code
