@@ -83,9 +83,9 @@ pub(crate) fn read(args: &[String]) -> Result<Option<Launch>, InvalidConfig> {
         Some(("restore", flags)) => Launch::Tool(restore(flags)?),
         Some(("backup", flags)) => Launch::Tool(backup(flags)?),
         Some(("migrate", flags)) => Launch::Tool(migrate(flags)?),
-        Some(("completions", flags)) => Launch::Print(help::completions(required(flags, "shell"))),
-        Some(("man", _)) => Launch::Print(help::man_page::render()),
-        _ => unreachable!("clap accepts only the declared subcommands"),
+        Some(("completions", flags)) => Launch::Print(help::completions(required(flags, "shell")?)),
+        Some(("man", _)) => Launch::Print(help::man_page::render()?),
+        _ => return Err(missing("COMMAND")),
     };
     Ok(Some(launch))
 }
@@ -93,7 +93,7 @@ pub(crate) fn read(args: &[String]) -> Result<Option<Launch>, InvalidConfig> {
 fn restore(flags: &ArgMatches) -> Result<Tool, InvalidConfig> {
     let location = backup_location(flags)?;
     let setting = RestoreSetting {
-        db_path: required(flags, "dbpath"),
+        db_path: required(flags, "dbpath")?,
         to: optional(flags, "to"),
         prints_hash: flags.get_flag("stateHash"),
         bucket_url: optional(flags, "bucketUrl"),
@@ -106,18 +106,18 @@ fn restore(flags: &ArgMatches) -> Result<Tool, InvalidConfig> {
 }
 
 fn backup(matches: &ArgMatches) -> Result<Tool, InvalidConfig> {
-    let (name, flags) = matches.subcommand().expect("clap requires an action");
+    let (name, flags) = matches.subcommand().ok_or_else(|| missing("COMMAND"))?;
     let action = match name {
         "list" => BackupAction::List,
         "verify" => BackupAction::Verify { directory: optional(flags, "tempDir") },
-        "rekey" => BackupAction::Rekey { new_key_file: required(flags, "newKeyFile") },
-        _ => unreachable!("clap accepts only the declared actions"),
+        "rekey" => BackupAction::Rekey { new_key_file: required(flags, "newKeyFile")? },
+        _ => return Err(missing("COMMAND")),
     };
     Ok(Tool::Backup(backup_location(flags)?, action))
 }
 
 fn backup_location(flags: &ArgMatches) -> Result<BackupLocation, InvalidConfig> {
-    BackupLocation::new(required(flags, "url"), optional(flags, "backupKeyFile"))
+    BackupLocation::new(required(flags, "url")?, optional(flags, "backupKeyFile"))
 }
 
 fn migrate(matches: &ArgMatches) -> Result<Tool, InvalidConfig> {
@@ -136,7 +136,7 @@ fn migrate(matches: &ArgMatches) -> Result<Tool, InvalidConfig> {
     Ok(Tool::Migrate(MigrateSetting {
         action: action.to_owned(),
         from: optional(flags, "from").map(connection_string).transpose()?,
-        to: connection_string(required(flags, "to"))?,
+        to: connection_string(required(flags, "to")?)?,
         log: optional(flags, "log"),
         switches,
         lists,
@@ -157,12 +157,20 @@ fn connection_string(argument: String) -> Result<SecretText, InvalidConfig> {
 /// Returns an argument's value, or `None` if it is absent or the subcommand has no such argument.
 fn optional<T: Clone + Send + Sync + 'static>(flags: &ArgMatches, name: &str) -> Option<T> {
     let is_present = flags.ids().any(|id| id == name);
-    is_present.then(|| required(flags, name))
+    if is_present { flags.get_one(name).cloned() } else { None }
 }
 
-/// Returns the value of an argument that is known to be present.
-fn required<T: Clone + Send + Sync + 'static>(flags: &ArgMatches, name: &str) -> T {
-    flags.get_one(name).cloned().expect("clap rejects a command line without this argument")
+/// Returns the value of an argument that is declared as required.
+fn required<T: Clone + Send + Sync + 'static>(
+    flags: &ArgMatches,
+    name: &str,
+) -> Result<T, InvalidConfig> {
+    optional(flags, name).ok_or_else(|| missing(name))
+}
+
+/// Returns the error for a missing argument. clap reports it first, unless a declaration is wrong.
+fn missing(name: &str) -> InvalidConfig {
+    InvalidConfig::command_line(format!("the argument '{name}' is required"))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use clap::Command;
 use clap_mangen::Man;
 
 use super::{EXAMPLE, FlagSelection};
+use crate::InvalidConfig;
 
 /// The sections that clap does not generate, in roff.
 const CLOSING_SECTIONS: &str = "\
@@ -17,10 +18,11 @@ The manual, in /usr/share/doc/quired/manual.
 ";
 
 /// Returns the man page in the roff format of man(7).
-pub(crate) fn render() -> String {
+pub(crate) fn render() -> Result<String, InvalidConfig> {
     let mut page = Vec::new();
-    write_page(&mut page).expect("writing to a vector cannot fail");
-    String::from_utf8_lossy(&page).into_owned()
+    write_page(&mut page)
+        .map_err(|error| InvalidConfig::new(format!("Cannot render the man page: {error}")))?;
+    Ok(String::from_utf8_lossy(&page).into_owned())
 }
 
 fn write_page(page: &mut Vec<u8>) -> io::Result<()> {
