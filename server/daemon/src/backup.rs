@@ -21,21 +21,20 @@ pub(crate) fn create(
     stores: &Stores,
 ) -> BackupTasks {
     let replica = stores.group.replica().clone();
-    let clock = || WallClock.now_millis();
     let scratch = stores.directory.as_ref().map(|data| data.path().join(spill_files::DIRECTORY));
     let source = BackupSource {
         node: replica.view().node,
         process: random::bits().max(1),
         log: replica.log().clone(),
         documents: stores.group.documents.clone(),
-        clock: Box::new(clock),
+        clock: Box::new(|| WallClock.now_millis()),
         scratch: Box::new(move || backup_repository::scratch_store(scratch.as_deref())),
     };
 
     let retention_millis = (settings.keep_days * MILLIS_PER_DAY) as i64;
     let options = BackupOptions { retention_millis, ..BackupOptions::default() };
     let service = Arc::new(BackupService::new(repository, source, options));
-    BackupTasks { service, replica, hold_bytes_max: settings.hold_log_bytes, clock }
+    BackupTasks { service, replica, hold_bytes_max: settings.hold_log_bytes }
 }
 
 /// Starts the backup's tasks. Must be called before other members can connect.

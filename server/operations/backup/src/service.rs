@@ -130,8 +130,8 @@ pub struct BackupService {
     progress: Mutex<status::ServiceProgress>,
     /// The sequence number that makes the name of this process's next upload unique.
     next_object_number: AtomicU64,
-    /// The index of the last readable entry before a corrupt part of the local Raft log, or `None`
-    /// if archiving has found no corruption.
+    /// The index that precedes the batch of local log entries that was corrupt, or `None` if
+    /// archiving has found no corruption.
     log_corrupt_after: Mutex<Option<u64>>,
     is_stopping: AtomicBool,
     is_scratch_permit_taken: Arc<AtomicBool>,
@@ -220,7 +220,8 @@ impl BackupService {
         Ok(TemporaryRestore { store, point })
     }
 
-    fn now(&self) -> i64 {
+    /// Returns the Unix time in milliseconds.
+    pub(crate) fn now(&self) -> i64 {
         (self.source.clock)()
     }
 

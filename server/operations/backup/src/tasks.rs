@@ -38,8 +38,6 @@ pub struct BackupTasks {
     pub replica: Arc<Replica>,
     /// The configured size limit of the unarchived log that this member retains.
     pub hold_bytes_max: u64,
-    /// Returns the Unix time in milliseconds.
-    pub clock: fn() -> i64,
 }
 
 impl BackupTasks {
@@ -93,7 +91,7 @@ impl BackupTasks {
     async fn confirm_leadership(&self) -> Option<Leadership> {
         // Read the clock before the Raft read barrier, so that all writes acknowledged by that time
         // are applied when the barrier completes.
-        let millis = (self.clock)();
+        let millis = self.service.now();
         let view = self.replica.view();
         if !view.writable {
             return None;
