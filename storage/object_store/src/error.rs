@@ -13,7 +13,8 @@ pub enum BucketError {
     /// The server rejected the credentials, with HTTP status 401 or 403.
     #[error("{0}")]
     AccessDenied(String),
-    /// Any failure other than rejected credentials, such as a timeout or an invalid setting.
+    /// Any other failure, such as a timeout or an invalid setting. This includes a listing that was
+    /// denied, because the `object_store` crate does not classify its errors.
     #[error("{0}")]
     Other(String),
 }

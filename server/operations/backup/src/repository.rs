@@ -13,7 +13,7 @@
 //!
 //! 1. Upload the new objects. Nothing references them yet.
 //! 2. Commit, by a compare-and-swap on the manifest.
-//! 3. Update the spare manifest, and then delete the objects that are no longer referenced.
+//! 3. If some objects are no longer referenced, update the spare manifest and then delete them.
 //!
 //! Invariant: all objects that the manifest references exist. A crash between any two steps leaves
 //! only unreferenced objects, which garbage collection deletes later.

@@ -10,8 +10,8 @@
 //! **Invariant:** outside stale collections, every copied document equals MongoDB's at a single
 //! oplog timestamp, the follower's *position* ([`MigrationProgress::position`]).
 //!
-//! - Applying changes preserves it, because whole transactions are committed in the same log entry
-//!   as the new position. A crash loses both or neither.
+//! - Applying changes preserves it, because whole transactions are committed atomically with the
+//!   new position. A crash loses both or neither.
 //! - Discarding a change to an uncopied document is safe, because the copy reads a later version.
 //! - Copying preserves it, because each range of documents is brought to the follower's position
 //!   before it is inserted (see [`range`]).

@@ -64,8 +64,8 @@ pub(crate) struct ReverseReplicator<'a> {
     stored_position: LogPosition,
     /// The position in Quire's log that MongoDB will reach when the current batch is written.
     batch_position: LogPosition,
-    /// The end of Quire's log when this replicator started. An interrupted predecessor may already
-    /// have sent some of the writes up to this index to MongoDB.
+    /// The last applied log index when this replicator started. An interrupted predecessor may
+    /// already have sent some of the writes up to this index to MongoDB.
     index_at_start: u64,
     /// The log entries read so far of a large transaction whose commit entry is still to come.
     transaction_parts: Vec<Effects>,

@@ -109,6 +109,7 @@ pub(crate) struct MigrationState {
     pub(crate) verification: Option<Document>,
     pub(crate) cutover: CutoverOptions,
     /// The wall clock time at which an unfinished cut-over, in either direction, is aborted.
+    /// While catching up, it only limits the retries after an error.
     pub(crate) cutover_deadline_millis: i64,
     /// The reason why the last cut-over was aborted.
     pub(crate) cutover_error: Option<String>,
@@ -179,7 +180,7 @@ pub(crate) struct LogPosition {
 
 /// The checkpoint from which a restarted job continues, and the counters for status reports.
 ///
-/// It is committed in the same log entry as the migrated documents, so the two always agree.
+/// It is committed atomically with the migrated documents, so the two always agree.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct MigrationProgress {
     /// The oplog timestamp at which the copied data equals MongoDB's. A standalone source has none.
@@ -203,7 +204,8 @@ pub(crate) struct MigrationProgress {
     pub(crate) copied_bytes: i64,
     /// The size of the data to copy, as estimated when the migration started.
     pub(crate) total_bytes: i64,
-    /// The number of changes processed so far, in both directions.
+    /// The number of changes processed so far, in both directions. The cut-over relies on it to
+    /// detect writes that bypassed the write block.
     pub(crate) changes: i64,
     /// The replication lag at the time when this record was stored.
     pub(crate) lag_millis: i64,

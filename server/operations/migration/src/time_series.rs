@@ -6,7 +6,7 @@
 //! after, and writes the difference to the time series.
 //!
 //! **Invariant:** a time series contains exactly the measurements of its copied buckets, because
-//! both collections are written in the same log entry.
+//! both collections are modified in one atomic write.
 
 use crate::error::diverged;
 use crate::local_primary::{StoredRow, namespace};

@@ -187,7 +187,7 @@ fn decode_chunks(stored: &[u8], file_bytes: usize, chunks: &Range<usize>) -> Opt
 }
 
 /// Computes a chunk's CRC-32C. It is seeded with the chunk's number and the file's size, so that it
-/// also detects intact data from the wrong position or file.
+/// also detects intact data from the wrong position, or from a file of another size.
 pub(crate) fn chunk_checksum(file_bytes: usize, chunk: usize, data: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let seed = (file_bytes ^ (chunk << 16)) as u32;
     crc32c::crc32c_append(seed, data).to_le_bytes()

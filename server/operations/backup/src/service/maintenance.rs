@@ -29,8 +29,8 @@ const SCRUB_PERIOD_MILLIS: i64 = 30 * DAY_MILLIS;
 /// The minimum number of objects whose checksums each integrity check verifies.
 const SCRUBBED_OBJECTS_MIN: usize = 4;
 
-/// The time that each object in the backup adds to the interval between integrity checks. A check
-/// lists all objects, so a larger backup is checked less often.
+/// The minimum interval between integrity checks, per object in the backup. A check lists all
+/// objects, so a larger backup is checked less often.
 const CHECK_MILLIS_PER_OBJECT: i64 = 10;
 
 /// The pause after failed maintenance, as a multiple of the time that the failed attempt took.

@@ -24,7 +24,7 @@
 //!
 //! Invariant: a timeline never mixes two histories. Only a member whose log matches the last
 //! archived entry continues it, and the decision commits by a compare-and-swap on the manifest that
-//! it was based on. Leases only help to detect clones, so a wrong clock cannot break the invariant.
+//! it was based on. Neither step relies on a lease, so a wrong clock cannot break the invariant.
 
 use super::{BackupService, Leadership};
 use crate::manifest::{ArchiveWriter, ArchivedPosition, FencingToken, Manifest, Timeline};

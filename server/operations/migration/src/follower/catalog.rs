@@ -146,8 +146,8 @@ impl SourceFollower<'_> {
         Ok(())
     }
 
-    /// Counts a DDL operation for status reports, and records its namespace so that an overlapping
-    /// read from MongoDB can be detected and repeated.
+    /// Counts a DDL operation as a change, and records its namespace so that an overlapping read
+    /// from MongoDB can be detected and repeated.
     fn record_catalog_change(&mut self, namespace: &Namespace) {
         if !self.state.filter.selects(namespace) {
             return;

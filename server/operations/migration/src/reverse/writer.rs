@@ -13,7 +13,8 @@ const COMMAND_BYTES_TARGET: usize = 1 << 20;
 /// An upper bound for the type tag and index that precede each element of a BSON array.
 const ELEMENT_OVERHEAD_BYTES: usize = 16;
 
-/// Writes to MongoDB despite its write block, and only while this member is Quire's primary.
+/// Writes to MongoDB despite its write block. Before it modifies data, it checks that this member
+/// is still Quire's primary.
 pub(super) struct TargetWriter<'a> {
     local: &'a LocalPrimary,
     target: &'a Remote,

@@ -14,7 +14,7 @@ use std::io;
 ///
 /// `confirm_members` returns the replica set's members after a Raft read barrier, or `None` if this
 /// server is not the leader. The newest holder of each member is always live. Any other holder is
-/// live only if it has reported at or after the Unix time `expiry_millis`.
+/// live only if it has registered or reported at or after the Unix time `expiry_millis`.
 pub fn collect_garbage(
     bucket: &dyn Bucket,
     expiry_millis: i64,
