@@ -1,7 +1,7 @@
 //! CPU-bound requests must not starve other clients and must be interruptible.
 //!
-//! Each request would run for hours on a single document, so any reply in these tests proves that
-//! the server did not wait for it.
+//! Each request would run for minutes or hours on a single document, so any reply in these tests
+//! proves that the server did not wait for it.
 
 mod expensive_commands;
 
@@ -65,8 +65,8 @@ fn cpu_bound_requests_yield_and_can_be_killed() {
             other.ok("admin", doc! { "killOp": 1, "op": operation });
         }
         let reply = busy[0].receive().unwrap_or_else(|| panic!("{name}: closed"));
-        let (code, message) =
-            quire_harness::failure(&reply.body().to_document()).expect("a failure");
+        let (code, message) = quire_harness::failure(&reply.body().to_document())
+            .unwrap_or_else(|| panic!("{name}: succeeded although it was killed"));
         assert_eq!(code, 11601, "{name}: {message}");
         wait_until(&format!("{name}: all operations to end"), || running(&mut other).is_empty());
     }

@@ -1,4 +1,5 @@
-//! Commands that would take hours on a single document.
+//! Commands that would take minutes or hours on a single document. A command that ends within
+//! seconds could finish before a test kills it.
 
 use quire_bson::{Bson, Document, bson, doc};
 use quire_harness::Connection;
@@ -97,7 +98,11 @@ pub(super) const EXPENSIVE_COMMANDS: &[ExpensiveCommand] = &[
     },
     ExpensiveCommand {
         name: "a long pattern",
-        command: || find(doc! { "text": { "$regex": "a?".repeat(8000) + "[b-z]" } }),
+        command: || {
+            // Loops of coprime lengths keep the automaton from reaching a state that it has cached.
+            let loops = "(?:(?:a{211})*|(?:a{223})*|(?:a{227})*)";
+            find(doc! { "text": { "$regex": format!("^{loops}{}[b-z]", "a?".repeat(8000)) } })
+        },
     },
     ExpensiveCommand {
         name: "a pattern that looks ahead",
@@ -115,7 +120,9 @@ pub(super) const EXPENSIVE_COMMANDS: &[ExpensiveCommand] = &[
     ExpensiveCommand {
         name: "an object of many fields",
         command: || {
-            let fields: Document = (0..600_000).map(|n| (format!("f{n}"), bson!("$n"))).collect();
+            let search = bson!({ "$indexOfCP": ["$text", "b"] });
+            let value = |n| if n % 4 == 0 { search.clone() } else { bson!("$n") };
+            let fields: Document = (0..600_000).map(|n| (format!("f{n}"), value(n))).collect();
             computed(Bson::Document(fields))
         },
     },
