@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-REPOSITORY = Path(__file__).resolve().parents[3]
+from harness.programs import REPOSITORY
 
 
 def write_program(path, script):
