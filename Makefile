@@ -24,7 +24,7 @@ export BINDGEN_EXTRA_CLANG_ARGS ?= -ffreestanding -idirafter $(shell PATH="$(PAT
 
 # RocksDB is compiled once by deploy/rocksdb, and shared by all profiles. Before version 4.4, make exports no
 # variables to $(shell).
-ROCKSDB_LIB_DIR ?= $(shell QUIRE_CACHE="$(QUIRE_CACHE)" deploy/rocksdb --directory)
+ROCKSDB_LIB_DIR ?= $(shell QUIRE_CACHE="$(QUIRE_CACHE)" QUIRE_TOOLS="$(QUIRE_TOOLS)" deploy/rocksdb --directory)
 export ROCKSDB_LIB_DIR
 export ROCKSDB_STATIC := 1
 
@@ -168,7 +168,7 @@ test-long: prepare-long build next-format ## Tier 3: packages, containers and ad
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
 	tests/deploy/run
 
-audit: prepare-lint ## Check the dependencies against the RustSec advisory database
+audit: prepare-build prepare-lint ## Check the dependencies against the RustSec advisory database
 	if timeout 300 cargo deny fetch db; then cargo deny --locked check advisories; \
 	else tests/without advisories "the advisory database could not be fetched"; fi
 

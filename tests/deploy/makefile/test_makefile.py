@@ -54,3 +54,22 @@ def test_interrupted_compiler_installation_is_repeated_once(make, tmp_path):
 
     subprocess.run([compiler], check=True)
     assert len(installations.read_text().splitlines()) == 1
+
+
+def test_cached_and_system_compilers_use_separate_libraries(make, tmp_path):
+    rule = "show: ; @printenv ROCKSDB_LIB_DIR"
+    arguments = ("--eval", rule, "show", f"QUIRE_TOOLS={tmp_path}/tools")
+    with_system_compiler = make(*arguments).stdout
+
+    write_program(tmp_path / "tools/compiler/bin/c++", "exit 0")
+    assert make(*arguments).stdout != with_system_compiler
+
+
+def test_cross_build_adds_its_target_to_the_cached_rust(make, tmp_path):
+    rust = tmp_path / ".cache/quire/tools/rust"
+    write_program(tmp_path / "bin/aarch64-linux-gnu-g++", "exit 0")
+    # The failure ends the script before it compiles anything.
+    write_program(rust / "rustup/bin/rustup", 'echo "$RUSTUP_HOME" "$@"; exit 1')
+
+    result = make("--eval", "cross: ; @deploy/cross aarch64", "cross")
+    assert result.stdout == f"{rust} target add aarch64-unknown-linux-gnu\n"
