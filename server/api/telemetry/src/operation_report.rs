@@ -3,12 +3,12 @@
 //! The statements of an `update` or `delete` command are reported individually, because each has
 //! its own plan. The enclosing command is logged but not profiled.
 
+use crate::reported_shape;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::Namespace;
 use quire_errors::CommandError;
 use quire_execution::EXPRESS;
 use quire_protocol::Request;
-use quire_query::QueryShape;
 use quire_request::command::{CommandProperties, DataUse, OperationClass};
 use quire_request::operations::{Operation, OperationStats};
 use std::borrow::Cow;
@@ -196,7 +196,7 @@ impl<'a> OperationReport<'a> {
     /// Returns the query shape hash. For `getMore`, it is that of the originating command.
     pub fn shape_hash(&self) -> Option<String> {
         let (database, _) = self.namespace.split_once('.')?;
-        let shape = QueryShape::of(self.originating.unwrap_or(self.body), database)?;
+        let shape = reported_shape::of(self.originating.unwrap_or(self.body), database)?;
         Some(shape.hash().to_owned())
     }
 

@@ -127,6 +127,15 @@ fn get_more_record_includes_originating_command() {
 }
 
 #[test]
+fn large_command_is_profiled_without_its_shape() {
+    let rig = rig();
+    for (bytes, has_shape) in [(1_000_000, true), (1_100_000, false)] {
+        rig.ok("test", doc! {"find": "c", "filter": {"b": "x".repeat(bytes)}});
+        assert_eq!(records(&rig)[0].contains_key("queryShapeHash"), has_shape, "{bytes} bytes");
+    }
+}
+
+#[test]
 fn record_reports_blocking_sort() {
     let rig = rig();
     let find = |sort: Document| doc! {"find": "c", "filter": {"a": {"$gte": 0}}, "sort": sort};
