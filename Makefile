@@ -129,6 +129,10 @@ test-extended: prepare-extended next-format ## Tier 2: slow tests, frameworks, K
 suite-%: prepare-test next-format ## Run one suite, e.g. suite-python (ARGS=); `tests/run --list` lists them
 	@tests/run $* $(ARGS)
 
+# Packages contain the release binary.
+suite-packages: prepare-packages build
+	@QUIRE_BIN="$(QUIRED)" tests/run packages $(ARGS)
+
 test-repeat: prepare-test next-format ## Find races: run each test of tier 1, or of one SUITE=, TIMES=10 times (ARGS=)
 	@tests/run --repeat $(TIMES) $(or $(SUITE),--tier 1) $(ARGS)
 
@@ -217,7 +221,7 @@ tool = $(shell QUIRE_TOOLS="$(QUIRE_TOOLS)" deploy/tool $(1))
 MONGOD ?= $(addsuffix /mongod,$(call tool,mongodb-7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
-ifneq ($(filter migration search bucket,$(WORKLOAD)),)
+ifneq ($(filter migration search bucket console,$(WORKLOAD)),)
 	QUIRE_BIN="$(QUIRED)" tests/run $(WORKLOAD) benchmark.py -s
 else
 	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(call tool,mongo-tools))" \

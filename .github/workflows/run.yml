@@ -52,6 +52,7 @@ jobs:
           sudo chown --recursive "$USER" ~/.cache/quire ~/.cargo
           eval "$(make -s env)"
           cargo clean --workspace
+          cargo clean --workspace --release
 
       # A failed test does not invalidate the dependencies.
       - if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' }}

@@ -1,4 +1,4 @@
-"""Prints the console's load time and CPU cost: `tests/run console benchmark.py -s`."""
+"""Prints the console's load time and CPU cost: `make bench WORKLOAD=console`."""
 
 import time
 from pathlib import Path
