@@ -54,14 +54,16 @@ ROUNDS ?= 50
 KILL_ROUNDS ?= 200
 IDLE_CONNECTIONS ?= 10000
 
-# Runs all of the given targets, one at a time, even after a failure, and then fails if any did.
-ALL_OF = $(MAKE) --no-print-directory --keep-going --jobs=1
+# Runs all of the given targets, even after a failure, and then fails if any did.
+ALL_OF = $(MAKE) --no-print-directory --keep-going
 # Builds programs with the features that `cargo test --workspace` enables, so that no crate is compiled twice. Cargo
 # selects those features whenever a test target is named; `golden` is a small one.
 CARGO_BUILD = cargo build --locked --workspace --test golden
 SHELL_SCRIPTS = $(shell grep -rlE '^.!(/usr/bin/env bash|/bin/sh)' .cargo .ci deploy tests)
 
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
+# Prerequisites run in order, because one installs what the next needs. Cargo and the tests already use all cores.
+.NOTPARALLEL:
 
 help: ## List the targets
 	@sed -n 's/^\([a-z%-]*\):.*## /\1|/p' Makefile | awk -F'|' '{ printf "make %-17s %s\n", $$1, $$2 }'
