@@ -65,6 +65,18 @@ def test_cached_and_system_compilers_use_separate_libraries(make, tmp_path):
     assert make(*arguments).stdout != with_system_compiler
 
 
+def test_packages_are_built_without_the_cached_compiler(make, tmp_path):
+    tools = tmp_path / ".cache/quire/tools"
+    write_program(tools / "compiler/bin/c++", "exit 0")
+    write_program(tmp_path / "bin/micromamba", f"mkdir -p {tools}/node")
+    for program in ("c++", "sudo", "apt-get"):
+        write_program(tmp_path / "bin" / program, "exit 0")
+
+    result = make("--eval", "show: ; @command -v c++", "prepare-packages", "show")
+    assert result.returncode == 0, result.stderr
+    assert result.stdout == f"{tmp_path}/bin/c++\n"
+
+
 def test_cross_build_adds_its_target_to_the_cached_rust(make, tmp_path):
     rust = tmp_path / ".cache/quire/tools/rust"
     write_program(tmp_path / "bin/aarch64-linux-gnu-g++", "exit 0")
