@@ -13,8 +13,10 @@ const { plainResult } = require('./operations/results.js');
 
 /** State shared by the operations and checks of one test case. */
 class Context {
-  constructor(deployment) {
+  constructor(deployment, waitMs) {
     this.deployment = deployment;
+    /** The time limit of a wait for an event or a thread. */
+    this.waitMs = waitMs;
     this.entities = new Entities(deployment);
     /** Names of the fail points that the case has configured. */
     this.failPoints = new Set();
@@ -93,11 +95,11 @@ async function within(timeoutMs, work) {
 }
 
 /** Runs a test case. Rejects with the reason if it fails. */
-async function runCase(file, test, deployment, timeoutMs) {
+async function runCase(file, test, deployment, { caseMs, waitMs }) {
   await deployment.settle();
-  const context = new Context(deployment);
+  const context = new Context(deployment, waitMs);
   try {
-    await within(timeoutMs, steps(file, test, context));
+    await within(caseMs, steps(file, test, context));
   } finally {
     await deployment.switchOff(context.failPoints);
     await context.entities.close();

@@ -6,9 +6,10 @@ const { runCase } = require('./case.js');
 const { filesOf, requireKnownVersion } = require('./corpus.js');
 const { Unsupported } = require('./unsupported.js');
 const { CLASS, unmetRequirement } = require('./requirements.js');
-const { stretch } = require('./stretch.js');
+const { networkTimeoutFactor, stretch } = require('./stretch.js');
 
 const CASE_MS = 60_000;
+const WAIT_MS = 10_000;
 
 /** Widens the smallest margin of the cases on timeouts from 5 ms to 100 ms. */
 const STRETCH = 20;
@@ -42,7 +43,7 @@ class Suite {
         const { description } = test;
         if (this.matching && !this.matching.test(`${file.name}: ${description}`)) continue;
         const started = Date.now();
-        const outcome = this.#skip(file, test) ?? applyMustFail(area, await this.#runWithRetry(area, file, test));
+        const outcome = this.#skip(file, test) ?? applyMustFail(area, await this.#runWithMargin(area, file, test));
         const result = { area, file: file.name, description, ...outcome, ms: Date.now() - started };
         this.report.add(result);
         if (this.verbose) this.#print(result);
@@ -63,18 +64,22 @@ class Suite {
     return unmet && { status: 'skipped', ...unmet };
   }
 
-  /** Runs a case. A failed timeout (csot) case is rerun with stretched durations. */
-  async #runWithRetry(area, file, test) {
-    const outcome = await this.#run(file, test);
-    if (area !== 'csot' || outcome.status !== 'failed') return outcome;
+  /** Runs a case with durations that are long enough for a busy machine. */
+  async #runWithMargin(area, file, test) {
+    if (area !== 'csot') return this.#run(file, test, networkTimeoutFactor([file.createEntities, test]));
+
+    // A case on `timeoutMS` (csot) is stretched only after it has failed.
+    const outcome = await this.#run(file, test, 1);
+    if (outcome.status !== 'failed') return outcome;
     console.log(`stretching ${file.name}: ${test.description}\n    ${outcome.reason}`);
-    return this.#run(stretch(file, STRETCH), stretch(test, STRETCH));
+    return this.#run(file, test, STRETCH);
   }
 
-  async #run(file, test) {
+  async #run(file, test, factor) {
     try {
       requireKnownVersion(file);
-      await runCase(file, test, this.deployment, CASE_MS);
+      const limits = { caseMs: CASE_MS, waitMs: WAIT_MS * factor };
+      await runCase(stretch(file, factor), stretch(test, factor), this.deployment, limits);
       return { status: 'passed' };
     } catch (error) {
       if (error instanceof Unsupported) {

@@ -4,9 +4,6 @@
 const { isEvent } = require('../matching/events.js');
 const { Mismatch, shown } = require('../matching/values.js');
 
-const EVENT_MS = 10_000;
-const THREAD_MS = 10_000;
-
 function ensure(condition, what) {
   if (!condition) throw new Mismatch(what);
 }
@@ -56,7 +53,7 @@ module.exports = {
 
   async waitForEvent({ client, event, count }, context) {
     const enough = () => matching(context, client, event).length >= count;
-    await context.entities.client(client).until(enough, EVENT_MS, `${count} × ${shown(event)}`);
+    await context.entities.client(client).until(enough, context.waitMs, `${count} × ${shown(event)}`);
   },
   async assertEventCount({ client, event, count }, context) {
     const found = matching(context, client, event).length;
@@ -67,7 +64,7 @@ module.exports = {
     context.entities.get(thread).run(() => context.perform(operation));
   },
   async waitForThread({ thread }, context) {
-    await context.entities.get(thread).wait(THREAD_MS);
+    await context.entities.get(thread).wait(context.waitMs);
   },
 
   async recordTopologyDescription({ client, id }, context) {
