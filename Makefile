@@ -24,7 +24,7 @@ export BINDGEN_EXTRA_CLANG_ARGS ?= -ffreestanding -idirafter $(shell PATH="$(PAT
 
 # RocksDB is compiled once by deploy/rocksdb, and shared by all profiles. Before version 4.4, make exports no
 # variables to $(shell).
-ROCKSDB_LIB_DIR ?= $(shell QUIRE_CACHE="$(QUIRE_CACHE)" QUIRE_TOOLS="$(QUIRE_TOOLS)" deploy/rocksdb --directory)
+ROCKSDB_LIB_DIR ?= $(shell PATH="$(PATH)" QUIRE_CACHE="$(QUIRE_CACHE)" QUIRE_TOOLS="$(QUIRE_TOOLS)" deploy/rocksdb --directory)
 export ROCKSDB_LIB_DIR
 export ROCKSDB_STATIC := 1
 
@@ -78,7 +78,7 @@ run: server ## Start a server on 127.0.0.1:27017 with its data in ./data (DATA=,
 server: rocksdb ## Build the optimised server that `make run` and `make test` share
 	$(CARGO_BUILD) --bin quired
 
-build: rocksdb ## Build the release binary, with link-time optimisation and static linking
+build: prepare-release ## Build the release binary, with link-time optimisation and static linking
 	deploy/build
 
 install: build ## Install quired into /usr/local/bin as root, otherwise into ~/.local/bin (PREFIX=)
@@ -190,7 +190,7 @@ long-%:
 evicted-suites:
 	tests/run bucket evicted_suites.py
 
-long-backup: build
+long-backup: build rocksdb
 	seed=$$RANDOM; echo "QUIRE_SEED=$$seed"; QUIRE_SEED=$$seed QUIRE_RESTORES=200 QUIRE_BIN="$(QUIRED)" \
 		cargo test --locked --workspace --test system -- backup::history
 
@@ -203,7 +203,7 @@ sim: rocksdb ## Simulate a replica set with fresh seeds (SIM_SECONDS=), one SEED
 		$(SIM_FROM:%=--from %) $(SIM_SEEDS:%=--count %)
 
 # Chaos and benchmark data go to the cache, because /tmp may be a tmpfs, where fsync does nothing.
-chaos: build ## Inject process, network and disk faults under load (MEMBERS=5, CHAOS_SECONDS=, CHAOS_SEED=, SECURED=yes, SHORT_LOG=yes)
+chaos: build rocksdb ## Inject process, network and disk faults under load (MEMBERS=5, CHAOS_SECONDS=, CHAOS_SEED=, SECURED=yes, SHORT_LOG=yes)
 	$(CARGO_BUILD) --bin quire-chaos
 	"$(CARGO_TARGET_DIR)/debug/quire-chaos" chaos --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/chaos" \
 		--members $(MEMBERS) --seconds $(CHAOS_SECONDS) $(CHAOS_SEED:%=--seed %) $(if $(SHORT_LOG),--short-log) $(if $(SECURED),--secured)
@@ -211,7 +211,7 @@ chaos: build ## Inject process, network and disk faults under load (MEMBERS=5, C
 fuzz: prepare-build ## Run each fuzz target for FUZZ_SECONDS=
 	tests/fuzz/run $(FUZZ_SECONDS)
 
-kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for lost writes
+kill-loop: build rocksdb ## Kill a server under load KILL_ROUNDS= times, and check for lost writes
 	QUIRE_BIN="$(QUIRED)" QUIRE_KILL_ROUNDS=$(KILL_ROUNDS) cargo test --locked --workspace --test system -- crash --nocapture
 
 # ---- Measurements
@@ -238,10 +238,10 @@ bench-compare: build ## Benchmark against another revision (REV=main~10)
 bench-counts: rocksdb ## Compare instruction counts with another revision (REV=main); needs valgrind
 	tests/bench/compare "$(REV)" --instructions
 
-failover: build ## Measure how long writes are unavailable after the primary fails (ROUNDS=)
+failover: build rocksdb ## Measure how long writes are unavailable after the primary fails (ROUNDS=)
 	$(CARGO_BUILD) --bin quire-chaos
 	"$(CARGO_TARGET_DIR)/debug/quire-chaos" failover --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/chaos" --rounds $(ROUNDS)
 
-idle-connections: build ## Measure the memory per idle connection (IDLE_CONNECTIONS=, at most `ulimit -Hn`)
+idle-connections: build rocksdb ## Measure the memory per idle connection (IDLE_CONNECTIONS=, at most `ulimit -Hn`)
 	QUIRE_BIN="$(QUIRED)" QUIRE_IDLE_CONNECTIONS=$(IDLE_CONNECTIONS) cargo test --locked --workspace --test system -- \
 		idle_connection --nocapture

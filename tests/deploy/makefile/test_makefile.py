@@ -27,6 +27,28 @@ def make(tmp_path):
     return make
 
 
+def create_library(make, arch=""):
+    """Puts an empty RocksDB library for the current compiler into the cache, and returns its directory."""
+    rule = f"show: ; @QUIRE_ARCH={arch} deploy/rocksdb --directory"
+    directory = Path(make("--eval", rule, "show").stdout.strip())
+    directory.mkdir(parents=True)
+    (directory / "librocksdb.a").touch()
+    return directory
+
+
+@pytest.fixture
+def libraries(make, tmp_path):
+    """Gives the machine a system compiler and a cached one, and returns the directory of each one's library."""
+    for program in ("cc", "c++"):
+        write_program(tmp_path / "bin" / program, "exit 0")
+    system = create_library(make)
+
+    compiler = tmp_path / ".cache/quire/tools/compiler/bin/c++"
+    write_program(compiler, "exit 0")
+    write_program(tmp_path / "bin/micromamba", f"install -D /bin/true {compiler}")
+    return {"system": system, "cached": create_library(make)}
+
+
 def test_cache_argument_selects_the_rocksdb_library(make, tmp_path):
     rule = "show: ; @printenv ROCKSDB_LIB_DIR; deploy/rocksdb --directory"
     linked, compiled = make("--eval", rule, "show", f"QUIRE_CACHE={tmp_path}/other").stdout.splitlines()
@@ -65,16 +87,40 @@ def test_cached_and_system_compilers_use_separate_libraries(make, tmp_path):
     assert make(*arguments).stdout != with_system_compiler
 
 
-def test_packages_are_built_without_the_cached_compiler(make, tmp_path):
-    tools = tmp_path / ".cache/quire/tools"
-    write_program(tools / "compiler/bin/c++", "exit 0")
-    write_program(tmp_path / "bin/micromamba", f"mkdir -p {tools}/node")
-    for program in ("c++", "sudo", "apt-get"):
-        write_program(tmp_path / "bin" / program, "exit 0")
+@pytest.mark.parametrize("targets", [("server", "build"), ("build", "server")])
+def test_only_the_release_build_uses_the_system_compiler(make, tmp_path, libraries, targets):
+    write_program(tmp_path / "bin/cargo", 'echo "$(command -v c++)" "$ROCKSDB_LIB_DIR"')
+    expected = {
+        "server": f"{tmp_path}/.cache/quire/tools/compiler/bin/c++ {libraries['cached']}",
+        "build": f"{tmp_path}/bin/c++ {libraries['system']}",
+    }
 
-    result = make("--eval", "show: ; @command -v c++", "prepare-packages", "show")
-    assert result.returncode == 0, result.stderr
-    assert result.stdout == f"{tmp_path}/bin/c++\n"
+    assert make(*targets).stdout.splitlines() == [expected[target] for target in targets]
+
+
+def test_release_build_compiles_its_own_library(make, tmp_path, libraries):
+    write_program(tmp_path / "bin/cargo", "exit 1")
+    (libraries["system"] / "librocksdb.a").unlink()
+
+    # `make env` exports this variable.
+    result = make("build", f"ROCKSDB_LIB_DIR={libraries['cached']}")
+    assert f"into {libraries['system']}\n" in result.stderr
+
+
+def test_release_build_keeps_the_users_library(make, tmp_path, libraries):
+    write_program(tmp_path / "bin/cargo", "printenv ROCKSDB_LIB_DIR")
+
+    assert make("build", "ROCKSDB_LIB_DIR=/opt/rocksdb").stdout == "/opt/rocksdb\n"
+
+
+def test_cross_build_passes_the_compilers_headers_to_libclang(make, tmp_path):
+    for program in ("aarch64-linux-gnu-gcc", "aarch64-linux-gnu-g++", "rustup"):
+        write_program(tmp_path / "bin" / program, "exit 0")
+    write_program(tmp_path / "bin/cargo", "printenv BINDGEN_EXTRA_CLANG_ARGS_aarch64_unknown_linux_gnu")
+    create_library(make, "aarch64")
+
+    result = make("--eval", "cross: ; @deploy/cross aarch64", "cross")
+    assert "-idirafter" in result.stdout.split()
 
 
 def test_cross_build_adds_its_target_to_the_cached_rust(make, tmp_path):
