@@ -11,6 +11,9 @@ export QUIRE_TOOLS ?= $(QUIRE_CACHE)/tools
 ifneq ($(words $(QUIRE_CACHE)$(CARGO_TARGET_DIR)$(QUIRE_TOOLS)),1)
 $(error the cache's path must not contain spaces; set QUIRE_CACHE to another directory)
 endif
+ifneq ($(filter-out /%,$(QUIRE_CACHE) $(QUIRE_TOOLS)),)
+$(error the paths in QUIRE_CACHE and QUIRE_TOOLS must be absolute)
+endif
 
 # Programs that deploy/tool has installed take precedence over the machine's own.
 TOOLS_ON_PATH := rust compiler python node nextest coverage cargo-deny ruff biome shellcheck actionlint mdbook
@@ -95,7 +98,8 @@ release: clean-checkout prepare-packages build docs ## Build a complete release 
 	$(ALSO_FOR:%=deploy/cross % &&) deploy/release "$(QUIRE_CACHE)/docs" "$(QUIRE_CACHE)/releases" $(BINARIES)
 
 clean-checkout:
-	@[ -z "$(QUIRE_BIN)$$(git status --porcelain)" ] || { echo "A release needs a checkout without uncommitted changes, and no QUIRE_BIN." >&2; exit 1; }
+	@changes="$$(git status --porcelain)" && [ -z "$(QUIRE_BIN)$$changes" ] || \
+		{ echo "A release needs a checkout without uncommitted changes, and no QUIRE_BIN." >&2; exit 1; }
 
 image: ## Build the Docker image `quire` from source, in a container
 	DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag quire \

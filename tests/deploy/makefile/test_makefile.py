@@ -64,6 +64,28 @@ def test_cache_with_a_space_is_rejected(make, tmp_path):
     assert "must not contain spaces" in result.stderr
 
 
+@pytest.mark.parametrize("cache", ["cache", "~/cache"])
+def test_relative_cache_is_rejected(make, cache):
+    result = make("help", f"QUIRE_CACHE={cache}")
+
+    assert result.returncode != 0
+    assert "must be absolute" in result.stderr
+
+
+def test_unwritable_cache_is_reported(make, libraries):
+    result = make("prepare-build", "QUIRE_CACHE=/dev/null/cache")
+
+    assert result.returncode != 0
+    assert "set QUIRE_CACHE" in result.stderr
+
+
+@pytest.mark.parametrize(("git", "is_clean"), [("exit 0", True), ("echo M Makefile", False), ("exit 128", False)])
+def test_release_needs_a_checkout_that_is_known_to_be_clean(make, tmp_path, git, is_clean):
+    write_program(tmp_path / "bin/git", git)
+
+    assert (make("clean-checkout").returncode == 0) == is_clean
+
+
 def test_interrupted_compiler_installation_is_repeated_once(make, tmp_path):
     compiler = tmp_path / ".cache/quire/tools/compiler/bin/c++"
     installations = tmp_path / "installations"
