@@ -78,7 +78,9 @@ class Suite {
   async #run(file, test, factor) {
     try {
       requireKnownVersion(file);
-      const limits = { caseMs: CASE_MS, waitMs: WAIT_MS * factor };
+      const waitMs = WAIT_MS * factor;
+      // A wait expires before its case does, because its error says what was missing.
+      const limits = { waitMs, caseMs: Math.max(CASE_MS, 2 * waitMs) };
       await runCase(stretch(file, factor), stretch(test, factor), this.deployment, limits);
       return { status: 'passed' };
     } catch (error) {
