@@ -42,7 +42,7 @@ SUITES = [
     Suite("socketio",         [2],    "ecosystem/socketio",                 recipes.node_test,        "the Socket.IO adapter"),
     Suite("beanie",           [2],    "ecosystem/beanie",                   recipes.pytest,           "the Beanie object mapper"),
     Suite("runner",           [1],    "support/runner",                     recipes.pytest,           "this runner's verdicts and cleanup"),
-    Suite("makefile",         [1],    "deploy/makefile",                    recipes.pytest,           "the cache and the choice of compiler"),
+    Suite("makefile",         [1, 2], "deploy/makefile",                    recipes.pytest,           "the cache, the compilers and static linking"),
     Suite("packages",         [],     "deploy/packages",                    recipes.packages,         "each package; needs a static build"),
     Suite("compose",          [],     "deploy/compose",                     recipes.pytest,           "Docker Compose; use tests/deploy/run"),
     Suite("testcontainers",   [],     "ecosystem/testcontainers",           recipes.testcontainers,   "Testcontainers; use tests/deploy/run"),
