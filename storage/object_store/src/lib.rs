@@ -5,6 +5,7 @@
 //! be called on a Tokio worker thread, whose other tasks then move to another thread.
 
 mod directory;
+mod durable_file;
 mod error;
 mod memory;
 mod s3;

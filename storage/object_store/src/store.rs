@@ -65,8 +65,22 @@ impl Client {
         &self,
         send: impl AsyncFnOnce(&dyn ObjectStore) -> Result<T, Error>,
     ) -> BucketResult<T> {
+        self.count_request(|| self.execute(send))
+    }
+
+    /// Writes an object unconditionally.
+    fn overwrite(&self, name: &ObjectPath, content: Bytes) -> BucketResult<()> {
+        self.count_request(|| match &self.location {
+            Location::S3(store) => block_on(store.put(name, content.into())).map(drop),
+            Location::Directory(directory) => {
+                tokio::task::block_in_place(|| directory.put(name, &content))
+            }
+        })
+    }
+
+    fn count_request<T>(&self, send: impl FnOnce() -> BucketResult<T>) -> BucketResult<T> {
         self.traffic.lock().requests += 1;
-        let reply = self.execute(send);
+        let reply = send();
         if reply.is_err() {
             self.traffic.lock().failures += 1;
         }
@@ -161,16 +175,15 @@ impl Bucket for Client {
         let from = ObjectPath::from(from);
         let to = ObjectPath::from(to);
 
-        self.request(async |store| match self.location {
-            Location::S3(_) => store.copy(&from, &to).await,
+        match self.location {
+            Location::S3(_) => self.request(async |store| store.copy(&from, &to).await),
             // In a directory, `object_store` copies by creating a hard link, so corruption would
             // affect both objects. Write a separate file instead.
             Location::Directory(_) => {
-                let content = store.get(&from).await?.bytes().await?;
-                store.put(&to, content.into()).await?;
-                Ok(())
+                let content = self.request(async |store| store.get(&from).await?.bytes().await)?;
+                self.overwrite(&to, content)
             }
-        })
+        }
     }
 
     fn traffic(&self) -> BucketTraffic {
@@ -179,8 +192,7 @@ impl Bucket for Client {
 
     fn put(&self, name: &str, content: Bytes) -> BucketResult<()> {
         self.traffic.lock().uploaded_bytes += content.len() as u64;
-        self.request(async |store| store.put(&name.into(), content.into()).await)?;
-        Ok(())
+        self.overwrite(&name.into(), content)
     }
 
     fn replace(&self, name: &str, expected: Option<&[u8]>, content: Bytes) -> BucketResult<bool> {
@@ -195,9 +207,13 @@ impl Bucket for Client {
             return Ok(false);
         }
 
+        if directory_lock.is_some() {
+            self.overwrite(&name.into(), content)?;
+            return Ok(true);
+        }
+
         // On S3, make the write conditional on the object being unchanged since it was read.
         let mode = match current {
-            _ if directory_lock.is_some() => PutMode::Overwrite,
             Some(object) => PutMode::Update(object.version),
             None => PutMode::Create,
         };

@@ -51,6 +51,44 @@ fn vanished_directory_is_an_error() {
 }
 
 #[test]
+fn concurrent_writes_do_not_recreate_a_vanished_directory() {
+    for _ in 0..100 {
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path().join("backup");
+        let bucket = open(path.to_str().unwrap(), true).unwrap();
+        bucket.put("source", Bytes::new()).unwrap();
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| bucket.put("a/b/put", Bytes::new()));
+            scope.spawn(|| bucket.copy("source", "a/copy"));
+            scope.spawn(|| bucket.replace("replaced", None, Bytes::new()));
+
+            while bucket.traffic().requests < 3 {
+                std::thread::yield_now();
+            }
+            std::fs::rename(&path, parent.path().join("away")).unwrap();
+        });
+
+        assert!(!path.exists());
+    }
+}
+
+#[test]
+fn unfinished_writes_leave_no_object() {
+    let directory = tempfile::tempdir().unwrap();
+    let bucket = open(directory.path().to_str().unwrap(), false).unwrap();
+    bucket.put("a/b/c d", "old and long".into()).unwrap();
+    std::fs::write(directory.path().join("a/b/c d#1"), "left by a crash").unwrap();
+
+    bucket.put("a/b/c d", "new".into()).unwrap();
+    assert!(bucket.put("a/b", "in place of a directory".into()).is_err());
+
+    assert_eq!(bucket.get("a/b/c d").unwrap().unwrap(), "new");
+    assert_eq!(bucket.list("a").unwrap(), ["a/b/c d"]);
+    assert_eq!(directory.path().join("a").read_dir().unwrap().count(), 1);
+}
+
+#[test]
 fn errors_omit_credentials() {
     let message = "POST https://sts/?WebIdentityToken=secret failed: <?xml?><Error>\
                    <Code>InvalidToken</Code><Token-0>secret</Token-0></Error>";
