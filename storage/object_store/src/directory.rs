@@ -32,7 +32,7 @@ impl BucketDirectory {
 
     /// Returns an `object_store` client for reading, listing and deleting objects.
     pub fn client(&self) -> BucketResult<LocalFileSystem> {
-        Ok(LocalFileSystem::new_with_prefix(&self.path)?.with_fsync(true))
+        Ok(LocalFileSystem::new_with_prefix(&self.path)?)
     }
 
     /// Checks that the directory exists and that its volume is still mounted. Writing to the bare

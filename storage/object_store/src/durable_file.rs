@@ -14,10 +14,8 @@ pub(crate) fn write(directory: &File, path: &str, content: &[u8]) -> io::Result<
         return write(&open_subdirectory(directory, first)?, rest, content);
     }
 
-    let (mut file, temporary_name) = create_temporary_file(directory, path)?;
-    let outcome = file
-        .write_all(content)
-        .and_then(|()| file.sync_all())
+    let (file, temporary_name) = create_temporary_file(directory, path)?;
+    let outcome = write_and_close(file, content)
         .and_then(|()| Ok(renameat(directory, &temporary_name, directory, path)?));
 
     if let Err(error) = outcome {
@@ -26,6 +24,14 @@ pub(crate) fn write(directory: &File, path: &str, content: &[u8]) -> io::Result<
         return Err(error);
     }
     directory.sync_all()
+}
+
+fn write_and_close(mut file: File, content: &[u8]) -> io::Result<()> {
+    file.write_all(content)?;
+    file.sync_all()?;
+
+    // Some FUSE file systems store a file only when it is closed. Dropping it would hide a failure.
+    Ok(nix::unistd::close(file)?)
 }
 
 /// Opens a subdirectory, and creates it if it is missing.
