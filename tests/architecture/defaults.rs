@@ -86,6 +86,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/log/src/segments/preallocator.rs", 3, "cleanup of spare files"),
     ("storage/log/src/segments/recovery.rs", 1, "a new log has no segment"),
     ("storage/log/src/segments/state.rs", 1, "position zero compacts nothing"),
+    ("storage/object_store/src/durable_file.rs", 1, "cleanup after a failed write, whose error is returned"),
     ("storage/object_store/src/s3.rs", 1, "the process already has a TLS crypto provider"),
     ("server/search/inverted_index/src/rows.rs", 1, "offsets in a section whose checksum was verified"),
     ("server/search/vectors/src/builder.rs", 1, "fails only if cancelled, which this caller never is"),
