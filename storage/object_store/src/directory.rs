@@ -1,15 +1,17 @@
 //! Support for using a local or mounted directory as a bucket: mount checks, writes and locking.
 
-use crate::{BucketError, BucketResult, durable_file};
+use crate::{BucketError, BucketResult, Bytes, durable_file};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
-use rustix::fs::{Dir, Mode, OFlags};
-use std::fs::{self, File, TryLockError};
+use rustix::fs::{CWD, Dir, Mode, OFlags, openat};
+use rustix::io::Errno;
+use std::fs::{File, TryLockError};
+use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(5);
@@ -30,35 +32,20 @@ impl BucketDirectory {
         Ok(BucketDirectory { path, create, device: OnceLock::new() })
     }
 
-    /// Returns an `object_store` client for reading, listing and deleting objects.
-    pub fn client(&self) -> BucketResult<LocalFileSystem> {
-        Ok(LocalFileSystem::new_with_prefix(&self.path)?)
+    /// Opens the directory for one request. Fails if it is missing or if its volume is no longer
+    /// mounted, because writing to the bare mount point would fill the wrong disk.
+    pub fn open(&self) -> BucketResult<OpenDirectory<'_>> {
+        let path = &self.path;
+        let handle = self.open_mounted().map_err(|error| BucketError::file_system(path, &error))?;
+        Ok(OpenDirectory { path, handle })
     }
 
-    /// Checks that the directory exists and that its volume is still mounted. Writing to the bare
-    /// mount point would fill the wrong disk.
-    pub fn check_available(&self) -> BucketResult<()> {
-        self.open_mounted().map_err(|error| BucketError::file_system(&self.path, &error))?;
-        Ok(())
-    }
-
-    /// Writes an object durably. Fails if the directory is unavailable before or after the write.
-    pub fn put(&self, name: &ObjectPath, content: &[u8]) -> BucketResult<()> {
-        self.open_mounted()
-            .and_then(|directory| durable_file::write(&directory, name.as_ref(), content))
-            .map_err(|error| BucketError::file_system(&self.path.join(name.as_ref()), &error))?;
-        self.check_available()
-    }
-
-    /// Opens the directory, unless it has become a bare mount point.
     fn open_mounted(&self) -> io::Result<File> {
         let is_first_use = self.device.get().is_none();
         if self.create && is_first_use {
-            fs::create_dir_all(&self.path)?;
+            durable_file::create_directories(&self.path)?;
         }
-
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let directory = File::from(rustix::fs::open(&self.path, flags, Mode::empty())?);
+        let directory = durable_file::open_directory(CWD, &self.path)?;
 
         // A remounted volume can get a new device id, so a changed id indicates a bare mount point
         // only if the directory is also empty.
@@ -70,16 +57,56 @@ impl BucketDirectory {
         }
         Ok(directory)
     }
+}
 
-    /// Takes an exclusive file lock on the directory. Dropping the returned file releases the lock.
-    pub fn lock(&self) -> BucketResult<File> {
-        let directory =
-            File::open(&self.path).map_err(|error| BucketError::file_system(&self.path, &error))?;
+/// A bucket's directory during one request. The lock, `get` and `put` share one handle, so they
+/// apply to the same directory even if another one takes its path.
+pub(crate) struct OpenDirectory<'a> {
+    path: &'a Path,
+    handle: File,
+}
 
+impl OpenDirectory<'_> {
+    /// Returns an `object_store` client for reading, listing and deleting objects. It accesses them
+    /// by path, so call [`Self::check_in_place`] before trusting a reply.
+    pub fn client(&self) -> BucketResult<LocalFileSystem> {
+        Ok(LocalFileSystem::new_with_prefix(self.path)?)
+    }
+
+    /// Checks that the bucket's path still leads to this directory.
+    pub fn check_in_place(&self) -> BucketResult<()> {
+        let to_bucket_error = |error| BucketError::file_system(self.path, &error);
+        let opened = self.handle.metadata().map_err(to_bucket_error)?;
+        let current = self.path.metadata().map_err(to_bucket_error)?;
+
+        if opened.dev() != current.dev() || opened.ino() != current.ino() {
+            let reason = "the directory was replaced or unmounted during the request";
+            return Err(to_bucket_error(io::Error::other(reason)));
+        }
+        Ok(())
+    }
+
+    /// Reads an object. Fails if the directory is no longer in place afterwards.
+    pub fn get(&self, name: &ObjectPath) -> BucketResult<Option<Bytes>> {
+        let content = read_file(&self.handle, name.as_ref())
+            .map_err(|error| BucketError::file_system(&self.path.join(name.as_ref()), &error))?;
+        self.check_in_place()?;
+        Ok(content)
+    }
+
+    /// Writes an object durably. Fails if the directory is no longer in place afterwards.
+    pub fn put(&self, name: &ObjectPath, content: &[u8]) -> BucketResult<()> {
+        durable_file::write(&self.handle, name.as_ref(), content)
+            .map_err(|error| BucketError::file_system(&self.path.join(name.as_ref()), &error))?;
+        self.check_in_place()
+    }
+
+    /// Takes an exclusive file lock on the directory, which is held until `self` is dropped.
+    pub fn lock(&self) -> BucketResult<()> {
         let started = Instant::now();
         loop {
-            match directory.try_lock() {
-                Ok(()) => return Ok(directory),
+            match self.handle.try_lock() {
+                Ok(()) => return Ok(()),
                 Err(TryLockError::WouldBlock) if started.elapsed() < LOCK_TIMEOUT => {
                     thread::sleep(LOCK_RETRY_DELAY);
                 }
@@ -90,6 +117,18 @@ impl BucketDirectory {
             }
         }
     }
+}
+
+fn read_file(directory: &File, path: &str) -> io::Result<Option<Bytes>> {
+    let mut file = match openat(directory, path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {
+        Ok(descriptor) => File::from(descriptor),
+        Err(Errno::NOENT) => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+
+    let mut content = Vec::new();
+    file.read_to_end(&mut content)?;
+    Ok(Some(content.into()))
 }
 
 fn is_empty(directory: &File) -> io::Result<bool> {

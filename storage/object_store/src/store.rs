@@ -73,7 +73,7 @@ impl Client {
         self.count_request(|| match &self.location {
             Location::S3(store) => block_on(store.put(name, content.into())).map(drop),
             Location::Directory(directory) => {
-                tokio::task::block_in_place(|| directory.put(name, &content))
+                tokio::task::block_in_place(|| directory.open()?.put(name, &content))
             }
         })
     }
@@ -94,12 +94,12 @@ impl Client {
         match &self.location {
             Location::S3(store) => block_on(send(&**store)),
             Location::Directory(directory) => {
-                directory.check_available()?;
-                let reply = block_on(send(&directory.client()?))?;
+                let opened = directory.open()?;
+                let reply = block_on(send(&opened.client()?))?;
 
                 // Check the directory again: if its volume was unmounted during the request, the
                 // reply may wrongly say that objects do not exist.
-                directory.check_available()?;
+                opened.check_in_place()?;
                 Ok(reply)
             }
         }
@@ -122,6 +122,54 @@ impl Client {
             self.count_download(&content);
             Ok(Some(VersionedObject { content, version }))
         })
+    }
+
+    /// Compare-and-swap on S3: the write is conditional on the ETag that was read.
+    fn replace_in_s3(
+        &self,
+        name: &str,
+        expected: Option<&[u8]>,
+        content: Bytes,
+    ) -> BucketResult<bool> {
+        let current = self.get_versioned(name)?;
+        if current.as_ref().map(|object| &object.content[..]) != expected {
+            return Ok(false);
+        }
+
+        let mode = match current {
+            Some(object) => PutMode::Update(object.version),
+            None => PutMode::Create,
+        };
+        self.request(async |store| {
+            match store.put_opts(&name.into(), content.into(), mode.into()).await {
+                Ok(_) => Ok(true),
+                Err(Error::Precondition { .. } | Error::AlreadyExists { .. }) => Ok(false),
+                Err(error) => Err(error),
+            }
+        })
+    }
+
+    /// Compare-and-swap under the directory's lock, because a file system has no conditional write.
+    fn replace_in_directory(
+        &self,
+        directory: &BucketDirectory,
+        name: &ObjectPath,
+        expected: Option<&[u8]>,
+        content: &[u8],
+    ) -> BucketResult<bool> {
+        let opened = directory.open()?;
+        opened.lock()?;
+
+        let current = self.count_request(|| opened.get(name))?;
+        if let Some(stored) = &current {
+            self.count_download(stored);
+        }
+        if current.as_deref() != expected {
+            return Ok(false);
+        }
+
+        self.count_request(|| opened.put(name, content))?;
+        Ok(true)
     }
 
     async fn read_range(
@@ -196,34 +244,12 @@ impl Bucket for Client {
     }
 
     fn replace(&self, name: &str, expected: Option<&[u8]>, content: Bytes) -> BucketResult<bool> {
-        // A file system has no conditional write, so writers lock the directory instead.
-        let directory_lock = match &self.location {
-            Location::Directory(directory) => Some(directory.lock()?),
-            Location::S3(_) => None,
-        };
-
-        let current = self.get_versioned(name)?;
-        if current.as_ref().map(|object| &object.content[..]) != expected {
-            return Ok(false);
+        match &self.location {
+            Location::S3(_) => self.replace_in_s3(name, expected, content),
+            Location::Directory(directory) => tokio::task::block_in_place(|| {
+                self.replace_in_directory(directory, &name.into(), expected, &content)
+            }),
         }
-
-        if directory_lock.is_some() {
-            self.overwrite(&name.into(), content)?;
-            return Ok(true);
-        }
-
-        // On S3, make the write conditional on the object being unchanged since it was read.
-        let mode = match current {
-            Some(object) => PutMode::Update(object.version),
-            None => PutMode::Create,
-        };
-        self.request(async |store| {
-            match store.put_opts(&name.into(), content.into(), mode.into()).await {
-                Ok(_) => Ok(true),
-                Err(Error::Precondition { .. } | Error::AlreadyExists { .. }) => Ok(false),
-                Err(error) => Err(error),
-            }
-        })
     }
 
     fn list(&self, directory: &str) -> BucketResult<Vec<String>> {

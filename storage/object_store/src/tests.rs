@@ -74,6 +74,36 @@ fn concurrent_writes_do_not_recreate_a_vanished_directory() {
 }
 
 #[test]
+fn replacement_fails_if_its_directory_is_exchanged() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path().canonicalize().unwrap().join("backup");
+    std::fs::create_dir(&path).unwrap();
+    let bucket = open(path.to_str().unwrap(), false).unwrap();
+
+    let lock = std::fs::File::open(&path).unwrap();
+    lock.lock().unwrap();
+    let count_handles = || {
+        let descriptors = std::fs::read_dir("/proc/self/fd").unwrap();
+        let targets = descriptors.filter_map(|entry| entry.unwrap().path().read_link().ok());
+        targets.filter(|target| *target == path).count()
+    };
+
+    std::thread::scope(|scope| {
+        // Exchange the directory after the writer has opened it, and before it has the lock.
+        let writer = scope.spawn(|| bucket.replace("a", None, Bytes::new()));
+        while count_handles() < 2 && !writer.is_finished() {
+            std::thread::yield_now();
+        }
+        std::fs::rename(&path, parent.path().join("away")).unwrap();
+        std::fs::create_dir(&path).unwrap();
+        drop(lock);
+
+        assert!(writer.join().unwrap().is_err());
+    });
+    assert!(!path.join("a").exists());
+}
+
+#[test]
 fn unfinished_writes_leave_no_object() {
     let directory = tempfile::tempdir().unwrap();
     let bucket = open(directory.path().to_str().unwrap(), false).unwrap();
