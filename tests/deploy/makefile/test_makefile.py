@@ -57,6 +57,10 @@ def test_cache_argument_selects_the_rocksdb_library(make, tmp_path):
     assert Path(linked).is_relative_to(tmp_path / "other")
 
 
+def test_env_exports_the_cache(make, tmp_path, libraries):
+    assert f"export QUIRE_CACHE={tmp_path}/.cache/quire" in make("env").stdout.splitlines()
+
+
 def test_cache_with_a_space_is_rejected(make, tmp_path):
     result = make("help", f"QUIRE_CACHE={tmp_path}/my cache")
 
@@ -143,6 +147,18 @@ def test_cross_build_passes_the_compilers_headers_to_libclang(make, tmp_path):
 
     result = make("--eval", "cross: ; @deploy/cross aarch64", "cross")
     assert "-idirafter" in result.stdout.split()
+
+
+def test_cross_build_for_x86_links_the_static_libraries_as_a_group(make, tmp_path):
+    static_library = tmp_path / "static.a"
+    static_library.touch()
+    for program in ("x86_64-linux-gnu-gcc", "x86_64-linux-gnu-g++", "rustup"):
+        write_program(tmp_path / "bin" / program, f'case "$1" in -print-file-name=*.a) echo {static_library} ;; esac')
+    write_program(tmp_path / "bin/getconf", "echo glibc 2.36")
+    write_program(tmp_path / "bin/cargo", 'echo "$@"')
+    create_library(make, "x86_64")
+
+    assert "--start-group" in make("--eval", "cross: ; @deploy/cross x86_64", "cross").stdout
 
 
 def test_cross_build_adds_its_target_to_the_cached_rust(make, tmp_path):
