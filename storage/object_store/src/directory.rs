@@ -104,18 +104,17 @@ impl OpenDirectory<'_> {
     /// Takes an exclusive file lock on the directory, which is held until `self` is dropped.
     pub fn lock(&self) -> BucketResult<()> {
         let started = Instant::now();
-        loop {
+        let reason = loop {
             match self.handle.try_lock() {
                 Ok(()) => return Ok(()),
                 Err(TryLockError::WouldBlock) if started.elapsed() < LOCK_TIMEOUT => {
                     thread::sleep(LOCK_RETRY_DELAY);
                 }
-                Err(error) => {
-                    let path = self.path.display();
-                    return Err(BucketError::Other(format!("cannot lock {path}: {error}")));
-                }
+                Err(TryLockError::WouldBlock) => break "another writer holds the lock".to_owned(),
+                Err(TryLockError::Error(error)) => break error.to_string(),
             }
-        }
+        };
+        Err(BucketError::Other(format!("cannot lock {}: {reason}", self.path.display())))
     }
 }
 
@@ -138,4 +137,36 @@ fn is_empty(directory: &File) -> io::Result<bool> {
         }
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn another_device_is_accepted_only_if_it_has_files() {
+        let root = tempfile::tempdir().unwrap();
+        let bucket = BucketDirectory::new(root.path(), true).unwrap();
+        bucket.device.set(root.path().metadata().unwrap().dev() + 1).unwrap();
+        assert!(bucket.open().is_err());
+
+        fs::write(root.path().join("manifest"), "").unwrap();
+        assert!(bucket.open().is_ok());
+    }
+
+    #[test]
+    fn get_and_put_fail_if_the_directory_was_exchanged() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("backup");
+        let bucket = BucketDirectory::new(&path, true).unwrap();
+        let opened = bucket.open().unwrap();
+
+        fs::rename(&path, root.path().join("away")).unwrap();
+        fs::create_dir(&path).unwrap();
+
+        assert!(opened.get(&"a".into()).is_err());
+        assert!(opened.put(&"a".into(), b"").is_err());
+        assert!(!path.join("a").exists());
+    }
 }

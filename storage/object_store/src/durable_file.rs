@@ -1,5 +1,8 @@
 //! Atomic and durable writes of a file below an open directory.
 //!
+//! The content goes into a temporary file, which is synced, closed and renamed, so a reader never
+//! sees a partial file. Each directory on the way is synced too, so the name survives a power loss.
+//!
 //! `object_store` writes by path, and creates all missing ancestors. If a bucket's directory is
 //! unmounted or moved during a request, that would start a second bucket in its place.
 
@@ -55,7 +58,7 @@ pub(crate) fn open_directory(parent: impl AsFd, path: &Path) -> io::Result<File>
     Ok(openat(parent, path, flags, Mode::empty())?.into())
 }
 
-/// Creates a directory and its missing ancestors, and syncs all ancestors on its file system.
+/// Creates a directory with its missing ancestors, and syncs the readable ones on its file system.
 pub(crate) fn create_directories(path: &Path) -> io::Result<()> {
     fs::create_dir_all(path)?;
     let device = path.metadata()?.dev();
@@ -64,11 +67,14 @@ pub(crate) fn create_directories(path: &Path) -> io::Result<()> {
         if ancestor.metadata()?.dev() != device {
             break;
         }
-        match open_directory(CWD, ancestor) {
-            Ok(directory) => directory.sync_all()?,
+        match open_directory(CWD, ancestor).and_then(|directory| directory.sync_all()) {
+            Ok(()) => {}
             // Syncing needs read permission, which an ancestor such as `/home` may not grant.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
-            Err(error) => return Err(error),
+            Err(error) => {
+                let message = format!("cannot sync {}: {error}", ancestor.display());
+                return Err(io::Error::new(error.kind(), message));
+            }
         }
     }
     Ok(())
@@ -165,8 +171,18 @@ mod tests {
 
         // The second attempt finds the directories that the first one created.
         for _ in 0..2 {
-            assert!(with_failing_call(libc::SYS_fsync, None, || bucket.open()).is_err());
+            let outcome = with_failing_call(libc::SYS_fsync, None, || bucket.open().map(drop));
+            assert!(outcome.unwrap_err().to_string().contains("/a: Input/output error"));
         }
         bucket.open().unwrap();
+    }
+
+    #[test]
+    fn failed_lock_reports_its_cause() {
+        let root = tempfile::tempdir().unwrap();
+        let bucket = BucketDirectory::new(root.path(), false).unwrap();
+
+        let outcome = with_failing_call(libc::SYS_flock, None, || bucket.open()?.lock());
+        assert!(outcome.unwrap_err().to_string().contains("Input/output error"));
     }
 }

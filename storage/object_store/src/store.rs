@@ -274,3 +274,24 @@ impl Bucket for Client {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn reply_is_discarded_if_the_directory_was_exchanged() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("backup");
+        let location = Location::Directory(BucketDirectory::new(&path, true).unwrap());
+        let client = Client { location, traffic: Mutex::default() };
+
+        let listing = client.request(async |store| {
+            fs::rename(&path, root.path().join("away")).unwrap();
+            fs::create_dir(&path).unwrap();
+            store.list_with_delimiter(None).await
+        });
+        assert!(listing.unwrap_err().to_string().contains("was replaced"));
+    }
+}

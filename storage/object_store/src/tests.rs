@@ -59,11 +59,14 @@ fn concurrent_writes_do_not_recreate_a_vanished_directory() {
         bucket.put("source", Bytes::new()).unwrap();
 
         std::thread::scope(|scope| {
-            scope.spawn(|| bucket.put("a/b/put", Bytes::new()));
-            scope.spawn(|| bucket.copy("source", "a/copy"));
-            scope.spawn(|| bucket.replace("replaced", None, Bytes::new()));
+            let writers = [
+                scope.spawn(|| bucket.put("a/b/put", Bytes::new())),
+                scope.spawn(|| bucket.copy("source", "a/copy")),
+                scope.spawn(|| bucket.replace("replaced", None, Bytes::new()).map(drop)),
+            ];
+            let is_writing = || writers.iter().any(|writer| !writer.is_finished());
 
-            while bucket.traffic().requests < 3 {
+            while bucket.traffic().requests < 3 && is_writing() {
                 std::thread::yield_now();
             }
             std::fs::rename(&path, parent.path().join("away")).unwrap();
