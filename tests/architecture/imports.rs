@@ -14,6 +14,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("wire", &["quire-errors", "quire-x509", "quire-sasl"]),
     ("wire", &["quire-bson"]),
     ("wire", &["quire-protocol"]),
+    ("storage", &["quire-allocator"]),
     ("storage", &["quire-cache", "quire-file-hook", "quire-object-store"]),
     (
         "storage",
@@ -135,7 +136,8 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tokio-rustls", &["quire-transport"]),
     ("tokio-websockets", &["quire-transport"]),
     ("tracing-subscriber", &["quire-logging"]),
-    ("tikv-jemallocator", &["quired"]),
+    ("tikv-jemallocator", &["quire-allocator"]),
+    ("tikv-jemalloc-sys", &["quire-allocator"]),
 ];
 
 struct Package {
@@ -265,8 +267,8 @@ fn heavy_dependencies_stay_in_allowed_crates() {
 
 #[test]
 fn every_crate_inherits_workspace_lints() {
-    // The file hook is the one crate with unsafe code.
-    for package in packages().into_iter().filter(|it| it.name != "quire-file-hook") {
+    let with_unsafe_code = ["quire-allocator", "quire-file-hook"];
+    for package in packages().into_iter().filter(|it| !with_unsafe_code.contains(&it.name.as_str())) {
         let manifests = crate::sources::files("toml");
         let own = manifests.iter().find(|(path, text)| {
             path.starts_with(&package.layer)

@@ -1,8 +1,10 @@
 //! The `quired` binary: selects the global allocator and runs the daemon.
 
-/// jemalloc, for both Rust code and RocksDB. It is configured in `.cargo/config.toml`.
+use quire_allocator::TrackingAllocator;
+use quire_allocator::jemalloc::Jemalloc;
+
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: TrackingAllocator<Jemalloc> = TrackingAllocator(Jemalloc);
 
 fn main() -> std::process::ExitCode {
     quired::main()

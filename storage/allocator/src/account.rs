@@ -1,0 +1,96 @@
+//! Memory accounts, and the account that each thread currently charges.
+
+use std::cell::Cell;
+use std::ptr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// How much a thread may allocate before it should check its memory limit again.
+const STEP_BYTES: usize = 1 << 20;
+
+// These have no destructors, so the allocator can use them while a thread starts or exits.
+thread_local! {
+    static CURRENT: Cell<*const MemoryAccount> = const { Cell::new(ptr::null()) };
+    static ALLOCATED_IN_STEP: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The live heap memory of one owner. Clones share the counters.
+///
+/// Allocations of 64 KiB or more are counted exactly, and smaller ones by sampling. For 10 MiB of
+/// small allocations, the standard error is at most 8 %; for 100 MiB, 2.5 %.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryAccount(Arc<Counters>);
+
+#[derive(Debug, Default)]
+struct Counters {
+    bytes: AtomicUsize,
+    peak: AtomicUsize,
+}
+
+impl MemoryAccount {
+    /// Runs `work`, and charges its allocations on this thread to this account. If calls are nested,
+    /// only the innermost account is charged.
+    #[inline]
+    pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        with_current(self, work)
+    }
+
+    /// Returns the account that this thread charges.
+    pub fn current() -> Option<MemoryAccount> {
+        // SAFETY: a pointer that is not null was set by a running call of `enter`, which borrows
+        // the account, and which restores the previous pointer when it returns or unwinds.
+        unsafe { CURRENT.get().as_ref() }.cloned()
+    }
+
+    /// Returns the bytes that were allocated under this account and have not been freed.
+    pub fn bytes(&self) -> usize {
+        self.0.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the greatest value that [`MemoryAccount::bytes`] has had.
+    pub fn peak_bytes(&self) -> usize {
+        self.0.peak.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn add(&self, bytes: usize) {
+        let before = self.0.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.0.peak.fetch_max(before.saturating_add(bytes), Ordering::Relaxed);
+        ALLOCATED_IN_STEP.set(ALLOCATED_IN_STEP.get().saturating_add(bytes));
+    }
+
+    pub(crate) fn subtract(&self, bytes: usize) {
+        self.0.bytes.fetch_sub(bytes, Ordering::Relaxed);
+    }
+}
+
+/// Runs `work` without charging any account. Use it to fill a shared cache that has its own limit.
+#[inline]
+pub fn unattributed<T>(work: impl FnOnce() -> T) -> T {
+    with_current(ptr::null(), work)
+}
+
+/// Returns whether this thread has charged 1 MiB to accounts since its last [`start_step`].
+#[inline]
+pub fn has_allocated_step() -> bool {
+    ALLOCATED_IN_STEP.get() >= STEP_BYTES
+}
+
+/// Resets [`has_allocated_step`].
+#[inline]
+pub fn start_step() {
+    ALLOCATED_IN_STEP.set(0);
+}
+
+#[inline]
+fn with_current<T>(account: *const MemoryAccount, work: impl FnOnce() -> T) -> T {
+    struct Restore(*const MemoryAccount);
+
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            CURRENT.set(self.0);
+        }
+    }
+
+    let _restore = Restore(CURRENT.replace(account));
+    work()
+}

@@ -1,0 +1,16 @@
+//! The global allocator, which attributes live heap memory to operations and background tasks.
+//!
+//! Code that runs inside [`MemoryAccount::enter`] is charged for what it allocates until that memory
+//! is freed, by whichever thread. The code itself does no accounting. Design record 0022 explains how
+//! the server enforces its memory limit with these measurements.
+//!
+//! Accounts stay at zero in a program whose global allocator is not a [`TrackingAllocator`].
+
+mod account;
+#[cfg(feature = "jemalloc")]
+pub mod jemalloc;
+mod samples;
+mod tracking;
+
+pub use account::{MemoryAccount, has_allocated_step, start_step, unattributed};
+pub use tracking::TrackingAllocator;

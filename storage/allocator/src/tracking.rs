@@ -1,0 +1,57 @@
+//! The allocator that reports allocations to the table of samples.
+
+use crate::samples;
+use std::alloc::{GlobalAlloc, Layout};
+
+/// Wraps an allocator, and attributes its memory to [`crate::MemoryAccount`]s.
+pub struct TrackingAllocator<A>(pub A);
+
+#[inline]
+fn track(pointer: *mut u8, size: usize) -> *mut u8 {
+    if samples::is_sampled(pointer.addr(), size) && !pointer.is_null() {
+        samples::insert(pointer.addr(), size);
+    }
+    pointer
+}
+
+#[inline]
+fn untrack(pointer: *mut u8, size: usize) {
+    if samples::is_sampled(pointer.addr(), size) {
+        samples::remove(pointer.addr(), size);
+    }
+}
+
+// SAFETY: each method passes its arguments to the inner allocator and returns its result unchanged.
+// Tracking never accesses the memory, and does not panic.
+unsafe impl<A: GlobalAlloc> GlobalAlloc for TrackingAllocator<A> {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller upholds the same contract.
+        track(unsafe { self.0.alloc(layout) }, layout.size())
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller upholds the same contract.
+        track(unsafe { self.0.alloc_zeroed(layout) }, layout.size())
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        untrack(pointer, layout.size());
+        // SAFETY: the caller upholds the same contract.
+        unsafe { self.0.dealloc(pointer, layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        untrack(pointer, layout.size());
+        // SAFETY: the caller upholds the same contract.
+        let resized = unsafe { self.0.realloc(pointer, layout, new_size) };
+        if resized.is_null() {
+            // The old allocation remains valid.
+            track(pointer, layout.size());
+        }
+        track(resized, new_size)
+    }
+}
