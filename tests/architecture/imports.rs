@@ -25,6 +25,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),
+    ("server", &["quire-tasks"]),
     ("server", &["quire-query", "quire-consensus", "quire-inverted-index"]),
     (
         "server",
@@ -128,6 +129,7 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("object_store", &["quire-object-store"]),
     ("reqwest", &["quire-object-store"]),
     ("tokio", PROCESS_CRATES),
+    ("tokio", &["quire-tasks"]),
     ("tokio", &["quire-object-store", "quire-backup", "quire-migration", "quire-tiering"]),
     ("hyper", &["quire-transport", "quire-http"]),
     ("hyper-util", &["quire-transport", "quire-http"]),
@@ -268,7 +270,8 @@ fn heavy_dependencies_stay_in_allowed_crates() {
 #[test]
 fn every_crate_inherits_workspace_lints() {
     let with_unsafe_code = ["quire-allocator", "quire-file-hook"];
-    for package in packages().into_iter().filter(|it| !with_unsafe_code.contains(&it.name.as_str())) {
+    for package in packages().into_iter().filter(|it| !with_unsafe_code.contains(&it.name.as_str()))
+    {
         let manifests = crate::sources::files("toml");
         let own = manifests.iter().find(|(path, text)| {
             path.starts_with(&package.layer)

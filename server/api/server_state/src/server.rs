@@ -26,6 +26,7 @@ use quire_search::SearchService;
 use quire_security::SecurityState;
 use quire_security::access_control::AccessControl;
 use quire_security::audit::AuditLog;
+use quire_tasks::TaskSupervisor;
 use quire_telemetry::counters::Counters;
 use quire_telemetry::profiling::Profiling;
 use quire_telemetry::query_stats::QueryStats;
@@ -50,6 +51,7 @@ pub struct ServerParts {
     pub replica_set: Option<Arc<ReplicaSet>>,
     pub host: Arc<dyn Host>,
     pub info: ServerInfo,
+    pub tasks: Arc<TaskSupervisor>,
     pub parameters: Parameters,
     pub compute_pool: Arc<dyn ComputePool>,
     pub workspace: Workspace,
@@ -79,6 +81,7 @@ impl ServerParts {
             replica_set: None,
             host,
             info,
+            tasks: Arc::new(TaskSupervisor::new(parameters.failpoints().clone())),
             parameters,
             compute_pool: Arc::new(InlineComputePool),
             workspace: Workspace::default(),
@@ -98,6 +101,7 @@ pub struct Server {
     groups: Arc<GroupRouter>,
     host: Arc<dyn Host>,
     info: ServerInfo,
+    tasks: Arc<TaskSupervisor>,
     parameters: Arc<Parameters>,
     compute_pool: Arc<dyn ComputePool>,
     workspace: Workspace,
@@ -158,6 +162,7 @@ impl Server {
             groups,
             host,
             info,
+            tasks: parts.tasks,
             parameters,
             compute_pool: parts.compute_pool,
             workspace,
@@ -193,6 +198,11 @@ impl Server {
 
     pub fn info(&self) -> &ServerInfo {
         &self.info
+    }
+
+    /// The supervisor of the background tasks.
+    pub fn tasks(&self) -> &Arc<TaskSupervisor> {
+        &self.tasks
     }
 
     pub fn parameters(&self) -> &Parameters {
