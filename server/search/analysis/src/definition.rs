@@ -4,14 +4,14 @@ use crate::Analyzer;
 use crate::builtin::Language;
 use crate::char_filter::CharFilter;
 use crate::grams::Grams;
-use crate::options::{OptionValue, Options, invalid};
+use crate::options::{OptionNames, OptionValue, Options, invalid, unsupported};
 use crate::pattern::{AnalyzerPattern, ReplacementTemplate};
 use crate::token_filter::{Rewrite, TokenFilter, WordSet};
 use crate::tokenizer::{DEFAULT_MAX_LENGTH, Tokenizer};
 use crate::word_delimiter::WordDelimiter;
 use frostem::Algorithm;
 use quire_bson::{RawDoc, RawValue, as_exact_i64};
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -21,6 +21,48 @@ const TOKEN_FILTERS_MAX: usize = 16;
 const MAPPING_KEY_BYTES_MAX: usize = 256;
 const SHINGLE_SIZE_MAX: usize = 32;
 const INT_MAX: usize = i32::MAX as usize;
+
+pub const CHAR_FILTERS: &[OptionNames] = &[
+    OptionNames::new("htmlStrip", &["ignoredTags"]),
+    OptionNames::new("icuNormalize", &[]),
+    OptionNames::new("mapping", &["mappings"]),
+    OptionNames::new("persian", &[]),
+];
+
+pub const TOKENIZERS: &[OptionNames] = &[
+    OptionNames::new("edgeGram", &["minGram", "maxGram"]),
+    OptionNames::new("keyword", &[]),
+    OptionNames::new("nGram", &["minGram", "maxGram"]),
+    OptionNames::new("regexCaptureGroup", &["pattern", "group"]),
+    OptionNames::new("regexSplit", &["pattern"]),
+    OptionNames::new("standard", &["maxTokenLength"]),
+    OptionNames::new("uaxUrlEmail", &["maxTokenLength"]),
+    OptionNames::new("whitespace", &["maxTokenLength"]),
+];
+
+pub const TOKEN_FILTERS: &[OptionNames] = &[
+    OptionNames::new("asciiFolding", &["originalTokens"]),
+    OptionNames::new("edgeGram", &["minGram", "maxGram", "termNotInBounds"]),
+    OptionNames::new("englishMinimalStemming", &[]),
+    OptionNames::new("englishPossessive", &[]),
+    OptionNames::new("flattenGraph", &[]),
+    OptionNames::new("icuFolding", &[]),
+    OptionNames::new("icuNormalizer", &["normalizationForm"]),
+    OptionNames::new("keywordRepeat", &[]),
+    OptionNames::new("length", &["min", "max"]),
+    OptionNames::new("limitTokenCount", &["maxTokenCount"]),
+    OptionNames::new("lowercase", &[]),
+    OptionNames::new("nGram", &["minGram", "maxGram", "termNotInBounds"]),
+    OptionNames::new("porterStemming", &[]),
+    OptionNames::new("regex", &["pattern", "replacement", "matches"]),
+    OptionNames::new("removeDuplicates", &[]),
+    OptionNames::new("reverse", &[]),
+    OptionNames::new("shingle", &["minShingleSize", "maxShingleSize"]),
+    OptionNames::new("snowballStemming", &["stemmerName"]),
+    OptionNames::new("stopword", &["tokens", "ignoreCase"]),
+    OptionNames::new("trim", &[]),
+    OptionNames::new("wordDelimiterGraph", &["delimiterOptions", "protectedWords"]),
+];
 
 pub(crate) fn parse(definition: RawDoc<'_>) -> Result<Analyzer> {
     let root = OptionValue::root("analyzer", definition);
@@ -48,7 +90,9 @@ pub(crate) fn parse(definition: RawDoc<'_>) -> Result<Analyzer> {
 }
 
 fn char_filter(options: &mut Options<'_>) -> Result<CharFilter> {
-    Ok(match options.required("type")?.string()? {
+    let kind = options.required("type")?.string()?;
+    options.restrict(CHAR_FILTERS, kind, "character filter")?;
+    Ok(match kind {
         "htmlStrip" => {
             let tags = strings(options.get("ignoredTags"))?;
             CharFilter::HtmlStrip { ignored_tags: WordSet::new(&tags, true) }
@@ -72,6 +116,7 @@ fn char_filter(options: &mut Options<'_>) -> Result<CharFilter> {
 
 fn tokenizer(options: &mut Options<'_>) -> Result<Tokenizer> {
     let kind = options.required("type")?.string()?;
+    options.restrict(TOKENIZERS, kind, "tokenizer")?;
     let mut max_length = || size(options, "maxTokenLength", Some(DEFAULT_MAX_LENGTH), 1..=1 << 20);
     Ok(match kind {
         "standard" => Tokenizer::Standard { max_length: max_length()?, keep_urls: false },
@@ -91,6 +136,7 @@ fn tokenizer(options: &mut Options<'_>) -> Result<Tokenizer> {
 
 fn token_filter(options: &mut Options<'_>) -> Result<TokenFilter> {
     let kind = options.required("type")?.string()?;
+    options.restrict(TOKEN_FILTERS, kind, "token filter")?;
     Ok(match kind {
         "asciiFolding" if is_included(options, "originalTokens")? => {
             TokenFilter::AsciiFoldingWithOriginal
@@ -255,8 +301,4 @@ fn size(
 
 fn is_included(options: &mut Options<'_>, name: &'static str) -> Result<bool> {
     Ok(options.choice(name, &["omit", "include"])? == "include")
-}
-
-fn unsupported(name: &str, category: &str) -> CommandError {
-    invalid(format!("\"{name}\" is not a supported {category}"))
 }

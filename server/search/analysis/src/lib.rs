@@ -18,6 +18,7 @@ mod token_filter;
 mod tokenizer;
 mod word_delimiter;
 
+pub use definition::{CHAR_FILTERS, TOKEN_FILTERS, TOKENIZERS};
 pub use folding::{fold_diacritics, lowercase};
 
 use char_filter::{CharFilter, OffsetMap};

@@ -19,12 +19,37 @@ pub fn invalid(message: impl AsRef<str>) -> CommandError {
     )
 }
 
+pub(crate) fn unsupported(name: &str, category: &str) -> CommandError {
+    invalid(format!("\"{name}\" is not a supported {category}"))
+}
+
 pub fn as_number(value: RawValue<'_>) -> Option<f64> {
     match value {
         RawValue::Double(it) => Some(it),
         RawValue::Int32(it) => Some(it.into()),
         RawValue::Int64(it) => Some(it as f64),
         _ => None,
+    }
+}
+
+/// A row in the table of operators, field types, tokenizers or filters.
+///
+/// The parsers reject what their table does not list, so tests that are generated from the tables
+/// cover every option.
+#[derive(Clone, Copy, Debug)]
+pub struct OptionNames {
+    pub name: &'static str,
+    pub options: &'static [&'static str],
+}
+
+impl OptionNames {
+    pub const fn new(name: &'static str, options: &'static [&'static str]) -> OptionNames {
+        OptionNames { name, options }
+    }
+
+    /// Returns the names of a table's rows.
+    pub fn names(table: &[OptionNames]) -> Vec<&'static str> {
+        table.iter().map(|row| row.name).collect()
     }
 }
 
@@ -133,6 +158,7 @@ impl<'a> OptionValue<'a> {
             value: self,
             doc: self.document()?,
             known: Vec::new(),
+            listed: None,
             allows_unknown_nulls: false,
         })
     }
@@ -150,11 +176,20 @@ pub struct Options<'a> {
     pub value: OptionValue<'a>,
     doc: RawDoc<'a>,
     known: Vec<&'static str>,
+    /// If set, no other options are accepted, apart from `type`.
+    listed: Option<&'static [&'static str]>,
     /// Whether an unknown option is accepted if its value is null.
     pub(crate) allows_unknown_nulls: bool,
 }
 
 impl<'a> Options<'a> {
+    /// Accepts only the options that `table` lists for `name`. Fails if it has no such row.
+    pub fn restrict(&mut self, table: &[OptionNames], name: &str, category: &str) -> Result<()> {
+        let row = table.iter().find(|row| row.name == name);
+        self.listed = Some(row.ok_or_else(|| unsupported(name, category))?.options);
+        Ok(())
+    }
+
     pub fn get(&mut self, name: &'static str) -> Option<OptionValue<'a>> {
         self.known.push(name);
         self.doc
@@ -227,8 +262,10 @@ impl<'a> Options<'a> {
         for field in self.doc {
             let name = field.key();
             let is_ignored = self.allows_unknown_nulls && matches!(field.value(), RawValue::Null);
+            let is_listed =
+                name == "type" || self.listed.is_none_or(|listed| listed.contains(&name));
             self.value.ensure(
-                is_ignored || self.known.contains(&name),
+                is_ignored || (is_listed && self.known.contains(&name)),
                 format_args!("has an unrecognized or unsupported field \"{name}\""),
             )?;
         }

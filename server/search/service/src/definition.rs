@@ -10,6 +10,7 @@ mod vector_index;
 
 pub(crate) use autocomplete::Autocomplete;
 pub(crate) use mapping::{Embedded, FieldMapping, Mapping, TextField};
+pub(crate) use search_index::FIELD_TYPES;
 pub(crate) use stored_source::StoredSource;
 pub(crate) use synonyms::{SynonymSource, Synonyms};
 

@@ -8,11 +8,14 @@ mod definition;
 mod extraction;
 mod index;
 pub mod index_list;
+mod option_tables;
 mod query;
 mod service;
 mod terms;
 
 pub use catalog::StoredIndex;
 pub use definition::{IndexType, SearchDefinition};
+pub use option_tables::{OptionTables, option_names};
 pub use query::{Demand, SearchQuery, SearchResults};
+pub use quire_analysis::options::OptionNames;
 pub use service::{CollectionRows, SearchService};

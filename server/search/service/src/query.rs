@@ -22,6 +22,7 @@ mod scope;
 mod search_stage;
 mod vector_stage;
 
+pub(crate) use planner::OPERATORS;
 pub use results::SearchResults;
 
 use crate::definition::SearchDefinition;

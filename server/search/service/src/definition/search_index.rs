@@ -7,7 +7,7 @@ use super::{
 };
 use crate::terms::TermKind;
 use quire_analysis::Analyzer;
-use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
+use quire_analysis::options::{INT_MAX, OptionNames, OptionValue, Options, invalid};
 use quire_errors::Result;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,23 +16,45 @@ const STANDARD_ANALYZER: &str = "lucene.standard";
 const EMBEDDING_MAX: usize = 5;
 /// Bounds the analysers, synonym mappings and type sets of an index, and the `multi` of a field.
 const NAMED_ITEMS_MAX: usize = 64;
-const TYPES: &[&str] = &[
-    "autocomplete",
-    "boolean",
-    "date",
-    "dateFacet",
-    "document",
-    "embeddedDocuments",
-    "geo",
-    "knnVector",
-    "number",
-    "numberFacet",
-    "objectId",
-    "string",
-    "stringFacet",
-    "token",
-    "uuid",
-    "vector",
+
+pub(crate) const FIELD_TYPES: &[OptionNames] = &[
+    OptionNames::new(
+        "autocomplete",
+        &["analyzer", "tokenization", "minGrams", "maxGrams", "foldDiacritics", "similarity"],
+    ),
+    OptionNames::new("boolean", &[]),
+    OptionNames::new("date", &[]),
+    OptionNames::new("dateFacet", &[]),
+    OptionNames::new("document", &["dynamic", "fields"]),
+    OptionNames::new("embeddedDocuments", &["dynamic", "fields", "storedSource"]),
+    OptionNames::new("geo", &["indexShapes"]),
+    OptionNames::new(
+        "knnVector",
+        &["dimensions", "similarity", "quantization", "indexingMethod", "hnswOptions"],
+    ),
+    OptionNames::new("number", &["representation", "indexIntegers", "indexDoubles"]),
+    OptionNames::new("numberFacet", &["representation", "indexIntegers", "indexDoubles"]),
+    OptionNames::new("objectId", &[]),
+    OptionNames::new(
+        "string",
+        &[
+            "analyzer",
+            "searchAnalyzer",
+            "indexOptions",
+            "store",
+            "norms",
+            "ignoreAbove",
+            "multi",
+            "similarity",
+        ],
+    ),
+    OptionNames::new("stringFacet", &[]),
+    OptionNames::new("token", &["normalizer"]),
+    OptionNames::new("uuid", &[]),
+    OptionNames::new(
+        "vector",
+        &["numDimensions", "similarity", "quantization", "indexingMethod", "hnswOptions"],
+    ),
 ];
 
 struct Parser<'a> {
@@ -197,7 +219,8 @@ impl<'a> Parser<'a> {
         field: &mut FieldMapping,
         depth: usize,
     ) -> Result<&'static str> {
-        let name = options.required("type")?.choice(TYPES)?;
+        let name = options.required("type")?.choice(&OptionNames::names(FIELD_TYPES))?;
+        options.restrict(FIELD_TYPES, name, "field type")?;
         match name {
             "boolean" => field.scalars.push(TermKind::Boolean),
             "date" | "dateFacet" => field.scalars.push(TermKind::Date),

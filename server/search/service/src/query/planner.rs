@@ -21,7 +21,7 @@ use super::plan::{Aggregate, Boolean, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::definition::{Embedded, FieldMapping, SearchDefinition};
 use crate::terms::TermKind;
-use quire_analysis::options::{OptionValue, Options, invalid};
+use quire_analysis::options::{OptionNames, OptionValue, Options, invalid};
 use quire_errors::Result;
 use quire_inverted_index::LiveSegment;
 use quire_query::interruption::checkpoint;
@@ -30,28 +30,45 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-pub(super) const OPERATORS: &[&str] = &[
-    "autocomplete",
-    "compound",
-    "embeddedDocument",
-    "equals",
-    "exists",
-    "geoShape",
-    "geoWithin",
-    "hasAncestor",
-    "hasRoot",
-    "in",
-    "knnBeta",
-    "moreLikeThis",
-    "near",
-    "phrase",
-    "queryString",
-    "range",
-    "regex",
-    "text",
-    "vectorSearch",
-    "wildcard",
+pub(crate) const OPERATORS: &[OptionNames] = &[
+    OptionNames::new("autocomplete", &["path", "query", "fuzzy", "tokenOrder", "score"]),
+    OptionNames::new(
+        "compound",
+        &["must", "mustNot", "should", "filter", "minimumShouldMatch", "doesNotAffect", "score"],
+    ),
+    OptionNames::new("embeddedDocument", &["path", "operator", "score"]),
+    OptionNames::new("equals", &["path", "value", "doesNotAffect", "score"]),
+    OptionNames::new("exists", &["path", "score"]),
+    OptionNames::new("geoShape", &["path", "geometry", "relation", "score"]),
+    OptionNames::new("geoWithin", &["path", "box", "circle", "geometry", "score"]),
+    OptionNames::new("hasAncestor", &["ancestorPath", "operator", "score"]),
+    OptionNames::new("hasRoot", &["operator", "score"]),
+    OptionNames::new("in", &["path", "value", "doesNotAffect", "score"]),
+    OptionNames::new("knnBeta", &["path", "vector", "k", "filter", "score"]),
+    OptionNames::new("moreLikeThis", &["like", "score"]),
+    OptionNames::new("near", &["path", "origin", "pivot", "score"]),
+    OptionNames::new("phrase", &["path", "query", "slop", "synonyms", "score"]),
+    OptionNames::new("queryString", &["defaultPath", "query", "score"]),
+    OptionNames::new("range", &["path", "gt", "gte", "lt", "lte", "doesNotAffect", "score"]),
+    OptionNames::new("regex", &["path", "query", "allowAnalyzedField", "score"]),
+    OptionNames::new("text", &["path", "query", "fuzzy", "synonyms", "matchCriteria", "score"]),
+    OptionNames::new(
+        "vectorSearch",
+        &[
+            "path",
+            "queryVector",
+            "limit",
+            "numCandidates",
+            "exact",
+            "filter",
+            "query",
+            "model",
+            "score",
+        ],
+    ),
+    OptionNames::new("wildcard", &["path", "query", "allowAnalyzedField", "score"]),
 ];
+
 const CLAUSES_MAX: usize = 1024;
 const DEPTH_MAX: usize = 50;
 const PLAN_BYTES_MAX: usize = 128 << 20;
@@ -151,7 +168,7 @@ impl<'a> Planner<'a> {
 
     /// Compiles a document that has one operator as its only field.
     pub fn operator(&mut self, value: OptionValue<'a>) -> Result<Plan> {
-        self.named_operator(value.options(|it| it.exactly_one(OPERATORS))?)
+        self.named_operator(value.options(|it| it.exactly_one(&OptionNames::names(OPERATORS)))?)
     }
 
     /// Compiles an operator again without the clauses that do not affect a facet, if it has any.
@@ -166,6 +183,7 @@ impl<'a> Planner<'a> {
 
     pub fn named_operator(&mut self, value: OptionValue<'a>) -> Result<Plan> {
         value.options(|options| {
+            options.restrict(OPERATORS, value.name, "operator")?;
             let score = options
                 .optional("score", |it| ScoreOption::parse(it, value.name == "embeddedDocument"))?
                 .unwrap_or_default();

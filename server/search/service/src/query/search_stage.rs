@@ -11,7 +11,7 @@ use super::planner::{OPERATORS, Planner, Target};
 use super::results::{Matches, ResultSource, SearchResults};
 use crate::definition::{IndexType, StoredSource};
 use crate::terms::TermKind;
-use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
+use quire_analysis::options::{INT_MAX, OptionNames, OptionValue, Options, invalid};
 use quire_bson::{DocBuilder, validate::USER_BYTES_MAX};
 use quire_errors::Result;
 
@@ -56,7 +56,8 @@ impl<'a> SearchStage<'a> {
             let projection = scope_and_projection(options, planner)?;
             let (highlight, has_score_details) =
                 (options.get("highlight"), options.flag("scoreDetails", false)?);
-            let query = options.exactly_one(&[OPERATORS, &["facet"]].concat())?;
+            let query =
+                options.exactly_one(&[OptionNames::names(OPERATORS), vec!["facet"]].concat())?;
             let (plan, facets) = match query.name {
                 "facet" => query.options(|it| facet_collector(it, planner))?,
                 _ => (planner.named_operator(query)?, Vec::new()),
