@@ -40,6 +40,8 @@ pub struct Settings {
     /// How the server presents itself when it has no replica set.
     pub single_node: SingleNodeMode,
     pub oplog: Oplog,
+    /// Memory limit of the process; that of the container or the machine if `None`.
+    pub memory_limit_bytes: Option<u64>,
     /// Memory limit for all client requests combined; chosen automatically if `None`.
     pub request_memory_bytes: Option<u64>,
     /// Disk space for the temporary files of all queries; by default a fraction of the disk.
@@ -280,6 +282,7 @@ impl Settings {
                 ..storage(&all)?
             },
             oplog: oplog(&all)?,
+            memory_limit_bytes: all.gigabytes("memory.limitGB")?,
             request_memory_bytes: all.gigabytes("memory.requestsGB")?,
             spill_bytes: all.gigabytes("memory.spillGB")?,
             log,

@@ -437,11 +437,19 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[takes("inMemoryStatisticsLogDelaySecs")]),
     // ---- memory
     Setting::new(
+        "memory.limitGB",
+        Float { min: 0.25, max: 100_000.0 },
+        "Memory limit in GB for the whole server, including caches, search and scripts. Near the \
+         limit, caches shrink, queries spill, and the largest operations are cancelled. Defaults to \
+         the container's limit, or else to all RAM.",
+    )
+    .flags(&[takes("memoryLimitGB")]),
+    Setting::new(
         "memory.requestsGB",
         Float { min: 0.125, max: 10_000.0 },
-        "Memory limit in GB for all requests combined: messages, replies, sorts, groups, cursors, \
-         scripts and transactions. One transaction may write up to a quarter of it. Defaults to a \
-         quarter of RAM, at most the cache size if that is set, and at least 0.25.",
+        "The share of the memory limit, in GB, for requests: operations, scripts, messages, \
+         cursors and transactions. One transaction may write up to a quarter of it. Defaults to a \
+         quarter of the limit, at most the cache size if that is set, and at least 0.125.",
     )
     .flags(&[takes("requestMemoryGB")]),
     Setting::new(

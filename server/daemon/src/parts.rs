@@ -1,6 +1,7 @@
 //! Builds the server's parts from the settings.
 
 use crate::host::ProcessHost;
+use quire_allocator::jemalloc::release_free_pages;
 use quire_bson::{Bson, Document, ObjectId};
 use quire_clients::registry::ConnectionRegistry;
 use quire_clients::traffic::Traffic;
@@ -19,7 +20,7 @@ use quire_peers::member_client::{MemberCredential, MemberLogin};
 use quire_privileges::MemberKeys;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
-use quire_process::{machine, request_memory};
+use quire_process::{machine, memory_limit};
 use quire_query::scripts::ScriptEngine;
 use quire_query::{DiskUse, Workspace};
 use quire_replset::ReplicaSet;
@@ -193,7 +194,7 @@ pub(crate) fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspac
             DiskUse::Allowed(Arc::new(files))
         }
     };
-    Ok(Workspace { memory: Arc::new(request_memory::budget(settings)), disk })
+    Ok(Workspace { memory: Arc::new(memory_limit::budget(settings, release_free_pages)), disk })
 }
 
 pub(crate) fn server_parts(

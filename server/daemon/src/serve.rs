@@ -31,6 +31,7 @@ use quire_peers::key_file::KeyFile;
 use quire_process::exit::FatalError;
 use quire_process::file_modes::{self, InheritedUmask};
 use quire_process::fork;
+use quire_process::memory_limit;
 use quire_process::shutdown::{Shutdown, Signals};
 use quire_process::wall_clock::WallClock;
 use quire_replset::HostPort;
@@ -38,6 +39,7 @@ use quire_security::audit::{AuditEvent, AuditLog};
 use quire_server_state::{Server, ServerParts};
 use quire_threads::background_tasks;
 use quire_threads::client_probe::RuntimeProbe;
+use quire_threads::resource_monitor;
 use quire_transport::tls::{TlsContext, keep_stapled, watch_expiry};
 use std::fs::{File, Permissions};
 use std::io::Write;
@@ -49,11 +51,12 @@ use tokio::signal::unix::{SignalKind, signal};
 
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
+pub(crate) fn serve(mut settings: Settings) -> Result<(), FatalError> {
     let started = Instant::now();
     // Restrict the umask before any thread can create a file that other users could read.
     let umask = file_modes::restrict_umask();
     let logging = startup_log::open(&settings.log)?;
+    settings.storage.cache_bytes = memory_limit::cache_bytes(&settings);
 
     let runtime = start_runtime(
         Builder::new_multi_thread()
@@ -166,6 +169,8 @@ async fn run(
     single_node::initialise_cluster_time(&server).await;
 
     // Start the background work.
+    resource_monitor::start(&server)
+        .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
     background_tasks::start(&server, &shutdown);
     if let Some(tasks) = &backup_tasks {
         backup::start(tasks, server.host().clone(), &shutdown).await;

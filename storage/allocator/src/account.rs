@@ -63,6 +63,35 @@ impl MemoryAccount {
     }
 }
 
+/// Memory outside this heap, such as that of a child process. It is charged to an account until dropped.
+#[derive(Debug)]
+pub struct ExternalMemory {
+    account: MemoryAccount,
+    bytes: usize,
+}
+
+impl ExternalMemory {
+    pub fn new(account: MemoryAccount) -> ExternalMemory {
+        ExternalMemory { account, bytes: 0 }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn set_bytes(&mut self, bytes: usize) {
+        self.account.add(bytes.saturating_sub(self.bytes));
+        self.account.subtract(self.bytes.saturating_sub(bytes));
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for ExternalMemory {
+    fn drop(&mut self) {
+        self.set_bytes(0);
+    }
+}
+
 /// Runs `work` without charging any account. Use it to fill a shared cache that has its own limit.
 #[inline]
 pub fn unattributed<T>(work: impl FnOnce() -> T) -> T {

@@ -12,5 +12,5 @@ pub mod jemalloc;
 mod samples;
 mod tracking;
 
-pub use account::{MemoryAccount, has_allocated_step, start_step, unattributed};
+pub use account::{ExternalMemory, MemoryAccount, has_allocated_step, start_step, unattributed};
 pub use tracking::TrackingAllocator;

@@ -246,6 +246,11 @@ impl Documents {
         self.store_state.read().format
     }
 
+    /// Limits the engine's read caches to `bytes`, and evicts the excess.
+    pub fn limit_caches(&self, bytes: usize) {
+        self.engine.limit_caches(bytes);
+    }
+
     pub fn engine_stats(&self) -> EngineStats {
         self.engine.stats()
     }

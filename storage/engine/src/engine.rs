@@ -185,6 +185,10 @@ pub trait Engine: Read {
         Ok(false)
     }
 
+    /// Limits the read caches to `bytes`, or to their configured capacity if that is less, and evicts
+    /// the excess.
+    fn limit_caches(&self, _bytes: usize) {}
+
     fn stats(&self) -> EngineStats;
 }
 

@@ -237,6 +237,10 @@ impl<S: FaultSource> Engine for Faulty<dyn Engine, S> {
         self.read()?.verify_checksums()
     }
 
+    fn limit_caches(&self, bytes: usize) {
+        self.inner.limit_caches(bytes);
+    }
+
     fn stats(&self) -> EngineStats {
         self.inner.stats()
     }

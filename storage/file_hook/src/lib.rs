@@ -1,5 +1,5 @@
 //! Lets Rust code serve RocksDB's reads of table files (SST and blob files). RocksDB's C API has no
-//! such hook, so this crate contains Quire's only C++ and only `unsafe` code.
+//! such hook, so this crate contains Quire's only C++ code, which also shrinks the block cache.
 //!
 //! # Safety argument
 //!
@@ -9,9 +9,13 @@
 //! - **Buffers.** RocksDB lends a buffer exclusively for one read. It is initialised before it becomes
 //!   a slice, and the returned length is limited to its size. Paths and messages end in a zero byte.
 //! - **Unwinding.** A panic in an `extern "C"` function aborts the process, as does an exception in
-//!   the one `noexcept` function that Rust calls.
-//! - **Layout.** `hook.cc` repeats `Outcome`, `Callbacks` and RocksDB's private `rocksdb_env_t`.
-//!   Compare the last with `db/c.cc` when upgrading RocksDB.
+//!   the `noexcept` functions that Rust calls.
+//! - **Layout.** `hook.cc` repeats `Outcome`, `Callbacks` and RocksDB's private `rocksdb_env_t`, and
+//!   `block_cache.cc` its `rocksdb_options_t`. Compare those two with `db/c.cc` when upgrading RocksDB.
+
+mod block_cache;
+
+pub use block_cache::evict_excess_blocks;
 
 use std::ffi::{CStr, OsStr, c_char, c_void};
 use std::io;

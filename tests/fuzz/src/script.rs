@@ -82,7 +82,7 @@ fn expression(choices: &mut Choices<'_>, depth: usize) -> String {
 }
 
 pub(crate) fn check(input: &[u8]) {
-    let _ = decode_value(input, &Arc::default());
+    let _ = decode_value(input);
 
     let mut choices = Choices::new(input);
     let result = expression(&mut choices, 3);

@@ -3,6 +3,7 @@
 //! A [`RawDoc`] wraps bytes that [`crate::validate`] accepted or that this process wrote. On other
 //! input, iteration stops at the first malformed element instead of panicking.
 
+use crate::decode_hook::elements_to_decode;
 use crate::field_name::FieldName;
 use crate::layout::{i32_at, is_framed, key_at, memchr_nul, value_length};
 use bson::oid::ObjectId;
@@ -69,7 +70,7 @@ impl<'a> RawDoc<'a> {
 
     /// Decodes into an owned document. Not for hot paths.
     pub fn to_document(self) -> Document {
-        self.iter().map(|e| (e.key().to_owned(), e.value().to_bson())).collect()
+        elements_to_decode(self).map(|e| (e.key().to_owned(), e.value().to_bson())).collect()
     }
 }
 
@@ -363,7 +364,9 @@ impl<'a> RawValue<'a> {
             RawValue::Double(x) => Bson::Double(x),
             RawValue::String(text) => Bson::String(text.to_owned()),
             RawValue::Document(doc) => Bson::Document(doc.to_document()),
-            RawValue::Array(doc) => Bson::Array(doc.iter().map(|e| e.value().to_bson()).collect()),
+            RawValue::Array(doc) => {
+                Bson::Array(elements_to_decode(doc).map(|e| e.value().to_bson()).collect())
+            }
             RawValue::Binary { subtype, bytes } => {
                 Bson::Binary(bson::Binary { subtype: subtype.into(), bytes: bytes.to_vec() })
             }

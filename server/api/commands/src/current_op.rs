@@ -161,6 +161,9 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
         b.append_str("planSummary", plan);
     }
     b.append_i32("numYields", 0);
+    let to_i64 = |bytes: usize| i64::try_from(bytes).unwrap_or(i64::MAX);
+    b.append_i64("inUseTrackedMemBytes", to_i64(operation.account.bytes()));
+    b.append_i64("peakTrackedMemBytes", to_i64(operation.account.peak_bytes()));
     if operation.is_stopped() {
         b.append_bool("killPending", true);
     }

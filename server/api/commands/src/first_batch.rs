@@ -72,6 +72,7 @@ pub fn cursor_reply(
                 left: None,
                 scripts: None,
                 memory: MemoryCharge::new(budget, MemoryUser::Cursors),
+                accounts: Vec::new(),
             },
             context.server.host().random(),
         )?,

@@ -10,6 +10,7 @@ mod god_insert;
 mod is_self;
 mod object_id;
 mod quire_clock;
+mod quire_defect;
 mod quire_expire;
 mod quire_fork;
 mod quire_restore;
@@ -47,6 +48,7 @@ pub const COMMANDS: &[&Command] = &[
     &quire_seed::COMMAND,
     &quire_snapshot::DROP,
     &quire_snapshot::SAVE,
+    &quire_defect::COMMAND,
     &quire_state_hash::COMMAND,
     &session_cache::REAP,
     &session_cache::REFRESH,

@@ -290,6 +290,10 @@ impl Parameters {
         self.flag(&table::SEARCH_ENABLED)
     }
 
+    pub fn cpu_stall_threshold(&self) -> Duration {
+        Duration::from_millis(self.count(&table::CPU_STALL_THRESHOLD))
+    }
+
     pub fn ttl_monitor_enabled(&self) -> bool {
         self.flag(&table::TTL_MONITOR_ENABLED)
     }

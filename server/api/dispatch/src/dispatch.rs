@@ -18,17 +18,21 @@ use quire_request::client::Client;
 use quire_request::command::{
     Admission, CommandProperties, DatabaseScope, LatencyClass, OperationClass,
 };
+use quire_request::compute_pool::compute;
 use quire_request::generic_arguments::GenericArguments;
 use quire_request::lsid::session_key;
 use quire_request::operations;
 use quire_request::operations::Operation;
 use quire_request::reply::{FinishedReply, Reply};
+use quire_security::access_control::tenant_of;
 use quire_security::access_control::{adopt_session, authorize, impersonate};
 use quire_security::audit::{AuditContext, AuditedCommand};
 use quire_server_state::{Command, Context, Server, profiler};
 use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::top::CollectionScan;
 use quire_transactions::concerns::Concerns;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -83,8 +87,8 @@ async fn respond(
         false => None,
     };
     let injected = injected.as_deref();
-    let (concerns, rejection) = match admit(server, command, request, &generic, operation, injected)
-    {
+    let checks = || admit(server, command, request, &generic, operation, injected);
+    let (concerns, rejection) = match operation.enter(|| compute(operation.clone(), checks)) {
         Ok(concerns) => (concerns, None),
         Err(error) => (Concerns::default(), Some(error)),
     };
@@ -112,7 +116,8 @@ async fn respond(
         None => {
             count(server, command.class);
             query_stats::begin(&context);
-            execute(*run, &context).await
+            let mut execution = pin!(execute(*run, &context));
+            poll_fn(|cx| operation.enter(|| execution.as_mut().poll(cx))).await
         }
         Some(error) => Err(error),
     };
@@ -181,6 +186,7 @@ fn new_operation(
     let mut new = Operation::new(pool, client.clone(), command, operations::retained_body(body));
     new.is_write = command.data_use.is_write(body);
     new.namespace = namespace_of(command, request.database(), body);
+    new.tenant = tenant_of(server.security(), client, request.database());
     new.memory = Some(server.workspace().memory.clone());
     new.comment = generic.comment.clone();
     new.lsid = generic.lsid.clone();

@@ -6,6 +6,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_execution::writes::ends_command;
+use quire_query::abort::catch_abort;
 use quire_request::compute_pool::{ComputeFuture, compute};
 use quire_request::reply::{Reply, with_write_concern_error};
 use quire_server_state::{Context, Handler};
@@ -13,6 +14,7 @@ use quire_transactions::checkouts::TransactionStatement;
 use quire_transactions::concerns::{self, WriteActivity};
 use quire_transactions::error_labels::TransactionRole;
 use quire_transactions::transactions;
+use std::future::poll_fn;
 use std::pin::pin;
 
 /// Executes a command, including the waits for its read and write concern.
@@ -62,7 +64,9 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
         Handler::Sync(run) => compute(supervisor, || run(context)),
         Handler::Async(run) => {
             let pool = context.server.compute_pool().as_ref();
-            with_deadline(ComputeFuture::new(run(context), supervisor, pool), context).await
+            let mut handler = pin!(ComputeFuture::new(run(context), supervisor, pool));
+            let abortable = poll_fn(|cx| catch_abort(|| handler.as_mut().poll(cx))?);
+            with_deadline(abortable, context).await
         }
     }
 }

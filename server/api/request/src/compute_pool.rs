@@ -14,6 +14,8 @@
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{SliceLength, run_in_slices};
+use quire_memory::Tenant;
+use quire_query::abort::catch_abort;
 use quire_query::interruption::{CpuLease, Supervisor, supervised};
 use std::fmt;
 use std::pin::Pin;
@@ -27,7 +29,7 @@ const SHORT_SLICES: u32 = 3;
 /// A permit to use one compute pool thread, released on drop.
 pub type ComputePermit = Box<dyn Send>;
 
-/// The thread pool for long-running computations.
+/// The thread pool for long-running computations. It charges them to [`Tenant::current`].
 pub trait ComputePool: Send + Sync {
     /// Marks the start of a computation on this thread.
     fn on_start(&self);
@@ -86,22 +88,36 @@ impl ComputePool for InlineComputePool {
 }
 
 /// Supervises background work, which has no client and cannot be interrupted.
-pub struct BackgroundSupervisor(pub Arc<dyn ComputePool>);
+pub struct BackgroundSupervisor {
+    pool: Arc<dyn ComputePool>,
+    tenant: Tenant,
+}
+
+impl BackgroundSupervisor {
+    /// The work shares CPUs with the requests to `database`.
+    pub fn new(pool: Arc<dyn ComputePool>, database: &str) -> BackgroundSupervisor {
+        BackgroundSupervisor { pool, tenant: Tenant::of_database(database) }
+    }
+}
 
 impl Supervisor for BackgroundSupervisor {
     fn on_start(&self) -> Result<()> {
-        self.0.on_start();
+        self.pool.on_start();
         Ok(())
     }
 
     fn on_tick(&self) -> Result<()> {
         // Background work has no client that could retry it later, so it continues even if no
         // compute thread is available.
-        self.0.on_tick(&|| Ok(())).map(|_| ())
+        self.pool.on_tick(&|| Ok(())).map(|_| ())
     }
 
     fn on_end(&self) {
-        self.0.on_end();
+        self.pool.on_end();
+    }
+
+    fn tenant(&self) -> Tenant {
+        self.tenant
     }
 }
 
@@ -111,6 +127,7 @@ pub struct ComputeFuture<'a, T> {
     pool: &'a dyn ComputePool,
     /// The request's interruption and scheduling hooks; `None` while the work is being polled.
     supervisor: Option<Arc<dyn Supervisor>>,
+    tenant: Tenant,
     used_up: u32,
     /// Set while the request waits for a compute pool permit.
     permit: Option<BoxedFuture<'static, ComputePermit>>,
@@ -122,15 +139,12 @@ impl<'a, T> ComputeFuture<'a, T> {
         supervisor: Arc<dyn Supervisor>,
         pool: &'a dyn ComputePool,
     ) -> ComputeFuture<'a, T> {
-        ComputeFuture { work, pool, supervisor: Some(supervisor), used_up: 0, permit: None }
+        let tenant = supervisor.tenant();
+        ComputeFuture { work, pool, supervisor: Some(supervisor), tenant, used_up: 0, permit: None }
     }
-}
 
-impl<T> Future for ComputeFuture<'_, T> {
-    type Output = T;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
-        let ComputeFuture { work, pool, supervisor, used_up, permit } = &mut *self;
+    fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
+        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
@@ -152,10 +166,18 @@ impl<T> Future for ComputeFuture<'_, T> {
     }
 }
 
+impl<T> Future for ComputeFuture<'_, T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
+        self.tenant.enter(|| self.poll_slice(cx))
+    }
+}
+
 /// Runs a command's synchronous work with `supervisor` installed, so that the work can be
-/// interrupted.
-pub fn compute<T>(supervisor: Arc<dyn Supervisor>, work: impl FnOnce() -> T) -> T {
-    supervised(&mut Some(supervisor), work)
+/// interrupted or aborted.
+pub fn compute<T>(supervisor: Arc<dyn Supervisor>, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    supervised(&mut Some(supervisor), || catch_abort(work)?)
 }
 
 #[cfg(test)]
@@ -206,7 +228,7 @@ mod tests {
 
     fn permits_for(slices: u32) -> (u32, u32) {
         let pool = Arc::new(Counting::default());
-        let supervisor = Arc::new(BackgroundSupervisor(pool.clone()));
+        let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "db"));
         let mut computing =
             pin!(ComputeFuture::new(Box::pin(use_up(slices)), supervisor, pool.as_ref()));
         let done = loop {

@@ -168,7 +168,8 @@ pub trait Host: Send + Sync {
     /// Returns the disk space, or `None` for in-memory storage.
     fn disk(&self) -> Option<DiskSpace>;
 
-    /// Runs blocking work, such as disk I/O, on a thread where it delays no other request.
+    /// Runs blocking work, such as disk I/O, on a thread where it delays no other request. Long work
+    /// may have to wait for a thread, and is discarded if the future is dropped before it starts.
     fn spawn_blocking(
         &self,
         kind: BlockingWork,

@@ -1,7 +1,9 @@
 //! The registry of running operations, used by `currentOp` and `killOp`.
 //!
 //! Through its [`Operation`], a command detects interruption: a timeout, a kill, a client
-//! disconnect, a step-down or shutdown.
+//! disconnect, a step-down, a shutdown or a shortage of memory.
+
+mod memory;
 
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
@@ -13,14 +15,14 @@ use parking_lot::Mutex;
 use quire_bson::{Bson, DocBuf, RawDoc};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::MemoryBudget;
+use quire_memory::{MemoryAccount, MemoryBudget, Tenant};
 use quire_privileges::{AccessRights, RequiredPrivileges};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{
     AtomicBool, AtomicI32, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering,
 };
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use quire_execution::Watch;
@@ -36,6 +38,7 @@ pub enum Stop {
     CursorKilled = 4,
     /// This member is no longer the primary.
     SteppedDown = 5,
+    OutOfMemory = 6,
 }
 
 #[derive(Debug)]
@@ -71,8 +74,14 @@ pub struct Operation {
     /// Set once local execution has finished; the operation may still wait for replication.
     is_executed: AtomicBool,
     pool: Arc<dyn ComputePool>,
-    /// The budget that the operation's working memory is charged to.
+    pub tenant: Tenant,
+    /// The memory that the operation has allocated.
+    pub account: MemoryAccount,
+    /// The budget that limits `account`.
     pub memory: Option<Arc<MemoryBudget>>,
+    /// Completed once `this` is registered with the budget.
+    registration: Once,
+    this: Weak<Operation>,
     /// Statistics for the profiler, the slow query log and `currentOp`.
     pub stats: OperationStats,
 }
@@ -130,7 +139,11 @@ impl Operation {
             survives_step_down: AtomicBool::new(false),
             is_executed: AtomicBool::new(false),
             pool,
+            tenant: Tenant::ANONYMOUS,
+            account: MemoryAccount::default(),
             memory: None,
+            registration: Once::new(),
+            this: Weak::new(),
             stats: OperationStats::default(),
         }
     }
@@ -152,6 +165,7 @@ impl Operation {
     fn stop_error(&self) -> Option<CommandError> {
         let (code, message) = match self.stopped.load(Ordering::Relaxed) {
             0 => return None,
+            x if x == Stop::OutOfMemory as u8 => return Some(self.out_of_memory_error()),
             x if x == Stop::ClientGone as u8 => {
                 (Code::ClientDisconnect, "operation was interrupted because a client disconnected")
             }
@@ -228,10 +242,9 @@ impl Operation {
         self.is_write && !self.survives_step_down.load(Ordering::Relaxed)
     }
 
-    /// Returns the overload error for a full compute pool. It is labelled retryable unless the
-    /// operation has written or is a `getMore`.
-    fn overload_error(&self) -> CommandError {
-        let message = "too many CPU-intensive operations are running; retry later";
+    /// Returns an overload error. It is labelled retryable unless the operation has written or is a
+    /// `getMore`.
+    fn overload_error(&self, message: String) -> CommandError {
         let error = CommandError::new(Code::IngressRequestRateLimitExceeded, message)
             .with_label("SystemOverloadedError");
         let has_begun = self.wrote() || self.command.name == "getMore";
@@ -310,12 +323,22 @@ impl Supervisor for Operation {
         self.check()?;
         match self.pool.on_tick(&|| self.check())? {
             true => Ok(()),
-            false => Err(self.overload_error()),
+            false => Err(self.overload_error(
+                "too many CPU-intensive operations are running; retry later".into(),
+            )),
         }
     }
 
     fn on_end(&self) {
         self.pool.on_end();
+    }
+
+    fn on_growth(&self) -> Result<()> {
+        self.check_growth()
+    }
+
+    fn tenant(&self) -> Tenant {
+        self.tenant
     }
 
     fn blocked(&self) {
@@ -360,7 +383,7 @@ impl Operations {
     /// Registers an operation until the returned guard is dropped.
     pub fn begin(self: &Arc<Self>, mut operation: Operation) -> Running {
         operation.id = self.next.fetch_add(1, Ordering::Relaxed) & i32::MAX;
-        let operation = Arc::new(operation);
+        let operation = Arc::new_cyclic(|this| Operation { this: this.clone(), ..operation });
         self.running.lock().insert(operation.id, operation.clone());
         if operation.client.is_closed() {
             operation.on_disconnect();
@@ -456,6 +479,7 @@ pub struct Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.operations.running.lock().remove(&self.operation.id);
+        self.operation.release_memory();
         self.operations.notify_waiters();
     }
 }

@@ -207,8 +207,8 @@ impl Server {
 
     async fn resume_index_builds_in(&self, group: &RaftGroup, watch: &dyn Watch) {
         let resuming = index_build::resume_builds(&group.sequencer, self.index_builds(), watch);
-        let (pool, supervisor) =
-            (self.compute_pool(), BackgroundSupervisor(self.compute_pool().clone()));
+        let pool = self.compute_pool();
+        let supervisor = BackgroundSupervisor::new(pool.clone(), "admin");
         let resuming = ComputeFuture::new(Box::pin(resuming), Arc::new(supervisor), pool.as_ref());
         let failures = resuming.await;
         // A step-down is not a failure: the next primary continues the build.

@@ -102,7 +102,7 @@ fn run_all(
         tracing::info!(target: "CONTROL", id = 7_100_106, script = name, "Running init script");
         let database = &scripts.database;
         let script = ShellScript { name, source, database, environment: &environment };
-        let ran = script.run(&server.workspace().memory, check.clone(), &run);
+        let ran = script.run(check.clone(), &run);
         ran.map_err(|error| format!("{name}: {}", error.message()))?;
     }
     Ok(())

@@ -5,7 +5,7 @@
 //! time may exceed the budget, so that partially received messages cannot deadlock. A message that
 //! still gets no memory is discarded and rejected.
 
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft, Tenant};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -13,6 +13,9 @@ use tokio::time::Instant;
 
 /// Messages up to this size are always accepted, so that an operator can still get through.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
+
+/// Reservations up to this size may exceed the budget, within the limits of its reserve.
+const MODERATE_BYTES: usize = 2 << 20;
 
 /// The number of copies of a request's data that are in memory while it runs: the received
 /// documents, the pending rows and the log entry.
@@ -51,7 +54,7 @@ impl Intake {
     /// Waits until `bytes` of memory are reserved for the current message.
     pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let wanted = bytes.saturating_add(IDLE_BYTES);
-        if wanted <= self.memory.bytes() || self.memory.try_hold(wanted) {
+        if wanted <= self.memory.bytes() || self.try_hold(wanted) {
             return Ok(());
         }
         let deadline = Instant::now() + WAIT_MAX;
@@ -64,11 +67,19 @@ impl Intake {
                 return Ok(());
             }
             tokio::time::sleep(POLL_EVERY).await;
-            if self.memory.try_hold(wanted) {
+            if self.try_hold(wanted) {
                 return Ok(());
             }
         }
         Err(self.memory.reject())
+    }
+
+    /// The message's tenant is not known yet, so moderate messages share one allowance.
+    fn try_hold(&mut self, bytes: usize) -> bool {
+        match bytes <= MODERATE_BYTES {
+            true => Tenant::ANONYMOUS.enter(|| self.memory.try_hold(bytes)),
+            false => self.memory.try_hold(bytes),
+        }
     }
 
     /// Waits until there is memory to execute a message of this size.

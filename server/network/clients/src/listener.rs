@@ -20,9 +20,11 @@ use quire_request::client::{Client, RemoteEnd};
 use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
 use quire_security::access_control::pre_auth_limits;
 use quire_server_state::Server;
+use quire_tasks::cpu_stalls::{self, Activity};
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
 use quire_transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
 use std::fs::Permissions;
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
@@ -293,8 +295,7 @@ impl Acceptor {
             );
         }
         let acceptor = self.clone();
-        let name: Arc<str> = client.name().into();
-        tokio::spawn(in_context(name, async move {
+        tokio::spawn(for_client(&client.clone(), async move {
             acceptor.serve(stream, client).await;
             drop(open);
         }));
@@ -539,4 +540,14 @@ impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.traffic.current.fetch_sub(1, Ordering::Relaxed);
     }
+}
+
+/// Attributes the log lines and the CPU stalls of `work` to a client.
+pub(crate) fn for_client<F: Future>(
+    client: &Client,
+    work: F,
+) -> impl Future<Output = F::Output> + use<F> {
+    let activity = Activity::Connection { id: client.id };
+    let mut work = Box::pin(in_context(client.name().into(), work));
+    poll_fn(move |cx| cpu_stalls::watch(activity, || work.as_mut().poll(cx)))
 }

@@ -3,31 +3,32 @@
 //! A script never blocks a runtime worker, and the number of concurrent scripts is limited. The
 //! connection keeps watching its socket, and a disconnect interrupts the script.
 
+use crate::listener::for_client;
 use quire_bson::as_exact_i64;
 use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
-use quire_logging::in_context;
 use quire_protocol::Request;
 use quire_request::client::Client;
 use quire_request::reply::{FinishedReply, error_reply};
+use quire_security::access_control::tenant_of;
 use quire_server_state::Server;
 use quire_threads::compute_threads::STACK_BYTES;
+use quire_threads::fair_semaphore::{FairSemaphore, PermitDuration};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
-/// Maximum number of concurrent scripts; further requests wait. Each script may use the engine's
-/// full memory limit.
+/// Maximum number of concurrent scripts; further requests wait without a thread.
 const RUNNING_MAX: usize = 64;
 
 pub struct ScriptThreads {
-    permits: Arc<Semaphore>,
+    permits: FairSemaphore,
 }
 
 impl Default for ScriptThreads {
     fn default() -> ScriptThreads {
-        ScriptThreads { permits: Arc::new(Semaphore::new(RUNNING_MAX)) }
+        ScriptThreads { permits: FairSemaphore::new(RUNNING_MAX, PermitDuration::Unbounded) }
     }
 }
 
@@ -51,7 +52,7 @@ impl ScriptThreads {
         client: &Arc<Client>,
         request: &Arc<Request>,
     ) -> Result<Response, CommandError> {
-        let permit = self.permits.clone().acquire_owned();
+        let permit = self.permits.acquire(tenant_of(server.security(), client, request.database()));
         let queued = server.counters().queue();
         let permit = match time_limit(request) {
             Some(limit) => tokio::time::timeout(limit, permit).await.map_err(|_| expired())?,
@@ -67,7 +68,7 @@ impl ScriptThreads {
             // Hold the permit until the script ends, even if the caller has stopped waiting.
             let _permit = permit;
             let work = quire_dispatch::run(&server, &client, &request);
-            let _ = answer.send(runtime.block_on(in_context(client.name().into(), work)));
+            let _ = answer.send(runtime.block_on(for_client(&client, work)));
         };
         let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
         thread.spawn(run).map_err(|error| {

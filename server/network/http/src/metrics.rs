@@ -251,6 +251,31 @@ impl Metrics {
             self.logging.dropped(),
         );
         self.request_memory(page);
+        self.isolation(page);
+    }
+
+    fn isolation(&self, page: &mut MetricsPage<'_>) {
+        let budget = &self.server.workspace().memory;
+        page.gauge(
+            "quire_memory_limit_bytes",
+            "Memory limit of the server.",
+            budget.process.limit_bytes(),
+        );
+        page.gauge(
+            "quire_memory_used_bytes",
+            "Resident memory of the server and its script workers.",
+            budget.process.used_bytes(),
+        );
+        page.counter(
+            "quire_memory_cancellations_total",
+            "Operations cancelled to stay within the memory limit.",
+            budget.consumers.cancellations(),
+        );
+        page.counter(
+            "quire_cpu_stalls_total",
+            "Times that work ran too long without yielding or checking for interruption.",
+            quire_tasks::cpu_stalls::count(),
+        );
     }
 
     fn request_memory(&self, page: &mut MetricsPage<'_>) {

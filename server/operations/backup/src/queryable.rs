@@ -157,6 +157,10 @@ impl Engine for BackupEngine {
         self.changes.verify_checksums()
     }
 
+    fn limit_caches(&self, bytes: usize) {
+        self.changes.limit_caches(bytes);
+    }
+
     fn stats(&self) -> EngineStats {
         self.changes.stats()
     }

@@ -285,6 +285,10 @@ impl Engine for TieredEngine {
         Ok(true)
     }
 
+    fn limit_caches(&self, bytes: usize) {
+        self.rocks().limit_caches(bytes);
+    }
+
     fn stats(&self) -> EngineStats {
         EngineStats { bucket: Some(self.bucket_stats()), ..self.rocks().stats() }
     }

@@ -57,10 +57,17 @@ thread_local! {
 
 /// Runs `work` and returns whether it used up a whole time slice.
 pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
+    struct Restore(SliceLength);
+
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            LENGTH.set(self.0);
+        }
+    }
+
     USED_UP.set(false);
-    let before = LENGTH.replace(length);
+    let _restore = Restore(LENGTH.replace(length));
     work();
-    LENGTH.set(before);
     USED_UP.get()
 }
 

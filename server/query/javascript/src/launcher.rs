@@ -37,6 +37,20 @@ pub(crate) struct WorkerHandle {
     _thread: Option<Arc<()>>,
 }
 
+impl WorkerHandle {
+    /// Returns the resident memory that the worker does not share with the server, or `None` if
+    /// `/proc` does not show it.
+    pub(crate) fn private_bytes(&self) -> Option<usize> {
+        let Some((child, _)) = &self.process else { return Some(0) };
+        let statm = std::fs::read_to_string(format!("/proc/{}/statm", child.id())).ok()?;
+
+        let mut pages = statm.split(' ').skip(1).map(str::parse::<usize>);
+        let resident = pages.next()?.ok()?;
+        let shared = pages.next()?.ok()?;
+        Some(resident.saturating_sub(shared) * rustix::param::page_size())
+    }
+}
+
 impl Drop for WorkerHandle {
     fn drop(&mut self) {
         if let Some((mut child, reaper)) = self.process.take() {

@@ -10,11 +10,12 @@ use crate::launcher::{WorkerHandle, WorkerLauncher};
 use crate::protocol::{FrameKind, ScriptFrame, read_frame, write_frame};
 use parking_lot::Mutex;
 use quire_bson::validate::BYTES_MAX;
-use quire_bson::{ArrayBuilder, Bson, DocumentLimits, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, Bson, DocumentLimits, RawDoc};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_memory::{ChildMemory, MemoryBudget};
 use quire_query::interruption::note_blocked;
 use quire_query::scripts::{Check, Script, ScriptEngine, Scripts};
+use std::cell::RefCell;
 use std::collections::HashSet;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
@@ -23,13 +24,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
-/// Upper limit of one operation's JavaScript heap. An operation fails if less than `HEAP_BYTES_MIN`
-/// is available.
-const HEAP_BYTES_MAX: usize = 64 << 20;
-const HEAP_BYTES_MIN: usize = 4 << 20;
-
-/// One operation may reserve at most `1 / MEMORY_PARTS` of the free request memory.
-const MEMORY_PARTS: usize = 4;
+/// The limit of one operation's JavaScript heap.
+pub(crate) const HEAP_BYTES_MAX: usize = 64 << 20;
 
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -72,18 +68,6 @@ impl ScriptEngine for JavaScript {
     }
 }
 
-/// Reserves request memory for a JavaScript heap.
-pub(crate) fn reserve_heap(budget: &Arc<MemoryBudget>) -> Result<MemoryCharge> {
-    let mut memory = MemoryCharge::new(budget, MemoryUser::Scripts);
-    let left = budget.bytes_max().saturating_sub(budget.used());
-    let bytes = (left / MEMORY_PARTS).min(HEAP_BYTES_MAX);
-    if bytes < HEAP_BYTES_MIN {
-        return Err(memory.reject().into());
-    }
-    memory.hold(bytes)?;
-    Ok(memory)
-}
-
 struct Session {
     /// The operation's interruption check; `None` while the cursor is idle.
     check: Mutex<Option<Check>>,
@@ -97,7 +81,23 @@ struct Session {
 struct ActiveWorker {
     handle: WorkerHandle,
     functions: HashSet<u32>,
-    _heap: MemoryCharge,
+    memory: RefCell<WorkerMemory>,
+}
+
+struct WorkerMemory {
+    charged: ChildMemory,
+    measured_at: Instant,
+}
+
+impl ActiveWorker {
+    /// Charges the worker's resident memory to the operation, unless it was measured recently.
+    fn measure(&self) {
+        let mut memory = self.memory.borrow_mut();
+        if memory.measured_at.elapsed() >= POLL_INTERVAL {
+            memory.charged.set_bytes(self.handle.private_bytes().unwrap_or(HEAP_BYTES_MAX));
+            memory.measured_at = Instant::now();
+        }
+    }
 }
 
 impl fmt::Debug for Session {
@@ -109,9 +109,7 @@ impl fmt::Debug for Session {
 impl Session {
     fn start_worker(&self, limits: &CallLimits) -> Result<ActiveWorker> {
         static WARNING: Once = Once::new();
-        let heap = reserve_heap(&self.memory)?;
-        let heap_bytes = u32::try_from(heap.bytes()).unwrap_or(u32::MAX);
-        let start = || -> io::Result<(WorkerHandle, ScriptFrame)> {
+        let start = || -> io::Result<(ActiveWorker, ScriptFrame)> {
             let handle = loop {
                 match self.launcher.take(POLL_INTERVAL)? {
                     Some(handle) => break handle,
@@ -120,11 +118,17 @@ impl Session {
             };
             handle.socket.set_read_timeout(Some(POLL_INTERVAL))?;
             handle.socket.set_write_timeout(Some(POLL_INTERVAL))?;
-            let reply = limits.exchange(&handle.socket, FrameKind::Start, heap_bytes, &[])?;
-            Ok((handle, reply))
+
+            let memory = WorkerMemory {
+                charged: ChildMemory::new(&self.memory),
+                measured_at: limits.started,
+            };
+            let worker = ActiveWorker { handle, functions: HashSet::new(), memory: memory.into() };
+            let reply = limits.exchange(&worker, FrameKind::Start, HEAP_BYTES_MAX as u32, &[])?;
+            Ok((worker, reply))
         };
         // Retry once, because a pre-started worker process may have been killed while it was idle.
-        let (handle, reply) = start().or_else(|_| start()).map_err(|error| {
+        let (worker, reply) = start().or_else(|_| start()).map_err(|error| {
             error.downcast().unwrap_or_else(|error| {
                 CommandError::internal(format!("cannot start a script worker process: {error}"))
             })
@@ -140,7 +144,7 @@ impl Session {
                 );
             });
         }
-        Ok(ActiveWorker { handle, functions: HashSet::new(), _heap: heap })
+        Ok(worker)
     }
 
     /// Compiles the function unless the worker has it, then sends `request`. After any failure other than an exception
@@ -165,7 +169,7 @@ impl Session {
         let compile = (!worker.functions.contains(&number)).then_some(compile);
         let mut outcome = Ok(None);
         for (kind, payload) in compile.into_iter().chain(request) {
-            let reply = limits.exchange(&worker.handle.socket, kind, number, payload);
+            let reply = limits.exchange(&worker, kind, number, payload);
             let reply = reply.map_err(worker_failure)?;
             if reply.kind == FrameKind::Error {
                 outcome = Err(script_error(&reply));
@@ -226,12 +230,12 @@ impl CallLimits {
     /// Sends a request and returns its `Done` or `Error` reply.
     fn exchange(
         &self,
-        socket: &UnixStream,
+        worker: &ActiveWorker,
         kind: FrameKind,
         number: u32,
         payload: &[u8],
     ) -> io::Result<ScriptFrame> {
-        let mut socket = LimitedSocket { socket, limits: self };
+        let mut socket = LimitedSocket { worker, limits: self };
         write_frame(&mut socket, kind, number, payload)?;
         let mut input = BufReader::with_capacity(1024, socket);
         loop {
@@ -250,7 +254,7 @@ impl CallLimits {
 
 /// A socket to a script worker. Every read and write checks for interruption and timeout.
 struct LimitedSocket<'a> {
-    socket: &'a UnixStream,
+    worker: &'a ActiveWorker,
     limits: &'a CallLimits,
 }
 
@@ -261,7 +265,8 @@ impl LimitedSocket<'_> {
     ) -> io::Result<usize> {
         self.limits.enforce()?;
         loop {
-            match transfer(self.socket) {
+            self.worker.measure();
+            match transfer(&self.worker.handle.socket) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.limits.keep_waiting()?
                 }
@@ -313,26 +318,11 @@ fn worker_failure(error: io::Error) -> CommandError {
     })
 }
 
-/// Validates and decodes the result that a worker returned, provided that the decoded form fits in the budget.
-pub fn decode_value(payload: &[u8], budget: &Arc<MemoryBudget>) -> Result<Bson> {
+/// Validates and decodes the result that a worker returned.
+pub fn decode_value(payload: &[u8]) -> Result<Bson> {
     let document = quire_bson::validate(payload, DocumentLimits::default()).ok();
     let value = document.and_then(|document| document.nth(0)).ok_or_else(invalid_reply)?.value();
-    let decoded_bytes = count_values(value).saturating_mul(size_of::<Bson>());
-    let mut memory = MemoryCharge::new(budget, MemoryUser::Scripts);
-    memory.hold(decoded_bytes)?;
     Ok(value.to_bson())
-}
-
-/// Counts a value and all values nested in it. Validation has already bounded the depth.
-fn count_values(value: RawValue<'_>) -> usize {
-    match value {
-        RawValue::Document(inner)
-        | RawValue::Array(inner)
-        | RawValue::CodeWithScope { scope: inner, .. } => {
-            1 + inner.iter().map(|element| count_values(element.value())).sum::<usize>()
-        }
-        _ => 1,
-    }
 }
 
 fn invalid_reply() -> CommandError {
@@ -369,6 +359,6 @@ impl Script for Function {
             list.push_bson(argument);
         }
         let reply = self.invoke(FrameKind::Call, list.finish().as_raw())?;
-        decode_value(&reply.payload, &self.session.memory)
+        decode_value(&reply.payload)
     }
 }

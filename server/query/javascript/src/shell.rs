@@ -5,11 +5,10 @@
 use crate::failure::ScriptFailure;
 use crate::from_js::FromJs;
 use crate::machine::{Machine, PRELUDE_NAME, ScriptOrigin};
-use crate::session::reserve_heap;
+use crate::session::HEAP_BYTES_MAX;
 use crate::to_js::ToJs;
 use quire_bson::{Bson, DocBuf, Document};
 use quire_errors::Result;
-use quire_memory::MemoryBudget;
 use quire_query::scripts::Check;
 use rquickjs::context::EvalOptions;
 use rquickjs::prelude::Func;
@@ -32,11 +31,10 @@ pub struct ShellScript<'a> {
 
 impl ShellScript<'_> {
     /// Runs the script in this process. Fails with any uncaught exception, including that of a failed command.
-    pub fn run(&self, memory: &Arc<MemoryBudget>, check: Check, run: &RunCommand) -> Result<()> {
-        let heap = reserve_heap(memory)?;
+    pub fn run(&self, check: Check, run: &RunCommand) -> Result<()> {
         // No output callback is needed, because `shell.js` defines its own `print`.
         let machine = Machine::new(check, Arc::new(|_| {}), ScriptOrigin::Operator)?;
-        machine.limit_heap(heap.bytes());
+        machine.limit_heap(HEAP_BYTES_MAX);
         machine.run(|ctx, _| {
             let mut options = EvalOptions::default();
             options.filename = Some(PRELUDE_NAME.to_owned());

@@ -12,7 +12,6 @@ use crate::document::field_set::FieldSet;
 use crate::document::name_map::NameMap;
 use crate::expression::{Env, Expression};
 use crate::filter::Filter;
-use crate::limits::working_memory::WorkingMemory;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -55,7 +54,6 @@ impl Projection {
         constants: &Arc<Constants>,
         mode: ProjectionMode,
     ) -> Result<Projection> {
-        let _memory = WorkingMemory::for_parsing(spec, usize::MAX)?;
         parse::projection(spec, filter, constants, mode)
     }
 

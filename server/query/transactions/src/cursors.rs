@@ -8,7 +8,7 @@ use quire_bson::{Bson, DocBuf};
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
-use quire_memory::MemoryCharge;
+use quire_memory::{CONSUMER_BYTES_MIN, MemoryAccount, MemoryCharge};
 use quire_privileges::RequiredPrivileges;
 use quire_query::scripts::Scripts;
 use quire_request::lsid::{format_session, session_key};
@@ -58,6 +58,8 @@ pub struct Cursor {
     /// The memory that the cursor has reserved from the server's budget, excluding its pipeline
     /// stages.
     pub memory: MemoryCharge,
+    /// The accounts of the operations that allocated the query's state.
+    pub accounts: Vec<MemoryAccount>,
 }
 
 /// Cursor usage statistics for `currentOp`.
@@ -100,7 +102,22 @@ impl Cursor {
         let held_back = self.held_back.as_ref().map_or(0, |doc| doc.as_bytes().len());
         let parts = [self.originating.as_bytes().len(), held_back, self.query.bytes()];
         let bytes = parts.into_iter().fold(OWN_BYTES, usize::saturating_add);
-        Ok(self.memory.hold(bytes)?)
+        let measured = self.measure();
+        Ok(self.memory.hold(bytes.max(measured))?)
+    }
+
+    /// Returns the memory of a large query, such as its parse trees, apart from what its stages have
+    /// reserved. Returns zero for a small one, for which sampling is too coarse.
+    fn measure(&mut self) -> usize {
+        self.accounts.extend(MemoryAccount::current());
+        self.accounts.retain(|account| account.bytes() > 0);
+
+        let bytes: usize = self.accounts.iter().map(MemoryAccount::bytes).sum();
+        if bytes < CONSUMER_BYTES_MIN {
+            0
+        } else {
+            bytes.saturating_sub(self.query.release_memory())
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 //!
 //! A round must tolerate running earlier than it asked to, and after a round that ended halfway.
 
+pub mod cpu_stalls;
 mod instance;
 mod loops;
 mod status;

@@ -3,6 +3,7 @@
 //! Both catch panics in the pause as well as in the round, because the task supplies the event that
 //! ends a pause.
 
+use crate::cpu_stalls::{self, Activity};
 use crate::instance::{Instance, Pause};
 use crate::{Next, RoundResult};
 use futures_util::FutureExt;
@@ -32,10 +33,17 @@ pub(crate) async fn run_on_workers(instance: &Instance, first_round: Next, mut r
         }
     });
 
+    let activity = Activity::Task { name: instance.name };
+    let measured = poll_fn(|context| {
+        cpu_stalls::watch(activity, || {
+            instance.totals.memory.enter(|| rounds.as_mut().poll(context))
+        })
+    });
+
     tokio::select! {
         biased;
         _ = instance.stop_requested.wait() => {}
-        () = poll_fn(|context| instance.totals.memory.enter(|| rounds.as_mut().poll(context))) => {}
+        () = measured => {}
     }
 }
 

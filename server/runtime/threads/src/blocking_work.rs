@@ -4,29 +4,49 @@
 //! thread of its own, because enough of it would fill the pool and stop the background tasks that
 //! share it, including the backup.
 
-use crate::compute_threads::STACK_BYTES;
+use crate::compute_threads::{STACK_BYTES, current_tenant};
+use crate::fair_semaphore::{FairSemaphore, PermitDuration};
 use quire_execution::wait::BoxedFuture;
+use quire_memory::MemoryAccount;
 use quire_request::host::BlockingWork;
+use std::sync::LazyLock;
 use tokio::sync::oneshot;
 
-/// Schedules `work`, even if the future is never polled. The future completes when the work has
-/// returned or panicked, or if no thread could be started.
+/// The number of threads for long work. Further work waits without a thread.
+const LONG_THREADS_MAX: usize = 8;
+
+static LONG_THREADS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::new(LONG_THREADS_MAX, PermitDuration::Unbounded));
+
+/// Runs `work` under the caller's memory account. Short work is scheduled at once, and long work
+/// while the future is polled. The future completes when the work has returned or panicked, or if no
+/// thread could be started.
 pub fn spawn(kind: BlockingWork, work: impl FnOnce() + Send + 'static) -> BoxedFuture<'static, ()> {
     // In each of these cases the sender is dropped, which wakes the receiver.
     let (running, ended) = oneshot::channel::<()>();
+    let ended = async move {
+        let _ = ended.await;
+    };
+    let account = MemoryAccount::current().unwrap_or_default();
     let task = move || {
-        work();
+        account.enter(work);
         drop(running);
     };
 
     match kind {
-        BlockingWork::Short => drop(tokio::task::spawn_blocking(task)),
-        BlockingWork::Long => start_thread(task),
+        BlockingWork::Short => {
+            tokio::task::spawn_blocking(task);
+            Box::pin(ended)
+        }
+        BlockingWork::Long => Box::pin(async move {
+            let permit = LONG_THREADS.acquire(current_tenant()).await;
+            start_thread(move || {
+                task();
+                drop(permit);
+            });
+            ended.await;
+        }),
     }
-
-    Box::pin(async move {
-        let _ = ended.await;
-    })
 }
 
 fn start_thread(task: impl FnOnce() + Send + 'static) {
@@ -38,11 +58,16 @@ fn start_thread(task: impl FnOnce() + Send + 'static) {
 
 #[cfg(test)]
 mod tests {
-    use super::{BlockingWork, spawn};
+    use super::{BlockingWork, LONG_THREADS_MAX, spawn};
+    use quire_memory::Tenant;
     use std::collections::HashSet;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc;
+    use std::task::{Context, Waker};
     use std::time::Duration;
     use tokio::runtime::{Builder, Runtime};
+    use tokio::sync::RwLock;
 
     fn runtime_with_one_blocking_thread() -> Runtime {
         let mut builder = Builder::new_current_thread();
@@ -59,11 +84,34 @@ mod tests {
         runtime_with_one_blocking_thread().block_on(async {
             let wait = move || report.send(released.recv_timeout(Duration::from_secs(60))).unwrap();
             let blocked = spawn(BlockingWork::Long, wait);
-            tokio::task::spawn_blocking(move || release.send(()));
-            blocked.await;
+            let releasing = async { tokio::task::spawn_blocking(move || release.send(())).await };
+            let _ = tokio::join!(biased; blocked, releasing);
         });
 
         assert_eq!(outcome.try_recv(), Ok(Ok(())));
+    }
+
+    #[tokio::test]
+    async fn long_work_beyond_the_tenants_share_waits_without_a_thread() {
+        let gate = Arc::new(RwLock::new(()));
+        let started = Arc::new(AtomicUsize::new(0));
+        let closed = gate.write().await;
+        for _ in 0..100 {
+            let gate = gate.clone();
+            let started = started.clone();
+            let mut work = spawn(BlockingWork::Long, move || {
+                started.fetch_add(1, Ordering::Relaxed);
+                drop(gate.blocking_read());
+            });
+            let mut context = Context::from_waker(Waker::noop());
+            assert!(
+                Tenant::of_database("busy").enter(|| work.as_mut().poll(&mut context)).is_pending()
+            );
+        }
+
+        spawn(BlockingWork::Long, || {}).await;
+        assert!(started.load(Ordering::Relaxed) < LONG_THREADS_MAX);
+        drop(closed);
     }
 
     #[test]

@@ -3,27 +3,29 @@
 //! It keeps long computations from starving other connections on the same Tokio worker, and runs at
 //! most one computation per CPU. A running computation cannot change threads, so the Tokio worker
 //! moves to a new thread instead. The old thread joins this pool until the computation blocks or
-//! ends.
+//! ends. CPUs and threads are shared fairly between tenants.
 //!
 //! A computation in the pool may borrow the CPUs that neither the pool nor a Tokio worker is using.
 //!
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
+use crate::fair_semaphore::{FairPermit, FairSemaphore, PermitDuration};
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
+use quire_memory::Tenant;
 use quire_query::interruption::{CpuLease, advance_epoch};
 use quire_request::compute_pool::{ComputePermit, ComputePool};
+use quire_tasks::cpu_stalls;
 use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeMetrics};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::block_in_place;
 
 /// The stack size of threads that run requests. Nested sub-pipelines, expressions and documents
@@ -37,9 +39,9 @@ const TICK: Duration = Duration::from_millis(2);
 /// compute pool. The move takes tens of microseconds.
 const TICKS_SERVING: u32 = 4;
 
-/// Number of ticks after which a computation yields the CPU to a waiting one. Computations that can
-/// suspend without blocking a thread yield sooner.
-const TICKS_PER_PERMIT: u32 = 20;
+/// Number of ticks after which a computation yields the CPU to a waiting one. This equals the time
+/// slice of a computation that can suspend, so that both kinds get the same share.
+const TICKS_PER_PERMIT: u32 = 10;
 
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 
@@ -54,27 +56,9 @@ const HELD_MAX: usize = 256;
 const BYTES_SERVING_MAX: usize = 512 << 10;
 
 pub struct ComputeThreads {
-    cpu_permits: Arc<Semaphore>,
-    thread_slots: Arc<Semaphore>,
-    /// Number of computations waiting for a CPU, whether or not they block a thread while they
-    /// wait.
-    queued: Arc<AtomicUsize>,
+    cpu_permits: FairSemaphore,
+    thread_slots: FairSemaphore,
     ticker: Ticker,
-}
-
-struct Queued(Arc<AtomicUsize>);
-
-impl Queued {
-    fn among(queued: &Arc<AtomicUsize>) -> Queued {
-        queued.fetch_add(1, Ordering::Relaxed);
-        Queued(queued.clone())
-    }
-}
-
-impl Drop for Queued {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 #[derive(Default)]
@@ -86,7 +70,7 @@ struct Computation {
     /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
     /// the compute pool.
     cpu_permit: Option<ComputePermit>,
-    thread_slot: Option<OwnedSemaphorePermit>,
+    thread_slot: Option<FairPermit>,
 }
 
 thread_local! {
@@ -98,9 +82,8 @@ impl ComputeThreads {
     pub fn start() -> io::Result<ComputeThreads> {
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         Ok(ComputeThreads {
-            cpu_permits: Arc::new(Semaphore::new(cpus)),
-            thread_slots: Arc::new(Semaphore::new(HELD_MAX)),
-            queued: Arc::default(),
+            cpu_permits: FairSemaphore::new(cpus, PermitDuration::TimeSlice),
+            thread_slots: FairSemaphore::new(HELD_MAX, PermitDuration::Unbounded),
             ticker: Ticker::start()?,
         })
     }
@@ -109,7 +92,7 @@ impl ComputeThreads {
     fn holds_thread(&self) -> bool {
         COMPUTATION.with_borrow_mut(|own| {
             if own.thread_slot.is_none() {
-                own.thread_slot = self.thread_slots.clone().try_acquire_owned().ok();
+                own.thread_slot = self.thread_slots.try_acquire(current_tenant());
             }
             own.thread_slot.is_some()
         })
@@ -129,8 +112,8 @@ impl ComputeThreads {
 
 /// A CPU permit that a helper thread holds until other work needs it.
 struct LentCpu {
-    permit: OwnedSemaphorePermit,
-    queued: Arc<AtomicUsize>,
+    _permit: FairPermit,
+    cpu_permits: FairSemaphore,
     runtime: RuntimeMetrics,
 }
 
@@ -140,8 +123,7 @@ impl CpuLease for LentCpu {
         // worker is awake.
         let is_busy = |at: &usize| self.runtime.worker_park_unpark_count(*at).is_multiple_of(2);
         let busy = (0..self.runtime.num_workers()).filter(is_busy).count();
-        self.queued.load(Ordering::Relaxed) > 0
-            || busy > self.permit.semaphore().available_permits()
+        self.cpu_permits.has_waiters() || busy > self.cpu_permits.available()
     }
 
     fn thread(&self) -> thread::Builder {
@@ -180,6 +162,7 @@ impl ComputePool for ComputeThreads {
     }
 
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
+        cpu_stalls::note_progress();
         self.ticker.keep_running();
         let (since, has_permit) =
             COMPUTATION.with_borrow(|own| (own.since, own.cpu_permit.is_some()));
@@ -187,7 +170,7 @@ impl ComputePool for ComputeThreads {
         // since the computation last checked for interruption.
         let ticks = self.ticker.now().wrapping_sub(since);
         if has_permit {
-            let others_wait = self.queued.load(Ordering::Relaxed) > 0;
+            let others_wait = self.cpu_permits.has_waiters();
             if ticks >= TICKS_PER_PERMIT && others_wait && self.holds_thread() {
                 let over = COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take());
                 drop(over);
@@ -195,7 +178,11 @@ impl ComputePool for ComputeThreads {
             }
             return Ok(true);
         }
-        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < TICKS_SERVING {
+
+        // A tenant that already waits for CPUs must not get more of them on the Tokio workers.
+        let is_backlogged = self.cpu_permits.is_awaited_by(current_tenant());
+        let ticks_max = if is_backlogged { TICKS_SERVING / 2 } else { TICKS_SERVING };
+        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < ticks_max {
             return Ok(true);
         }
         if !self.holds_thread() {
@@ -229,20 +216,16 @@ impl ComputePool for ComputeThreads {
             return None;
         }
         let cpu = LentCpu {
-            permit: self.cpu_permits.clone().try_acquire_owned().ok()?,
-            queued: self.queued.clone(),
+            _permit: self.cpu_permits.try_acquire(current_tenant())?,
+            cpu_permits: self.cpu_permits.clone(),
             runtime: Handle::try_current().ok()?.metrics(),
         };
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
-        let (cpu_permits, queued) = (self.cpu_permits.clone(), Queued::among(&self.queued));
-        Box::pin(async move {
-            let cpu_permit = cpu_permits.acquire_owned().await;
-            drop(queued);
-            Box::new(cpu_permit) as ComputePermit
-        })
+        let cpu_permit = self.cpu_permits.acquire(current_tenant());
+        Box::pin(async move { Box::new(cpu_permit.await) as ComputePermit })
     }
 
     fn run(&self, cpu_permit: ComputePermit, compute: &mut dyn FnMut()) {
@@ -250,9 +233,22 @@ impl ComputePool for ComputeThreads {
             own.cpu_permit = Some(cpu_permit);
             own.since = self.ticker.now();
         });
+        let _end = EndOnDrop(self);
         block_in_place(compute);
-        self.on_end();
     }
+}
+
+/// Returns the thread's permits, also if its computation is aborted or panics.
+struct EndOnDrop<'a>(&'a ComputeThreads);
+
+impl Drop for EndOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.on_end();
+    }
+}
+
+pub(crate) fn current_tenant() -> Tenant {
+    Tenant::current().unwrap_or(Tenant::ANONYMOUS)
 }
 
 /// Moves this thread's Tokio worker to another thread, so that the computation does not delay other
@@ -345,6 +341,7 @@ impl TickerState {
 #[cfg(test)]
 mod tests {
     use super::{ComputeThreads, HELD_MAX, TICKS_SERVING};
+    use crate::fair_semaphore::{FairSemaphore, PermitDuration};
     use quire_errors::Result;
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
     use quire_request::compute_pool::ComputePool;
@@ -352,7 +349,6 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::time::{Duration, Instant};
-    use tokio::sync::Semaphore;
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -416,7 +412,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn idle_cpu_is_lent_until_needed() {
-        let cpu_permits = Arc::new(Semaphore::new(2));
+        let cpu_permits = FairSemaphore::new(2, PermitDuration::TimeSlice);
         let threads = ComputeThreads { cpu_permits, ..ComputeThreads::start().unwrap() };
         assert!(threads.idle_cpu().is_none(), "a short request gets no helper");
         threads.run(threads.permit().await, &mut || {
@@ -445,7 +441,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn computations_share_cpu_permits() {
         let threads = Arc::new(ComputeThreads::start().unwrap());
-        let count = threads.cpu_permits.available_permits() * 3;
+        let count = threads.cpu_permits.available() * 3;
         let had_turns = Arc::new(AtomicUsize::new(0));
         let computing = (0..count).map(|_| {
             let (threads, had_turns) = (threads.clone(), had_turns.clone());
@@ -456,6 +452,6 @@ mod tests {
         for computing in computing.collect::<Vec<_>>() {
             computing.await.unwrap();
         }
-        assert_eq!(threads.thread_slots.available_permits(), HELD_MAX);
+        assert_eq!(threads.thread_slots.available(), HELD_MAX);
     }
 }

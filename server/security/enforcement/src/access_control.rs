@@ -19,7 +19,8 @@ mod rights;
 mod sasl;
 
 pub use authorization::{
-    authorize, enforced_rights, is_allowed, is_still_allowed, rights_of, unauthorized_error,
+    authorize, enforced_rights, is_allowed, is_still_allowed, rights_of, tenant_of,
+    unauthorized_error,
 };
 pub use certificate::log_in_with_certificate;
 pub use cluster_time::observe_cluster_time;

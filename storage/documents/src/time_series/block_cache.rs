@@ -1,6 +1,7 @@
 //! The cache of decoded column blocks.
 
 use super::corrupt_block;
+use quire_allocator::unattributed;
 use quire_cache::BudgetedCache;
 use quire_engine::EngineResult;
 use quire_time_series::column_block::ColumnBlock;
@@ -39,6 +40,10 @@ impl DecodedBlockCache {
             return Ok(Arc::clone(&cached.decoded));
         }
 
+        unattributed(|| self.decode_and_insert(key, stored))
+    }
+
+    fn decode_and_insert(&self, key: &[u8], stored: &[u8]) -> EngineResult<Arc<ColumnBlock>> {
         let block = Arc::new(ColumnBlock::decode(stored).map_err(|why| corrupt_block(key, why))?);
         let bytes = key.len() + stored.len() + block.memory_bytes();
         let cached = CachedBlock { encoded: stored.to_vec(), decoded: Arc::clone(&block) };

@@ -203,6 +203,10 @@ impl Engine for RocksEngine {
         self.store.verify_checksums()
     }
 
+    fn limit_caches(&self, bytes: usize) {
+        self.store.pages.limit_total(bytes.min(self.store.options.cache_capacity()));
+    }
+
     fn stats(&self) -> EngineStats {
         self.store.stats()
     }

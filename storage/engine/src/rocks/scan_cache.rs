@@ -44,6 +44,7 @@ use budget::ScanCacheBudget;
 use cached_scan::CachedScan;
 use page::{ScanPage, ScanPageBuilder};
 use parking_lot::Mutex;
+use quire_allocator::unattributed;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -96,6 +97,18 @@ impl ScanCache {
 
     pub(super) fn bytes(&self) -> usize {
         self.budget.used()
+    }
+
+    /// Changes the combined capacity of this cache and the block cache, and evicts the excess.
+    pub(super) fn limit_total(&self, total: usize) {
+        self.budget.set_total(total);
+
+        // An attempt fails if it only takes second chances away, which the next round makes up for.
+        let attempts = 2 * self.queue.lock().len();
+        for _ in (0..attempts).take_while(|_| self.budget.used() > self.budget.limit()) {
+            self.evict_one();
+        }
+        self.budget.evict_excess_blocks();
     }
 
     /// Invalidates the cached pages that cover the batch's keys, and prevents those keys from being
@@ -198,10 +211,10 @@ impl ScanCache {
     /// Caches a page of scanned entries ending at `to`, unless its key range was modified since
     /// `snapshot`.
     fn admit(&self, area: &PageArea, mut draft: ScanPageBuilder, to: &[u8], snapshot: u64) {
-        let charge = self.budget.charge(draft.shrink());
+        let charge = self.budget.charge(unattributed(|| draft.shrink()));
         let from = draft.from().to_vec();
         let make = |since| ScanPage::new(draft, to.to_vec(), since, area.number, charge);
-        if let Some(page) = area.admit((&from, to), snapshot, make) {
+        if let Some(page) = unattributed(|| area.admit((&from, to), snapshot, make)) {
             self.enqueue(&page);
             self.budget.resize_block_cache();
         }

@@ -202,7 +202,7 @@ impl PastState {
 impl Drop for PastState {
     fn drop(&mut self) {
         let store = self.store.take();
-        drop(self.host.spawn_blocking(BlockingWork::Long, Box::new(move || drop(store))));
+        drop(self.host.spawn_blocking(BlockingWork::Short, Box::new(move || drop(store))));
     }
 }
 

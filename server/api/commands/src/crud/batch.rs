@@ -7,7 +7,7 @@ use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawVa
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser, unattributed};
 use quire_query::PipelineRow;
 use quire_query::pipeline::{Flow, Stopped};
 use quire_request::reply::Reply;
@@ -88,10 +88,12 @@ impl ReplyBatch {
             // When the second document arrives, reserve buffer space for the rest of the batch,
             // assuming documents of similar size.
             let missing = usize::try_from(missing).unwrap_or(usize::MAX);
-            self.documents.reserve(bytes.saturating_mul(missing).min(RESERVE_BYTES_MAX));
+            let expected = bytes.saturating_mul(missing).min(RESERVE_BYTES_MAX);
+            unattributed(|| self.documents.reserve(expected));
         }
         if fits {
-            self.documents.push_doc(doc);
+            // The batch has its own reservation, and must not count as state of the cursor.
+            unattributed(|| self.documents.push_doc(doc));
         }
         Ok(fits)
     }
@@ -247,6 +249,7 @@ pub async fn open_cursor(
             snapshot: context.concerns.snapshot().cloned(),
             scripts: context.scripts_used(),
             memory,
+            accounts: Vec::new(),
         };
         id = context.server.cursors().open(cursor, context.server.host().random())?;
     }

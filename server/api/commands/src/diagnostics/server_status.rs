@@ -56,6 +56,7 @@ const SECTIONS: &[Section] = &[
     Section { name: tls::VERSIONS, append: tls::versions },
     Section { name: transactions::NAME, append: transactions::transactions },
     Section { name: "mem", append: process::memory },
+    Section { name: "isolation", append: process::isolation },
     Section { name: "requestMemory", append: process::request_memory },
     Section { name: "writePath", append: metrics::write_path },
     Section { name: "metrics", append: metrics::metrics },

@@ -380,6 +380,13 @@ pub(super) static REQUIRE_API_VERSION: Parameter =
     Parameter::new("requireApiVersion", Settable::Anytime, ParameterKind::Bool(false))
         .with(Behaviour::StableApi);
 
+/// How much CPU time work may use without yielding before it is reported as a stall.
+pub(super) static CPU_STALL_THRESHOLD: Parameter = Parameter::new(
+    "quireCpuStallMillis",
+    Settable::Anytime,
+    ParameterKind::Int { default: 1000, min: 20, max: INT_MAX },
+);
+
 pub(super) static SIGNAL_SHUTDOWN_TIMEOUT: Parameter = Parameter::new(
     "shutdownTimeoutMillisForSignaledShutdown",
     Settable::Anytime,
@@ -466,6 +473,7 @@ static ALL: &[&Parameter] = &[
     &ingress::PRE_AUTH_IDLE_TIMEOUT,
     &ingress::IN_FLIGHT_MAX,
     &SEARCH_ENABLED,
+    &CPU_STALL_THRESHOLD,
     &REDACT_CLIENT_DATA,
     &REQUIRE_API_VERSION,
     &access::ITERATIONS_SHA1,

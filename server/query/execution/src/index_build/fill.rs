@@ -13,7 +13,7 @@ use quire_documents::{
 };
 use quire_errors::{CommandError, Result};
 use quire_log::Timestamp;
-use quire_query::interruption::{checkpoint, request_charge};
+use quire_query::interruption::{checkpoint, is_memory_tight};
 use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 
@@ -73,7 +73,6 @@ impl<'a> FillPhase<'a> {
     /// Scans and logs one run. Returns the start of the next run, if rows remain.
     async fn fill_run(&self, start: Bound<Vec<u8>>) -> Result<Option<Bound<Vec<u8>>>> {
         let tracker = self.sequencer.track_rows(self.collection, start.clone()).await;
-        let mut memory = request_charge();
         let mut scan = RunScan {
             entries: RunBuilder::default(),
             multikey: vec![0; self.indexes.len()],
@@ -85,10 +84,6 @@ impl<'a> FillPhase<'a> {
             let stop = self.scan_slice(&Range { lower, upper: Bound::Unbounded }, &mut scan)?;
             let Some(last) = &scan.last else { return Ok(None) };
             let bytes = scan.entries.bytes();
-            let is_memory_tight = memory.as_mut().is_some_and(|memory| {
-                memory.hold_anyway(bytes);
-                memory.budget().is_tight()
-            });
             match stop {
                 ScanStop::EndOfCollection => break true,
                 ScanStop::Paused => yield_now().await,
@@ -96,7 +91,7 @@ impl<'a> FillPhase<'a> {
                     self.check_unindexable(last, revision, error).await?;
                 }
             }
-            if bytes >= RUN_BYTES_MAX || is_memory_tight || tracker.ends_before(last).is_some() {
+            if bytes >= RUN_BYTES_MAX || is_memory_tight() || tracker.ends_before(last).is_some() {
                 break false;
             }
         };

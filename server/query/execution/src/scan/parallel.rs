@@ -20,6 +20,7 @@ use parking_lot::{Condvar, Mutex};
 use quire_documents::{Direction, Range, ReadView};
 use quire_errors::Result;
 use quire_query::Workspace;
+use quire_query::abort::catch_abort;
 use quire_query::helper_threads::{Helpers, IdleCpu, with_helpers};
 use quire_query::interruption::checkpoint;
 use quire_query::pipeline::{Flow, MorselResult, MorselStages, RunningStages, Stopped};
@@ -309,7 +310,8 @@ impl Round<'_> {
             stages.push(hit.row.doc.into())
         };
         let mut slice = TimeSlice::of(MORSEL_TIME_MAX);
-        let stopped = scan.run(self.view, &watch, &mut slice, u64::MAX, &mut visit);
+        let run = || scan.run(self.view, &watch, &mut slice, u64::MAX, &mut visit);
+        let stopped = catch_abort(run).flatten();
         let is_cut_short = matches!(stopped, Ok(Stopped::Full | Stopped::Yield));
         let scanned = stopped.and_then(|_| stages.take()).map(|result| Scanned {
             result,

@@ -2,17 +2,20 @@
 
 use super::State;
 use parking_lot::{Mutex, MutexGuard};
+use quire_query::abort::AbortShield;
 use std::ops::{Deref, DerefMut};
 use std::time::Instant;
 
 pub(super) struct StateGuard<'s> {
     state: MutexGuard<'s, State>,
     acquired: Instant,
+    /// An abort would leave the state half updated.
+    _shield: AbortShield,
 }
 
 impl StateGuard<'_> {
     pub(super) fn lock(state: &Mutex<State>) -> StateGuard<'_> {
-        StateGuard { state: state.lock(), acquired: Instant::now() }
+        StateGuard { state: state.lock(), acquired: Instant::now(), _shield: AbortShield::raise() }
     }
 }
 

@@ -9,7 +9,7 @@ use quire_errors::{Code, Result};
 use quire_execution::index_build::{self, IndexBuildRegistry};
 use quire_execution::{RowChange, Watch};
 use quire_log::{EntryKind, FileFault, LogIndex, LogStore, StateMachine};
-use quire_memory::MemoryBudget;
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::interruption::{Supervisor, supervised};
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -169,11 +169,12 @@ fn tight_memory_splits_build_into_runs() {
     let indexes = create_indexes(&node, &["a", "tags"]);
     let since = node.documents.applied().index;
     let budget = Arc::new(MemoryBudget::new(1));
+    let mut other_requests = MemoryCharge::new(&budget, MemoryUser::Stages);
+    other_requests.hold(1).unwrap();
     let mut supervisor = Some(Arc::new(LimitedMemory(budget.clone())) as Arc<dyn Supervisor>);
     let scanned = supervised(&mut supervisor, || build(&node, &indexes, |_| {}));
     assert_eq!(scanned.unwrap(), 5000);
     assert!(!logged_entries(&node, since).concat().is_sorted(), "each time slice must end a run");
-    assert_eq!(budget.used(), 0);
     assert_built(&node);
 }
 

@@ -26,7 +26,7 @@ fn run(source: &str) -> (Vec<(String, Document)>, Result<(), String>) {
     let environment = [("APP".to_owned(), "shop".to_owned())];
     let script =
         ShellScript { name: "init.js", source, database: "test", environment: &environment };
-    let ran = script.run(&Arc::default(), Arc::new(|| Ok(())), &run);
+    let ran = script.run(Arc::new(|| Ok(())), &run);
     let seen = seen.lock().clone();
     (seen, ran.map_err(|error| error.message().to_owned()))
 }

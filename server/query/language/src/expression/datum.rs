@@ -7,7 +7,7 @@
 use super::container::{ComputedArray, ComputedObject, Fields, Items};
 use super::memory::{self, ELEMENT_BYTES};
 use super::value::{self, Value};
-use crate::limits::working_memory::WorkingMemory;
+use crate::limits::abort::abort_point;
 use quire_bson::validate::is_nested_deeper_than;
 use quire_bson::{ArrayBuilder, Bson, DocBuilder, Number, RawValue};
 use quire_collation::ValueOrder;
@@ -207,6 +207,7 @@ impl<'a> Datum<'a> {
 
     /// Encodes the value as a field. A missing value adds nothing.
     pub(super) fn append_to(&self, name: &str, out: &mut DocBuilder) {
+        abort_point();
         match self {
             Datum::Missing => out,
             Datum::Raw(value) => out.append(name, *value),
@@ -219,6 +220,7 @@ impl<'a> Datum<'a> {
     }
 
     pub(super) fn push_to(&self, out: &mut ArrayBuilder) {
+        abort_point();
         match self {
             Datum::Missing => out.push(RawValue::Null),
             Datum::Raw(value) => out.push(*value),
@@ -233,18 +235,16 @@ impl<'a> Datum<'a> {
     /// Decodes the value. Fails if the result would exceed the memory limit.
     #[inline]
     pub(super) fn to_value(&self) -> Result<Value> {
-        let _memory = match self {
-            Datum::Raw(RawValue::Array(doc) | RawValue::Document(doc)) => {
-                WorkingMemory::for_decoding(*doc)?
-            }
-            Datum::Raw(value) => return Ok(Some(value.to_bson())),
-            _ => self.check_decoded_size().map(|()| WorkingMemory::default())?,
-        };
+        if let Datum::Raw(value) = self {
+            return Ok(Some(value.to_bson()));
+        }
+        self.check_decoded_size()?;
         Ok(self.decoded())
     }
 
     /// Decodes a value that has passed [`Datum::check_decoded_size`].
     pub(super) fn decoded(&self) -> Value {
+        abort_point();
         Some(match self {
             Datum::Missing => return None,
             Datum::Raw(value) => value.to_bson(),

@@ -3,6 +3,7 @@
 //! A short expression can request a huge value, such as a large `$range` or an array that doubles
 //! at every level. Such values are rejected before they are built.
 
+use crate::limits::abort::abort_point;
 use quire_bson::{Bson, Document};
 use quire_errors::{Code, CommandError, Result};
 
@@ -15,6 +16,7 @@ pub(super) const ELEMENT_BYTES: usize = size_of::<Bson>();
 
 #[inline]
 pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
+    abort_point();
     if bytes <= BYTES_MAX { Ok(()) } else { Err(too_large(bytes, what)) }
 }
 

@@ -61,7 +61,6 @@ mod tests;
 
 use crate::Constants;
 use crate::document::field_set::FieldSet;
-use crate::limits::working_memory::WorkingMemory;
 use node::{EvaluationScope, ExpressionNode};
 use parser::Parser;
 use quire_bson::{Bson, DocBuilder, Number, RawDoc, RawElement, RawValue};
@@ -102,7 +101,6 @@ pub(crate) fn invalid_stage(name: &str, error: CommandError) -> CommandError {
 pub struct Expression {
     node: ExpressionNode,
     reads: ExpressionReads,
-    _memory: WorkingMemory,
 }
 
 impl Expression {
@@ -132,13 +130,13 @@ impl Expression {
     }
 
     fn parsed_by(parser: Parser<'_>, value: RawValue<'_>) -> Result<Expression> {
-        let (node, reads, memory) = parser.parse_root(value)?;
-        Ok(Expression { node, reads, _memory: memory })
+        let (node, reads) = parser.parse_root(value)?;
+        Ok(Expression { node, reads })
     }
 
     pub fn constant(value: Bson) -> Expression {
         let node = ExpressionNode::Constant(Some(value));
-        Expression { node, reads: ExpressionReads::NONE, _memory: WorkingMemory::default() }
+        Expression { node, reads: ExpressionReads::NONE }
     }
 
     /// Evaluates the expression. `None` is a missing value.
@@ -268,14 +266,13 @@ impl Expression {
 
 /// Evaluates the `let` variables of a command, each of which may refer to earlier ones.
 pub fn bind_command_variables(constants: &mut Arc<Constants>, variables: RawDoc<'_>) -> Result<()> {
-    let (mut bytes, mut charged) = (0_usize, WorkingMemory::default());
+    let mut bytes = 0_usize;
     for variable in variables {
         variables::check_command_variable(variable.key(), variable.value())?;
         let env = Env::of(RawDoc::EMPTY);
         let value = Expression::parse(variable.value(), constants)?.evaluate(env)?;
         bytes = bytes.saturating_add(value.as_ref().map_or(Ok(0), memory::measure)?);
         memory::check(bytes, "let")?;
-        charged.grow_to(bytes)?;
         Arc::make_mut(constants).variables.bind(variable.key(), value);
     }
     Ok(())

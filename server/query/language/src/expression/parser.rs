@@ -16,7 +16,6 @@ use crate::context::variable_scope::VariableScope;
 use crate::context::vocabulary::Vocabulary;
 use crate::document::name_map::NameMap;
 use crate::limits::interruption::checkpoint;
-use crate::limits::working_memory::WorkingMemory;
 use quire_bson::{Bson, Document, RawDoc, RawValue};
 use quire_collation::ValueOrder;
 use quire_errors::{Code, CommandError, Result};
@@ -39,7 +38,6 @@ pub(crate) struct Parser<'c> {
     /// The total size of the constants in the parsed expression. Constant folding and variable
     /// substitution can make it far larger than the request.
     constant_bytes: usize,
-    memory: WorkingMemory,
     depth: usize,
     reads: ExpressionReads,
     fold_context: Option<&'static str>,
@@ -62,7 +60,6 @@ impl<'c> Parser<'c> {
             constants,
             slots: VariableScope::default().with_slots(variables),
             constant_bytes: 0,
-            memory: WorkingMemory::default(),
             depth: 0,
             reads: ExpressionReads::NONE,
             fold_context: None,
@@ -120,8 +117,7 @@ impl<'c> Parser<'c> {
     /// of constants before the operands were parsed.
     fn charge_constant(&mut self, bytes_before: usize, value: &Bson) -> Result<()> {
         self.constant_bytes = bytes_before.saturating_add(memory::measure(value)?);
-        memory::check(self.constant_bytes, "the expression")?;
-        self.memory.grow_to(self.constant_bytes)
+        memory::check(self.constant_bytes, "the expression")
     }
 
     fn object(&mut self, doc: RawDoc<'_>) -> Result<ExpressionNode> {

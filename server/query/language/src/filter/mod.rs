@@ -50,7 +50,6 @@ pub(crate) use text_and_near::text_in;
 
 use crate::Constants;
 use crate::expression::Env;
-use crate::limits::working_memory::WorkingMemory;
 use context::FilterContext;
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_collation::ValueOrder;
@@ -65,14 +64,14 @@ pub struct Filter {
 
 impl Filter {
     pub fn parse(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
-        let root = parse_root(filter, &FilterContext::new(constants))?;
+        let root = parse::document(filter, &FilterContext::new(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
     /// Parses a filter stored in the catalog, such as a validator. Accepts syntax that earlier
     /// releases allowed, so that the collection stays writable.
     pub fn parse_stored(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Filter> {
-        let root = parse_root(filter, &FilterContext::of_stored(constants))?;
+        let root = parse::document(filter, &FilterContext::of_stored(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
@@ -81,7 +80,7 @@ impl Filter {
         filter: RawDoc<'_>,
         constants: &Arc<Constants>,
     ) -> Result<Filter> {
-        let root = parse_root(filter, &FilterContext::of_element(constants))?;
+        let root = parse::document(filter, &FilterContext::of_element(constants))?;
         Ok(Filter { root, order: constants.order.clone() })
     }
 
@@ -96,7 +95,7 @@ impl Filter {
     }
 
     fn parse_search(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<Filter> {
-        let root = parse_root(filter, context)?;
+        let root = parse::document(filter, context)?;
         text_and_near::check(&root)?;
         Ok(Filter { root, order: context.constants.order.clone() })
     }
@@ -190,11 +189,6 @@ fn has_encryption_schema(node: &FilterNode) -> bool {
         }
         _ => false,
     }
-}
-
-fn parse_root(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<FilterNode> {
-    let _memory = WorkingMemory::for_filter(filter)?;
-    parse::document(filter, context)
 }
 
 fn collect_equalities(node: &FilterNode, found: &mut Vec<(String, Bson)>) {

@@ -6,7 +6,7 @@
 
 use super::interruption::{CpuLease, Supervisor, current_supervisor, supervised};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::MemoryBudget;
+use quire_memory::{MemoryAccount, MemoryBudget};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -49,9 +49,10 @@ impl<'scope> Helpers<'scope, '_> {
         let thread = cpu.lease.thread();
         let is_over = Arc::clone(&self.is_over);
         let helper = Arc::new(Helper { cpu, is_over, ticks: AtomicU32::new(0) });
+        let account = MemoryAccount::current().unwrap_or_default();
         let _ = thread.spawn_scoped(self.scope, move || {
             let mut supervisor = Some(Arc::clone(&helper) as Arc<dyn Supervisor>);
-            while supervised(&mut supervisor, &mut step).is_continue()
+            while account.enter(|| supervised(&mut supervisor, &mut step)).is_continue()
                 && !helper.is_over.load(Ordering::Relaxed)
                 && !helper.cpu.lease.is_recalled()
             {}
@@ -92,6 +93,10 @@ impl Supervisor for Helper {
     }
 
     fn on_end(&self) {}
+
+    fn on_growth(&self) -> Result<()> {
+        self.cpu.request.on_growth()
+    }
 
     fn memory(&self) -> Option<&Arc<MemoryBudget>> {
         self.cpu.request.memory()

@@ -5,11 +5,13 @@
 //! it need not be passed as an argument.
 //!
 //! This module reads no clock. Instead, the process increments a global tick counter (`EPOCH`)
-//! every few milliseconds while any computation runs. Until that counter changes, a call to
-//! [`checkpoint`] costs only two loads and a comparison.
+//! every few milliseconds while any computation runs. Until that counter changes, or the thread has
+//! allocated another MiB, a call to [`checkpoint`] costs only three loads.
 
+use super::abort::abort_point;
+use quire_allocator::{has_allocated_step, start_step};
 use quire_errors::Result;
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser, Tenant};
 use std::cell::{Cell, RefCell};
 use std::mem;
 use std::sync::Arc;
@@ -29,6 +31,17 @@ pub trait Supervisor: Send + Sync {
     /// Called when the computation finishes or is suspended and releases the thread.
     fn on_end(&self);
 
+    /// Called after each MiB that the computation allocates. Fails if it may not allocate more.
+    /// Must not wait for other computations.
+    fn on_growth(&self) -> Result<()> {
+        Ok(())
+    }
+
+    /// The tenant whose share of the CPUs the computation uses.
+    fn tenant(&self) -> Tenant {
+        Tenant::ANONYMOUS
+    }
+
     /// Called when the computation spills to disk.
     fn on_spill(&self) {}
 
@@ -36,7 +49,7 @@ pub trait Supervisor: Send + Sync {
     /// next interruption check.
     fn blocked(&self) {}
 
-    /// The budget to which the request's working memory is charged.
+    /// The server's memory budget.
     fn memory(&self) -> Option<&Arc<MemoryBudget>> {
         None
     }
@@ -80,27 +93,36 @@ pub fn advance_epoch() {
 #[inline]
 pub fn checkpoint() -> Result<()> {
     let epoch = EPOCH.load(Ordering::Relaxed);
-    if LAST_EPOCH.get() == epoch { Ok(()) } else { poll_supervisor(epoch) }
+    if LAST_EPOCH.get() == epoch && !has_allocated_step() { Ok(()) } else { poll_supervisor(epoch) }
 }
 
 /// Gives other clients a chance to run. Use it instead of [`checkpoint`] in a loop that cannot
 /// return an error. If the computation has been interrupted, the next call to [`checkpoint`]
-/// reports it.
+/// reports it. If it has run out of memory, it is aborted.
 #[inline]
-pub(crate) fn yield_point() {
+pub fn yield_point() {
+    abort_point();
     let _ = checkpoint();
 }
 
 #[cold]
 fn poll_supervisor(epoch: u32) -> Result<()> {
-    let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) else {
+    let Some(supervisor) = current_supervisor() else {
+        start_step();
         LAST_EPOCH.set(epoch);
         return Ok(());
     };
-    let answer = match LAST_EPOCH.get() {
+
+    let mut answer = match LAST_EPOCH.get() {
         NOT_STARTED => supervisor.on_start(),
-        _ => supervisor.on_tick(),
+        last_epoch if last_epoch != epoch => supervisor.on_tick(),
+        _ => Ok(()),
     };
+    if answer.is_ok() && has_allocated_step() {
+        start_step();
+        answer = supervisor.on_growth();
+    }
+
     // After an interruption, force the next checkpoint to poll again, in case this error is
     // ignored.
     LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
@@ -126,6 +148,12 @@ pub fn request_charge() -> Option<MemoryCharge> {
     SUPERVISOR.with_borrow(|supervisor| {
         Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))
     })
+}
+
+/// Returns whether the computation on this thread should use less memory if it can.
+pub fn is_memory_tight() -> bool {
+    current_supervisor()
+        .is_some_and(|supervisor| supervisor.memory().is_some_and(|budget| budget.is_tight()))
 }
 
 /// Returns the supervisor of the request that runs on this thread.

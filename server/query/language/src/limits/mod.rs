@@ -1,6 +1,6 @@
 //! Bounds on the time and memory of a request: cancellation checkpoints and memory accounting.
 
+pub mod abort;
 pub mod helper_threads;
 pub mod interruption;
 pub(crate) mod merge_sort;
-pub(crate) mod working_memory;

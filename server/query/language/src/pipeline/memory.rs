@@ -24,6 +24,7 @@ const AHEAD_PARTS: usize = 8;
 pub(super) struct StageMemory {
     used: usize,
     charge: MemoryCharge,
+    may_spill: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,12 +35,20 @@ pub(super) enum MemoryLimitHit {
 
 impl StageMemory {
     pub(super) fn new(workspace: &Workspace) -> StageMemory {
-        StageMemory { used: 0, charge: MemoryCharge::new(&workspace.memory, MemoryUser::Stages) }
+        StageMemory {
+            used: 0,
+            charge: MemoryCharge::new(&workspace.memory, MemoryUser::Stages),
+            may_spill: matches!(workspace.disk, DiskUse::Allowed(_)),
+        }
     }
 
     /// Returns an empty account in the same budget.
     pub(super) fn sibling(&self) -> StageMemory {
-        StageMemory { used: 0, charge: MemoryCharge::new(self.charge.budget(), MemoryUser::Stages) }
+        StageMemory {
+            used: 0,
+            charge: MemoryCharge::new(self.charge.budget(), MemoryUser::Stages),
+            may_spill: self.may_spill,
+        }
     }
 
     /// Counts `bytes` against the memory limits. They are counted even if a limit is exceeded,
@@ -58,6 +67,9 @@ impl StageMemory {
         if self.used <= SMALL_BYTES {
             self.charge.hold_anyway(SMALL_BYTES);
             return Ok(());
+        }
+        if self.may_spill && self.charge.budget().should_spill(self.used) {
+            return Err(MemoryLimitHit::Server);
         }
         let ahead = self.used.saturating_add(self.used / AHEAD_PARTS).min(STAGE_BYTES_MAX);
         match self.charge.try_hold(ahead) || self.charge.try_hold(self.used) {

@@ -10,7 +10,6 @@ use super::parsed::Pipeline;
 use super::sort_key::attach_sort_keys;
 use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
-use crate::limits::working_memory::WorkingMemory;
 use crate::{Constants, MetadataKind};
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
@@ -50,10 +49,6 @@ pub(super) fn pipeline_on_view(
             format!("Pipeline length must be no longer than {STAGES_MAX} stages"),
         ));
     }
-    // The outermost pipeline reserves parsing memory for all nesting levels, so sub-pipelines are
-    // not counted twice.
-    let levels = if constants.inner_stages == 0 { usize::MAX } else { 0 };
-    let _memory = WorkingMemory::for_parsing(stages, levels)?;
     // An error about a misplaced stage is reported only if every stage parses.
     let mut misplaced: Option<CommandError> = None;
     for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {

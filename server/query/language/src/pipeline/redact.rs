@@ -5,7 +5,6 @@ use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Expression, Variables, show};
-use crate::limits::working_memory::WorkingMemory;
 use quire_bson::{Bson, DocBuf, Document, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -33,7 +32,6 @@ impl Stage for Redact {
     }
 
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        let _memory = WorkingMemory::for_decoding(row.doc)?;
         let kept = self.level(Env::new(row, &self.variables), row.doc.to_document())?;
         // Encode now, so that the much larger decoded document is freed before later stages run.
         match kept.map(|kept| DocBuf::from(&kept)) {

@@ -6,7 +6,6 @@ use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::PipelineRow;
 use crate::expression::{Env, Expression, Variables, show, type_name};
-use crate::limits::working_memory::WorkingMemory;
 use quire_bson::{Bson, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -45,7 +44,6 @@ impl Stage for Replace {
         match holder.nth(0).map(|root| root.value()) {
             Some(RawValue::Document(root)) => Ok(StageStep::Row(row.with(root))),
             other => {
-                let _memory = WorkingMemory::for_decoding(holder)?;
                 Err(not_an_object_error(self.label, other.map(RawValue::to_bson).as_ref(), row.doc))
             }
         }

@@ -1,4 +1,4 @@
-//! Depth, size and memory limits on the rows that stages produce.
+//! Depth and size limits on the rows that stages produce.
 //!
 //! A stage can nest or duplicate its input, so a pipeline could grow a row without bound. Every stage
 //! that builds rows runs inside [`LimitedStage`]; code that receives a row may therefore recurse over it.
@@ -7,28 +7,20 @@ use super::flow::{Output, PartialResult, PartialStage, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
 use crate::document::row::{Flow, PipelineRow, check_row_size};
-use crate::limits::working_memory::WorkingMemory;
 use quire_bson::validate::{DEPTH_MAX, is_nested_deeper_than};
 use quire_errors::{Code, CommandError, Result};
 
-/// A stage's output buffer counts against the memory budget only if it holds a document larger than
-/// this.
-const SMALL_ROW_BYTES: usize = 16 << 10;
-
-/// Wraps a pipeline stage to enforce the depth, size and memory limits on the documents that it
-/// outputs.
+/// Wraps a pipeline stage to enforce the depth and size limits on the documents that it outputs.
 pub(super) struct LimitedStage {
     /// The wrapped stage. A blocking stage is dropped after its last row, to free its buffers and
     /// files.
     stage: Option<Box<dyn Stage>>,
     is_blocking: bool,
-    /// Memory reserved for the stage's output buffer, sized to the largest document so far.
-    buffer: WorkingMemory,
 }
 
 impl LimitedStage {
     pub(super) fn new(stage: Box<dyn Stage>, is_blocking: bool) -> LimitedStage {
-        LimitedStage { stage: Some(stage), is_blocking, buffer: WorkingMemory::default() }
+        LimitedStage { stage: Some(stage), is_blocking }
     }
 
     #[inline]
@@ -39,7 +31,7 @@ impl LimitedStage {
         let Some(stage) = &mut self.stage else { return Ok(StageStep::NoRow(Flow::More)) };
         let step = call(stage.as_mut())?;
         if let StageStep::Row(row) | StageStep::RowThenResume(row) = step {
-            check_row(&mut self.buffer, row)?;
+            check_row(row)?;
         }
         Ok(step)
     }
@@ -51,7 +43,7 @@ impl LimitedStage {
         call: impl FnOnce(&mut dyn Stage, &mut dyn Output) -> Result<Flow>,
     ) -> Result<Flow> {
         let Some(stage) = &mut self.stage else { return Ok(Flow::More) };
-        call(stage.as_mut(), &mut CheckedOutput { output, buffer: &mut self.buffer })
+        call(stage.as_mut(), &mut CheckedOutput { output })
     }
 }
 
@@ -83,7 +75,7 @@ impl Stage for LimitedStage {
     ) -> Result<Flow> {
         let flow = self.call(output, |stage, output| stage.finish(output, foreign))?;
         if self.is_blocking && matches!(flow, Flow::More | Flow::End) {
-            (self.stage, self.buffer) = (None, WorkingMemory::default());
+            self.stage = None;
         }
         Ok(flow)
     }
@@ -112,35 +104,22 @@ impl Stage for LimitedStage {
 
 struct CheckedOutput<'a> {
     output: &'a mut dyn Output,
-    buffer: &'a mut WorkingMemory,
 }
 
 #[inline]
-fn check_size(buffer: &mut WorkingMemory, bytes: usize) -> Result<()> {
-    if bytes <= SMALL_ROW_BYTES {
-        return Ok(());
-    }
-    check_row_size(bytes)?;
-    buffer.grow_to(bytes)
-}
-
-#[inline]
-fn check_row(buffer: &mut WorkingMemory, row: PipelineRow<'_>) -> Result<()> {
-    check_size(buffer, row.doc.as_bytes().len())?;
+fn check_row(row: PipelineRow<'_>) -> Result<()> {
+    check_row_size(row.doc.as_bytes().len())?;
     if is_nested_deeper_than(row.doc, DEPTH_MAX) { Err(too_deep()) } else { Ok(()) }
 }
 
 impl Output for CheckedOutput<'_> {
     fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
-        check_row(self.buffer, row)?;
+        check_row(row)?;
         self.output.push(row)
     }
 
     fn push_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
-        check_size(
-            self.buffer,
-            joined.row.doc.as_bytes().len() + joined.document.as_bytes().len(),
-        )?;
+        check_row_size(joined.row.doc.as_bytes().len() + joined.document.as_bytes().len())?;
         let levels_left = DEPTH_MAX.saturating_sub(joined.path.len());
         if is_nested_deeper_than(joined.document, levels_left) {
             return Err(too_deep());

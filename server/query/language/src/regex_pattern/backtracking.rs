@@ -14,12 +14,9 @@ const STEPS_MAX: usize = 1_000_000;
 /// Texts up to this length are searched without interruption checks.
 const SHORT_BYTES_MAX: usize = 1024;
 
-/// Size limits for one compiled automaton, tried from smallest to largest.
-const AUTOMATON_BYTES: [usize; 4] = [4 << 10, 64 << 10, 512 << 10, PROGRAM_BYTES_MAX];
+/// The size limit for all automata of a pattern, and the least that each of them may use.
 const AUTOMATA_BYTES_MAX: usize = 64 << 20;
-
-/// Estimated compiled size per pattern character. Applies only if [`may_expand`] is false.
-const BYTES_PER_CHARACTER: usize = 256;
+const AUTOMATON_BYTES_MIN: usize = 4 << 10;
 
 /// Whether a pattern has counted repetitions or Unicode classes, which can compile to a
 /// disproportionate size.
@@ -31,31 +28,20 @@ fn may_expand(text: &str) -> bool {
 #[derive(Debug)]
 pub(super) struct Backtracking {
     regex: Regex,
-    bytes: usize,
 }
 
 impl Backtracking {
-    /// Compiles a backtracking pattern and estimates its size. `fancy_regex` does not report the
-    /// sizes of its automata, so the smallest size limit under which the pattern compiles serves as
-    /// an upper bound.
+    /// Compiles a backtracking pattern. Compilation cannot be interrupted, so its size is limited.
     pub(super) fn new(text: &str) -> Result<Backtracking, Box<fancy_regex::Error>> {
         let automata = 1 + text.matches(['(', '|']).count() + text.matches("\\").count() / 2;
-        let build = |limit: usize| -> Result<Backtracking, Box<fancy_regex::Error>> {
-            let mut builder = RegexBuilder::new(text);
-            builder.backtrack_limit(STEPS_MAX).delegate_size_limit(limit);
-            Ok(Backtracking { regex: builder.build()?, bytes: automata * limit })
+        let automaton_bytes_max = match may_expand(text) {
+            true => (AUTOMATA_BYTES_MAX / automata).clamp(AUTOMATON_BYTES_MIN, PROGRAM_BYTES_MAX),
+            false => PROGRAM_BYTES_MAX,
         };
-        if !may_expand(text) {
-            let bytes = text.len() * BYTES_PER_CHARACTER;
-            return build(PROGRAM_BYTES_MAX).map(|built| Backtracking { bytes, ..built });
-        }
-        let [smallest, larger @ ..] = AUTOMATON_BYTES;
-        let larger = larger.into_iter().map(|limit| limit.min(AUTOMATA_BYTES_MAX / automata));
-        larger.fold(build(smallest), |built, limit| built.or_else(|_| build(limit)))
-    }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes
+        let mut builder = RegexBuilder::new(text);
+        builder.backtrack_limit(STEPS_MAX).delegate_size_limit(automaton_bytes_max);
+        Ok(Backtracking { regex: builder.build()? })
     }
 
     pub(super) fn is_match(&self, text: &str) -> Result<bool> {

@@ -65,10 +65,6 @@ impl Linear {
         Ok(Linear { text: text.into(), regex, states, automata: OnceLock::new() })
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.states * STATE_BYTES
-    }
-
     pub(super) fn is_match(&self, text: &str) -> Result<bool> {
         let steps = self.steps(text.len());
         if steps > STEPS_MAX {

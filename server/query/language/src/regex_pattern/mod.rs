@@ -9,7 +9,6 @@ mod linear;
 mod translate;
 
 use crate::limits::interruption::checkpoint;
-use crate::limits::working_memory::WorkingMemory;
 use backtracking::Backtracking;
 use linear::Linear;
 use quire_bson::RawValue;
@@ -22,15 +21,11 @@ const PATTERN_BYTES_MAX: usize = 32_764;
 /// Maximum size of a compiled pattern.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 
-/// Fixed memory overhead per pattern, beyond the size that the engine reports.
-const ENGINE_BYTES: usize = 4 << 10;
-
 #[derive(Clone)]
 pub(crate) struct RegexPattern {
     source: Box<str>,
     options: Box<str>,
     engine: Engine,
-    _memory: WorkingMemory,
 }
 
 /// Byte ranges of a match and its capture groups. `None` for a group that did not participate.
@@ -67,12 +62,7 @@ impl RegexPattern {
                 Err(_) => backtracking(&translated.text)?,
             }
         };
-        let bytes = match &engine {
-            Engine::Linear(regex) => regex.bytes(),
-            Engine::Backtracking(regex) => regex.bytes(),
-        };
-        let memory = WorkingMemory::of(ENGINE_BYTES + bytes)?;
-        Ok(RegexPattern { source: source.into(), options: options.into(), engine, _memory: memory })
+        Ok(RegexPattern { source: source.into(), options: options.into(), engine })
     }
 
     pub(crate) fn source(&self) -> &str {

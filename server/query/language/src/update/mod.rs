@@ -8,7 +8,6 @@ use crate::Constants;
 use crate::expression::Variables;
 use crate::filter::{Filter, has_expr};
 use crate::limits::interruption::checkpoint;
-use crate::limits::working_memory::WorkingMemory;
 use crate::pipeline::Pipeline;
 use quire_bson::difference::{self, ReplacedPaths};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
@@ -285,9 +284,6 @@ fn operators(
     constants: &Arc<Constants>,
     options: UpdateOptions<'_>,
 ) -> Result<Form> {
-    // Reserve memory for parsing. Only operators and paths become parse tree nodes; values stay
-    // encoded as BSON.
-    let _memory = WorkingMemory::for_parsing(doc, 2)?;
     let filters = options.array_filters.unwrap_or(RawDoc::EMPTY);
     let mut filters = ArrayFilters::parse(filters, constants)?;
     let mut plan = FieldsPlan::default();

@@ -6,6 +6,7 @@ use crate::SecurityState;
 use quire_bson::{DocBuf, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::{Completeness, StateMachine};
+use quire_memory::Tenant;
 use quire_privileges::{
     AccessRights, AccessTarget, ActionSet, EXTERNAL, PrivilegeAction, Privileges,
     RequiredPrivileges, ResourcePattern,
@@ -55,6 +56,21 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
     *operation.used_privileges.lock() = required;
     let _ = operation.rights.set(rights);
     Ok(())
+}
+
+/// Returns the tenant whose share of memory and CPUs a client's request to `database` uses. It
+/// depends on the rights that the client had at its last request.
+pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> Tenant {
+    if !security.access.is_enforced() {
+        return Tenant::of_database(database);
+    }
+    let Some(user) = client.login.current() else { return Tenant::ANONYMOUS };
+
+    let (_, rights) = &*user.rights.lock();
+    match rights.privileges.covers_any_in(database) {
+        true => Tenant::of_database(database),
+        false => Tenant::of_user(&user.name),
+    }
 }
 
 pub fn unauthorized_error(request: &Request) -> CommandError {

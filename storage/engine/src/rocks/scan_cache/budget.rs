@@ -16,11 +16,16 @@ const STEP_DIVISOR: usize = 64;
 
 pub(super) struct ScanCacheBudget {
     blocks: Cache,
+    capacity: Mutex<Capacity>,
+    used: Arc<AtomicUsize>,
+}
+
+#[derive(Clone, Copy)]
+struct Capacity {
     /// The combined size limit of the RocksDB block cache and the scan cache.
     total: usize,
-    /// The capacity that the RocksDB block cache has given up to the scan cache.
-    lent: Mutex<usize>,
-    used: Arc<AtomicUsize>,
+    /// The part that the scan cache has left to the block cache.
+    for_blocks: usize,
 }
 
 /// A page's memory reservation, released when the page is dropped.
@@ -37,7 +42,8 @@ impl Drop for PageCharge {
 
 impl ScanCacheBudget {
     pub(super) fn new(blocks: Cache, total: usize) -> ScanCacheBudget {
-        ScanCacheBudget { blocks, total, lent: Mutex::new(0), used: Arc::default() }
+        let capacity = Mutex::new(Capacity { total, for_blocks: total });
+        ScanCacheBudget { blocks, capacity, used: Arc::default() }
     }
 
     pub(super) fn used(&self) -> usize {
@@ -46,10 +52,10 @@ impl ScanCacheBudget {
 
     /// Returns the scan cache's current size limit.
     pub(super) fn limit(&self) -> usize {
-        let for_blocks = self.total - *self.lent.lock();
+        let Capacity { total, for_blocks } = *self.capacity.lock();
         // The block cache starts to evict slightly below its capacity.
         let blocks_are_full = self.blocks.get_usage() >= for_blocks - for_blocks / 16;
-        self.total / if blocks_are_full { MIN_SHARE_DIVISOR } else { MAX_SHARE_DIVISOR }
+        total / if blocks_are_full { MIN_SHARE_DIVISOR } else { MAX_SHARE_DIVISOR }
     }
 
     pub(super) fn charge(&self, bytes: usize) -> PageCharge {
@@ -59,12 +65,21 @@ impl ScanCacheBudget {
 
     /// Resizes the block cache after the scan cache has grown or shrunk.
     pub(super) fn resize_block_cache(&self) {
-        let mut lent = self.lent.lock();
-        let step = (self.total / STEP_DIVISOR).max(1);
-        let needed = self.used().next_multiple_of(step).min(self.total);
-        if *lent != needed {
-            *lent = needed;
-            self.blocks.clone().set_capacity(self.total - needed);
+        let mut capacity = self.capacity.lock();
+        let step = (capacity.total / STEP_DIVISOR).max(1);
+        let for_blocks = capacity.total.saturating_sub(self.used().next_multiple_of(step));
+        if capacity.for_blocks != for_blocks {
+            capacity.for_blocks = for_blocks;
+            self.blocks.clone().set_capacity(for_blocks);
         }
+    }
+
+    pub(super) fn set_total(&self, total: usize) {
+        self.capacity.lock().total = total;
+        self.resize_block_cache();
+    }
+
+    pub(super) fn evict_excess_blocks(&self) {
+        quire_file_hook::evict_excess_blocks(&self.blocks);
     }
 }

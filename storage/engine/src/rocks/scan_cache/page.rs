@@ -2,6 +2,7 @@
 
 use super::budget::PageCharge;
 use crate::EntryVisitor;
+use quire_allocator::unattributed;
 use std::hint::black_box;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -69,7 +70,11 @@ impl ScanPageBuilder {
     /// Copies a page into a new builder, so that it can be extended.
     pub(super) fn continuing(page: &ScanPage) -> ScanPageBuilder {
         let ScanPageBuilder { from, bytes, slots } = &page.entries;
-        ScanPageBuilder { from: from.clone(), bytes: bytes.clone(), slots: slots.clone() }
+        unattributed(|| ScanPageBuilder {
+            from: from.clone(),
+            bytes: bytes.clone(),
+            slots: slots.clone(),
+        })
     }
 
     /// Appends an entry. Returns false if that would exceed `max_bytes`.
@@ -77,6 +82,11 @@ impl ScanPageBuilder {
         if self.size() + ScanPageBuilder::size_of(key, value) > max_bytes {
             return false;
         }
+        unattributed(|| {
+            self.bytes.reserve(key.len() + value.len());
+            self.slots.reserve(1);
+        });
+
         let start = self.bytes.len();
         self.bytes.extend_from_slice(key);
         let middle = self.bytes.len();

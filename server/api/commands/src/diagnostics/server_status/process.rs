@@ -149,6 +149,21 @@ pub(super) fn request_memory(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
+/// Appends the memory limit of the process and its use, and counts the cancellations and CPU stalls.
+pub(super) fn isolation(b: &mut DocBuilder, context: &Context<'_>) {
+    let budget = &context.server.workspace().memory;
+    for (name, value) in [
+        ("memoryLimitBytes", budget.process.limit_bytes() as u64),
+        ("memoryBytes", budget.process.used_bytes() as u64),
+        ("operationMemoryBytes", budget.consumers.bytes() as u64),
+        ("scriptMemoryBytes", budget.process.child_bytes() as u64),
+        ("operationsCancelled", budget.consumers.cancellations()),
+        ("cpuStalls", quire_tasks::cpu_stalls::count()),
+    ] {
+        b.append_i64(name, saturating_i64(value));
+    }
+}
+
 pub(super) fn network(b: &mut DocBuilder, context: &Context<'_>) {
     let counts = context.server.host().network();
     b.append_i64("bytesIn", saturating_i64(counts.bytes_in));

@@ -4,7 +4,6 @@ use super::Parser;
 use crate::expression::node::{EvaluationScope, ExpressionNode};
 use crate::expression::reads::ExpressionReads;
 use crate::expression::syntax::ParseOperands;
-use crate::limits::working_memory::WorkingMemory;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
@@ -15,16 +14,15 @@ pub(in crate::expression) struct Branch {
 }
 
 impl Parser<'_> {
-    /// Parses a complete expression. Also returns the fields that it reads and the memory reserved
-    /// for its constants.
+    /// Parses a complete expression. Also returns the fields that it reads.
     pub(in crate::expression) fn parse_root(
         mut self,
         value: RawValue<'_>,
-    ) -> Result<(ExpressionNode, ExpressionReads, WorkingMemory)> {
+    ) -> Result<(ExpressionNode, ExpressionReads)> {
         let node = self.operand(value)?;
         match self.failures.into_iter().next().filter(|_| !self.constants.defers_constant_errors) {
             Some(failure) => Err(failure),
-            None => Ok((node, self.reads, self.memory)),
+            None => Ok((node, self.reads)),
         }
     }
 

@@ -14,7 +14,6 @@ use super::operand::Operand;
 use super::unordered::compare_unordered;
 use crate::limits::interruption::checkpoint;
 use crate::limits::merge_sort::sorted;
-use crate::limits::working_memory::WorkingMemory;
 use crate::regex_pattern::RegexPattern;
 use quire_bson::{DocBuf, Number, RawDoc, RawElement, RawValue, compare};
 use quire_errors::Result;
@@ -111,7 +110,6 @@ impl Schema {
     /// Parses a `$jsonSchema` stored in the catalog. Tolerates duplicates, because earlier releases
     /// accepted them.
     pub(crate) fn parse_stored(source: RawDoc<'_>) -> Result<Schema> {
-        let _memory = WorkingMemory::of(copied_bytes(source))?;
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })
     }
 
@@ -127,18 +125,6 @@ impl Schema {
     pub(crate) fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
         self.rules.hold(RawValue::Document(doc))
     }
-}
-
-/// Returns an upper bound on the bytes that parsing copies. Each rule retains its specification,
-/// including nested schemas.
-fn copied_bytes(schema: RawDoc<'_>) -> usize {
-    let sizes = schema.iter().map(|element| match element.value() {
-        RawValue::Document(inner) | RawValue::Array(inner) => {
-            inner.as_bytes().len() + copied_bytes(inner)
-        }
-        _ => 0,
-    });
-    sizes.sum()
 }
 
 impl Limit {

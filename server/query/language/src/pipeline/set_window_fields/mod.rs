@@ -49,7 +49,6 @@ use crate::context::workspace::Workspace;
 use crate::document::field_set::{FieldPicker, FieldSet};
 use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::{Env, Evaluated, Expression, Variables};
-use crate::limits::working_memory::WorkingMemory;
 use crate::sort::SortPattern;
 use function_spec::WindowFunctionSpec;
 use partition::WindowPartition;
@@ -70,7 +69,6 @@ struct Spec {
     functions: Vec<WindowFunctionSpec>,
     assigned: AssignedFields,
     workspace: Workspace,
-    _memory: WorkingMemory,
 }
 
 #[derive(Clone, Debug)]

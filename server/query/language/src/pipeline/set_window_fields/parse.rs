@@ -4,7 +4,6 @@ use super::function_spec::WindowFunctionSpec;
 use super::{SetWindowFields, Spec, table};
 use crate::Constants;
 use crate::expression::Expression;
-use crate::limits::working_memory::WorkingMemory;
 use crate::pipeline::add_fields::AssignedFields;
 use crate::pipeline::parse::stage_options;
 use crate::pipeline::sort;
@@ -13,9 +12,6 @@ use crate::sort::SortPattern;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
-
-/// The approximate memory of one window function and its empty window.
-const FUNCTION_BYTES: usize = 2 << 10;
 
 pub(in crate::pipeline) fn parse(
     name: &'static str,
@@ -31,7 +27,6 @@ pub(in crate::pipeline) fn parse(
     let partition_by = partition_by.map(|value| read_partition(value, constants)).transpose()?;
     let sort = sort_by.map(|pattern| sort::read_pattern(pattern, constants)).transpose()?;
 
-    let memory = WorkingMemory::of(output.iter().count() * FUNCTION_BYTES)?;
     let assigned = read_fields(output, constants)?;
     let functions = output.iter().map(|field| table::parse(field, sort.as_ref(), constants));
     let functions: Vec<WindowFunctionSpec> = functions.collect::<Result<_>>()?;
@@ -48,7 +43,6 @@ pub(in crate::pipeline) fn parse(
         functions,
         assigned,
         workspace: constants.workspace.clone(),
-        _memory: memory,
     };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(SetWindowFields::of(stage)))])
 }

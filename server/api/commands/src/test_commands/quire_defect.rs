@@ -1,0 +1,42 @@
+//! The `quireDefect` test command: behaves like code whose author forgot the server's limits.
+//!
+//! It neither accounts for memory nor checks for interruption, so tests can show that the memory limit
+//! and the stall detector work without that cooperation.
+
+use super::quire_snapshot::OVER_ALL_DATABASES;
+use quire_bson::{DocBuf, RawValue, doc};
+use quire_errors::{CommandError, Result};
+use quire_request::command::DataUse;
+use quire_request::reply::Reply;
+use quire_server_state::{Command, Context, Handler};
+use std::hint::black_box;
+
+pub const COMMAND: Command = Command::new(
+    "quireDefect",
+    "Allocates without accounting, or computes without yielding until it is killed",
+    OVER_ALL_DATABASES,
+    DataUse::Inspects,
+    Handler::Sync(run),
+)
+.in_admin()
+.for_tests();
+
+fn run(context: &Context<'_>) -> Result<Reply> {
+    context.arguments()?.finish()?;
+    match context.target() {
+        RawValue::String("allocate") => allocate(),
+        RawValue::String("spin") => {
+            while context.operation.check().is_ok() {
+                black_box((0..100_000_u64).map(black_box).sum::<u64>());
+            }
+        }
+        _ => return Err(CommandError::bad_value(r#"quireDefect must be "allocate" or "spin""#)),
+    }
+    Ok(Reply::with(|_| {}))
+}
+
+/// Collects 2 GB of decoded documents.
+fn allocate() {
+    let document = DocBuf::from(&doc! { "text": "x".repeat(1000) });
+    black_box(Vec::from_iter((0..2_000_000).map(|_| document.as_raw().to_document())));
+}

@@ -1,0 +1,83 @@
+//! An operation's part in the memory limit: it is measured, and cancelled if it uses too much.
+
+use super::{Operation, Stop};
+use crate::command::Admission;
+use quire_errors::{CommandError, Result};
+use quire_memory::{CONSUMER_BYTES_MIN, MemoryConsumer, Tenant};
+use std::sync::atomic::Ordering;
+
+impl Operation {
+    /// Runs `work`, and charges its memory and CPU time to this operation and its tenant.
+    #[inline]
+    pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.tenant.enter(|| self.account.enter(work))
+    }
+
+    /// Makes the operation a candidate for cancellation if it uses significant memory. Returns
+    /// whether it does. Commits and aborts are exempt, because they free a transaction's memory.
+    pub fn register_if_large(&self) -> bool {
+        let Some(budget) = &self.memory else { return false };
+        let is_exempt = self.command.admission == Admission::Ahead;
+        if is_exempt || self.memory_bytes().is_none_or(|bytes| bytes < CONSUMER_BYTES_MIN) {
+            return false;
+        }
+
+        self.registration.call_once(|| budget.consumers.register(self.this.clone()));
+        true
+    }
+
+    /// Enforces the memory limit after this operation has allocated. Fails if it must stop.
+    pub(super) fn check_growth(&self) -> Result<()> {
+        let Some(budget) = &self.memory else { return Ok(()) };
+        if !self.register_if_large() {
+            return Ok(());
+        }
+
+        budget.enforce(Some(self));
+        self.check()
+    }
+
+    /// Removes a finished operation from the total, so that the next one does not spill because of it.
+    pub(super) fn release_memory(&self) {
+        self.is_executed.store(true, Ordering::Relaxed);
+        if let Some(budget) = self.memory.as_ref().filter(|_| self.registration.is_completed()) {
+            budget.enforce(None);
+        }
+    }
+
+    pub(super) fn out_of_memory_error(&self) -> CommandError {
+        self.overload_error(format!(
+            "operation was cancelled to stay within the server's memory limit, after using {} \
+             bytes; retry later, process less data at once, or raise memory.limitGB and memory.requestsGB",
+            self.account.peak_bytes()
+        ))
+    }
+}
+
+impl MemoryConsumer for Operation {
+    fn tenant(&self) -> Tenant {
+        self.tenant
+    }
+
+    fn memory_bytes(&self) -> Option<usize> {
+        (!self.is_executed.load(Ordering::Relaxed)).then(|| self.account.bytes())
+    }
+
+    fn is_ending(&self) -> bool {
+        self.is_stopped()
+    }
+
+    fn cancel(&self) {
+        tracing::info!(
+            target: "COMMAND",
+            id = 7_148_002,
+            ctx = self.client.name(),
+            opId = self.id,
+            command = self.command.name,
+            ns = self.namespace,
+            memoryBytes = self.account.bytes(),
+            "Cancelled an operation to stay within the memory limit"
+        );
+        self.stop(Stop::OutOfMemory);
+    }
+}

@@ -1,0 +1,447 @@
+//! Reservations of memory for client requests.
+//!
+//! A running operation is measured and needs no reservation. Hold a [`MemoryCharge`] only for memory
+//! that outlives the operation, or if there is a better reaction to a shortage than cancellation,
+//! such as waiting or spilling. Grow it in coarse steps to limit contention.
+
+use crate::consumers::{MemoryConsumer, MemoryConsumers};
+use crate::process::{MemoryPressure, ProcessMemory};
+use crate::reserve::TenantReserve;
+use crate::spills::SpillCounters;
+use crate::tenant::Tenant;
+use quire_errors::{Code, CommandError};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+/// When the budget is exhausted, each tenant may still borrow the budget divided by this.
+const ALLOWANCE_DIVISOR: usize = 16;
+
+/// A category of memory use, reported separately in statistics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemoryUser {
+    /// Connection buffers and requests that have been received but not yet executed.
+    Connections,
+    /// Replies that clients have not read yet.
+    Replies,
+    /// Pipeline stages that buffer documents, such as `$sort`, `$group` and `$sample`.
+    Stages,
+    /// Cursor state between batches, excluding pipeline stages.
+    Cursors,
+    /// Uncommitted transaction writes.
+    Transactions,
+}
+
+impl MemoryUser {
+    pub const ALL: [MemoryUser; 5] = [
+        MemoryUser::Connections,
+        MemoryUser::Replies,
+        MemoryUser::Stages,
+        MemoryUser::Cursors,
+        MemoryUser::Transactions,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            MemoryUser::Connections => "connections",
+            MemoryUser::Replies => "replies",
+            MemoryUser::Stages => "stages",
+            MemoryUser::Cursors => "cursors",
+            MemoryUser::Transactions => "transactions",
+        }
+    }
+}
+
+/// The request memory limit and its current use by category.
+#[derive(Debug)]
+pub struct MemoryBudget {
+    bytes_max: usize,
+    used: AtomicUsize,
+    users: [Share; MemoryUser::ALL.len()],
+    reserve: TenantReserve,
+    pub process: ProcessMemory,
+    pub consumers: MemoryConsumers,
+    pub spilled: SpillCounters,
+    /// True while one caller has permission to exceed the memory limit ([`Overdraft`]).
+    overdrawn: AtomicBool,
+}
+
+/// The bytes in use and the number of rejected reservations for one category of memory use.
+#[derive(Debug, Default)]
+struct Share {
+    used: AtomicUsize,
+    rejected: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryShare {
+    pub user: MemoryUser,
+    pub bytes: usize,
+    pub rejected: u64,
+}
+
+impl Default for MemoryBudget {
+    /// An unlimited budget, for use outside a server.
+    fn default() -> MemoryBudget {
+        MemoryBudget::new(usize::MAX)
+    }
+}
+
+impl MemoryBudget {
+    /// Returns a budget of `bytes_max` for requests, in a process without a limit.
+    pub fn new(bytes_max: usize) -> MemoryBudget {
+        MemoryBudget::in_process(bytes_max, ProcessMemory::unlimited())
+    }
+
+    pub fn in_process(bytes_max: usize, process: ProcessMemory) -> MemoryBudget {
+        MemoryBudget {
+            bytes_max,
+            used: AtomicUsize::new(0),
+            users: Default::default(),
+            reserve: TenantReserve::new(bytes_max / ALLOWANCE_DIVISOR),
+            process,
+            // Stages may reserve the whole budget, and their operations need some memory besides.
+            consumers: MemoryConsumers::new(bytes_max.saturating_add(bytes_max / 4)),
+            spilled: SpillCounters::default(),
+            overdrawn: AtomicBool::new(false),
+        }
+    }
+
+    pub fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
+    pub fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if idle operations should free memory, and running ones should use less.
+    pub fn is_tight(&self) -> bool {
+        self.used() > self.bytes_max / 2
+            || self.consumers.is_half_full()
+            || self.is_under_pressure()
+    }
+
+    /// Returns true if less than an eighth of the budget remains, or the process is near its limit.
+    pub fn is_short(&self) -> bool {
+        self.used() > self.bytes_max - self.bytes_max / 8 || self.is_under_pressure()
+    }
+
+    /// Returns true if a stage with this much memory should spill, before operations are cancelled.
+    pub fn should_spill(&self, stage_bytes: usize) -> bool {
+        stage_bytes > self.reserve.allowance && self.consumers.is_half_full()
+    }
+
+    fn is_under_pressure(&self) -> bool {
+        self.process.pressure() >= MemoryPressure::Spill
+    }
+
+    /// Measures the process and the running operations, and cancels operations if a limit is exceeded.
+    /// `growing` is the operation that has just allocated, if any.
+    pub fn enforce(&self, growing: Option<&dyn MemoryConsumer>) {
+        self.consumers.enforce(&self.process, growing);
+    }
+
+    pub fn shares(&self) -> impl Iterator<Item = MemoryShare> {
+        MemoryUser::ALL.into_iter().zip(&self.users).map(|(user, share)| MemoryShare {
+            user,
+            bytes: share.used.load(Ordering::Relaxed),
+            rejected: share.rejected.load(Ordering::Relaxed),
+        })
+    }
+
+    fn share(&self, user: MemoryUser) -> Option<&Share> {
+        self.users.get(user as usize)
+    }
+
+    /// Reserves `bytes`. Returns false if that would exceed the limit.
+    fn take(&self, user: MemoryUser, bytes: usize) -> bool {
+        let used = self.used.fetch_add(bytes, Ordering::AcqRel);
+        let fits = used.checked_add(bytes).is_some_and(|wanted| wanted <= self.bytes_max);
+        if !fits || self.is_under_pressure() {
+            self.used.fetch_sub(bytes, Ordering::Relaxed);
+            return false;
+        }
+        self.share(user).map(|share| share.used.fetch_add(bytes, Ordering::Relaxed));
+        true
+    }
+
+    fn take_anyway(&self, user: MemoryUser, bytes: usize) {
+        if bytes == 0 {
+            return;
+        }
+        self.used.fetch_add(bytes, Ordering::Relaxed);
+        self.share(user).map(|share| share.used.fetch_add(bytes, Ordering::Relaxed));
+    }
+
+    fn release(&self, user: MemoryUser, bytes: usize) {
+        if bytes == 0 {
+            return;
+        }
+        // Decrement the per-category usage first, so that its sum never exceeds the total.
+        self.share(user).map(|share| share.used.fetch_sub(bytes, Ordering::AcqRel));
+        self.used.fetch_sub(bytes, Ordering::AcqRel);
+    }
+
+    /// Returns a permit to exceed the budget, or `None` if another caller holds it or the process is
+    /// near its limit. The single permit prevents a deadlock between requests that each hold part of
+    /// the memory they need.
+    pub fn overdraw(self: &Arc<Self>) -> Option<Overdraft> {
+        if self.is_under_pressure() {
+            return None;
+        }
+        (!self.overdrawn.swap(true, Ordering::AcqRel)).then(|| Overdraft(self.clone()))
+    }
+}
+
+/// A permit to exceed the memory limit, released on drop.
+#[derive(Debug)]
+pub struct Overdraft(Arc<MemoryBudget>);
+
+impl Drop for Overdraft {
+    fn drop(&mut self) {
+        self.0.overdrawn.store(false, Ordering::Release);
+    }
+}
+
+/// A reservation from the memory budget, released on drop.
+#[derive(Debug)]
+pub struct MemoryCharge {
+    budget: Arc<MemoryBudget>,
+    user: MemoryUser,
+    bytes: usize,
+    loan: Option<Loan>,
+}
+
+/// The part of a reservation that was borrowed from the reserve.
+#[derive(Clone, Copy, Debug)]
+struct Loan {
+    tenant: Tenant,
+    bytes: usize,
+}
+
+impl MemoryCharge {
+    pub fn new(budget: &Arc<MemoryBudget>, user: MemoryUser) -> MemoryCharge {
+        MemoryCharge { budget: budget.clone(), user, bytes: 0, loan: None }
+    }
+
+    pub fn budget(&self) -> &Arc<MemoryBudget> {
+        &self.budget
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Resizes the memory reservation to `bytes`. If the budget is exhausted, returns false without
+    /// changing it or counting a rejection, so the caller can fall back.
+    #[must_use]
+    pub fn try_hold(&mut self, bytes: usize) -> bool {
+        if bytes <= self.bytes {
+            self.shrink_to(bytes);
+            return true;
+        }
+
+        let more = bytes - self.bytes;
+        let is_granted = self.budget.take(self.user, more) || self.borrow(more);
+        if is_granted {
+            self.bytes = bytes;
+        }
+        is_granted
+    }
+
+    /// Takes `more` bytes from the current tenant's allowance. Returns false if it is exhausted.
+    fn borrow(&mut self, more: usize) -> bool {
+        let new_loan = Tenant::current().map(|tenant| Loan { tenant, bytes: 0 });
+        let Some(Loan { tenant, bytes }) = self.loan.or(new_loan) else { return false };
+        let is_over_limit = self.budget.process.pressure() == MemoryPressure::OverLimit;
+        if is_over_limit || !self.budget.reserve.lend(tenant, more) {
+            return false;
+        }
+
+        self.budget.take_anyway(self.user, more);
+        self.loan = Some(Loan { tenant, bytes: bytes + more });
+        true
+    }
+
+    /// Releases all but `bytes`, starting with the loan.
+    fn shrink_to(&mut self, bytes: usize) {
+        let released = self.bytes.saturating_sub(bytes);
+        self.budget.release(self.user, released);
+        self.bytes -= released;
+
+        if let Some(Loan { tenant, bytes: owed }) = self.loan {
+            let repaid = released.min(owed);
+            self.budget.reserve.repay(tenant, repaid);
+            self.loan = (repaid < owed).then_some(Loan { tenant, bytes: owed - repaid });
+        }
+    }
+
+    /// Resizes the memory reservation to `bytes`, or fails and counts a rejection.
+    pub fn hold(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
+        if self.try_hold(bytes) { Ok(()) } else { Err(self.reject()) }
+    }
+
+    /// Counts a rejection and returns its error.
+    pub fn reject(&self) -> MemoryExhausted {
+        let budget = &self.budget;
+        budget.share(self.user).map(|share| share.rejected.fetch_add(1, Ordering::Relaxed));
+        if budget.is_under_pressure() {
+            let process = &budget.process;
+            return MemoryExhausted::Process {
+                used: process.used_bytes(),
+                bytes_max: process.limit_bytes(),
+            };
+        }
+        MemoryExhausted::Requests { used: budget.used(), bytes_max: budget.bytes_max }
+    }
+
+    /// Resizes the reservation even beyond the limit. Use for memory that is already allocated, or
+    /// for tiny amounts that administrative commands need.
+    pub fn hold_anyway(&mut self, bytes: usize) {
+        self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
+        self.shrink_to(bytes);
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for MemoryCharge {
+    fn drop(&mut self) {
+        self.shrink_to(0);
+    }
+}
+
+/// The limit that refused a reservation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemoryExhausted {
+    Requests { used: usize, bytes_max: usize },
+    Process { used: usize, bytes_max: usize },
+}
+
+impl fmt::Display for MemoryExhausted {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MemoryExhausted::Requests { used, bytes_max } => write!(
+                out,
+                "request memory limit reached: {used} of {bytes_max} bytes in use \
+                 (memory.requestsGB); try again later"
+            ),
+            MemoryExhausted::Process { used, bytes_max } => write!(
+                out,
+                "the server is near its memory limit: {used} of {bytes_max} bytes in use \
+                 (memory.limitGB); try again later"
+            ),
+        }
+    }
+}
+
+impl From<MemoryExhausted> for CommandError {
+    /// Converts a memory rejection to a client error. The rejected request has had no effect, so
+    /// the error is labelled retryable.
+    fn from(rejected: MemoryExhausted) -> CommandError {
+        CommandError::new(Code::IngressRequestRateLimitExceeded, rejected.to_string())
+            .with_label("SystemOverloadedError")
+            .with_label("RetryableError")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
+    use crate::Tenant;
+    use crate::process::tests::measured;
+    use std::sync::Arc;
+
+    fn bytes_of(budget: &MemoryBudget, user: MemoryUser) -> usize {
+        budget.shares().find(|share| share.user == user).expect("the category should exist").bytes
+    }
+
+    #[test]
+    fn exhausted_budget_leaves_an_allowance_for_each_tenant() {
+        let budget = Arc::new(MemoryBudget::new(1600));
+        let fill = |database: &str| {
+            let mut charge = MemoryCharge::new(&budget, MemoryUser::Cursors);
+            Tenant::of_database(database).enter(|| while charge.try_hold(charge.bytes() + 10) {});
+            charge
+        };
+
+        let mut charges = ["a", "a", "b", "c", "d", "e"].map(fill);
+        assert_eq!(charges.each_ref().map(MemoryCharge::bytes), [1700, 0, 100, 100, 100, 0]);
+
+        charges[2].hold_anyway(30);
+        assert_eq!(fill("e").bytes(), 70);
+
+        drop(charges);
+        assert_eq!(budget.used(), 0);
+        assert_eq!(fill("a").bytes(), 1700);
+    }
+
+    #[test]
+    fn process_near_its_limit_refuses_reservations() {
+        let budget = Arc::new(MemoryBudget::in_process(250, measured(1000, 870, 0)));
+        let refused = MemoryCharge::new(&budget, MemoryUser::Stages).hold(50);
+
+        assert_eq!(refused, Err(MemoryExhausted::Process { used: 870, bytes_max: 1000 }));
+        assert!(budget.is_tight() && budget.overdraw().is_none());
+    }
+
+    #[test]
+    fn charge_counts_until_dropped() {
+        let budget = Arc::new(MemoryBudget::new(100));
+        let mut sort = MemoryCharge::new(&budget, MemoryUser::Stages);
+        let mut cursor = MemoryCharge::new(&budget, MemoryUser::Cursors);
+        assert!(sort.try_hold(40) && cursor.try_hold(50));
+        assert_eq!((budget.used(), bytes_of(&budget, MemoryUser::Stages)), (90, 40));
+        assert!(sort.try_hold(10));
+        assert_eq!((budget.used(), bytes_of(&budget, MemoryUser::Stages)), (60, 10));
+        drop(cursor);
+        assert_eq!((budget.used(), bytes_of(&budget, MemoryUser::Cursors)), (10, 0));
+        drop(sort);
+        assert_eq!(budget.used(), 0);
+    }
+
+    #[test]
+    fn rejected_charge_keeps_its_size() {
+        let budget = Arc::new(MemoryBudget::new(100));
+        let mut old = MemoryCharge::new(&budget, MemoryUser::Stages);
+        let mut new = MemoryCharge::new(&budget, MemoryUser::Replies);
+        assert!(old.try_hold(90) && new.try_hold(10));
+        assert!(!new.try_hold(11));
+        let error = quire_errors::CommandError::from(new.hold(usize::MAX).unwrap_err());
+        assert_eq!(error.labels(), ["SystemOverloadedError", "RetryableError"]);
+        assert_eq!((new.bytes(), budget.used()), (10, 100));
+        let rejected: Vec<u64> = budget.shares().map(|share| share.rejected).collect();
+        assert_eq!(rejected, [0, 1, 0, 0, 0, 0]);
+        new.hold_anyway(50);
+        assert_eq!(budget.used(), 140, "a forced charge must count beyond the limit");
+        assert!(!old.try_hold(91) && old.try_hold(80), "shrinking must always succeed");
+    }
+
+    #[test]
+    fn only_one_overdraft_at_a_time() {
+        let budget = Arc::new(MemoryBudget::new(100));
+        let first = budget.overdraw();
+        assert!(first.is_some() && budget.overdraw().is_none());
+        drop(first);
+        assert!(budget.overdraw().is_some());
+    }
+
+    #[test]
+    fn concurrent_charges_respect_limit_and_release() {
+        let budget = Arc::new(MemoryBudget::new(1000));
+        std::thread::scope(|scope| {
+            for thread in 1..=4 {
+                let budget = &budget;
+                scope.spawn(move || {
+                    for round in 0..1000 {
+                        let mut charge = MemoryCharge::new(budget, MemoryUser::Stages);
+                        if charge.try_hold(thread * 100 + round % 100) {
+                            assert!(bytes_of(budget, MemoryUser::Stages) <= 1000);
+                        }
+                    }
+                });
+            }
+        });
+        assert_eq!(budget.used(), 0);
+    }
+}

@@ -1,0 +1,211 @@
+//! Cancels running operations when their measured memory exceeds a limit.
+//!
+//! The victim is the largest operation of the tenant that uses most, so a tenant cannot avoid
+//! cancellation by spreading its memory over many connections. A cancelled operation needs a moment to
+//! free its memory, which is counted as already free.
+
+use crate::process::{MemoryPressure, ProcessMemory};
+use crate::tenant::Tenant;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+
+/// An operation with less memory is never cancelled, and need not register.
+pub const CONSUMER_BYTES_MIN: usize = 1 << 20;
+
+/// An operation that frees its memory when it is cancelled.
+pub trait MemoryConsumer: Send + Sync {
+    fn tenant(&self) -> Tenant;
+
+    /// Returns the operation's memory, or `None` once it has finished executing.
+    fn memory_bytes(&self) -> Option<usize>;
+
+    /// Returns whether the operation has been interrupted, for any reason.
+    fn is_ending(&self) -> bool;
+
+    fn cancel(&self);
+}
+
+/// The running operations that have used significant memory.
+#[derive(Debug)]
+pub struct MemoryConsumers {
+    bytes_max: usize,
+    registered: Mutex<Vec<Weak<dyn MemoryConsumer>>>,
+    measured_bytes: AtomicUsize,
+    cancellations: AtomicU64,
+}
+
+struct Measurement {
+    consumer: Arc<dyn MemoryConsumer>,
+    bytes: usize,
+}
+
+impl MemoryConsumers {
+    pub(crate) fn new(bytes_max: usize) -> MemoryConsumers {
+        MemoryConsumers {
+            bytes_max,
+            registered: Mutex::default(),
+            measured_bytes: AtomicUsize::new(0),
+            cancellations: AtomicU64::new(0),
+        }
+    }
+
+    /// Registers an operation until it finishes. Call it once for each operation.
+    pub fn register(&self, consumer: Weak<dyn MemoryConsumer>) {
+        self.registered.lock().push(consumer);
+    }
+
+    /// Returns the memory of the registered operations when the limits were last enforced.
+    pub fn bytes(&self) -> usize {
+        self.measured_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn cancellations(&self) -> u64 {
+        self.cancellations.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether a buffer that doubles could cause a cancellation.
+    pub(crate) fn is_half_full(&self) -> bool {
+        self.bytes() > self.bytes_max / 2
+    }
+
+    /// Cancels operations until the remaining ones fit. `growing` is the operation that has just
+    /// allocated, if any.
+    pub(crate) fn enforce(&self, process: &ProcessMemory, growing: Option<&dyn MemoryConsumer>) {
+        // The lock is held throughout, so that two threads do not each choose a victim.
+        let mut registered = self.registered.lock();
+        let mut running = Vec::with_capacity(registered.len());
+        registered.retain(|consumer| {
+            let Some(consumer) = consumer.upgrade() else { return false };
+            let Some(bytes) = consumer.memory_bytes() else { return false };
+            running.push(Measurement { consumer, bytes });
+            true
+        });
+        let total: usize = running.iter().map(|measured| measured.bytes).sum();
+        self.measured_bytes.store(total, Ordering::Relaxed);
+
+        // Measure the process second. Otherwise memory that an earlier victim frees in between would
+        // count as used, but no longer as ending.
+        process.measure(MemoryPressure::Spill);
+        let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel());
+
+        let ending = running.extract_if(.., |measured| measured.consumer.is_ending());
+        let mut freed: usize = ending.map(|measured| measured.bytes).sum();
+        running.retain(|measured| measured.bytes >= CONSUMER_BYTES_MIN);
+        while freed < excess {
+            let Some(victim) = take_victim(&mut running) else { break };
+            self.cancel(victim.consumer.as_ref());
+            freed += victim.bytes;
+        }
+
+        if let Some(growing) = growing
+            && process.pressure() == MemoryPressure::OverLimit
+            && !growing.is_ending()
+        {
+            self.cancel(growing);
+        }
+    }
+
+    fn cancel(&self, consumer: &dyn MemoryConsumer) {
+        self.cancellations.fetch_add(1, Ordering::Relaxed);
+        consumer.cancel();
+    }
+}
+
+fn take_victim(running: &mut Vec<Measurement>) -> Option<Measurement> {
+    let mut tenant_bytes = BTreeMap::<Tenant, usize>::new();
+    for measured in running.iter() {
+        *tenant_bytes.entry(measured.consumer.tenant()).or_default() += measured.bytes;
+    }
+
+    let rank =
+        |measured: &Measurement| (tenant_bytes.get(&measured.consumer.tenant()), measured.bytes);
+    let (position, _) = running.iter().enumerate().max_by_key(|(_, measured)| rank(measured))?;
+    Some(running.swap_remove(position))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MemoryConsumer, MemoryConsumers};
+    use crate::process::tests::measured;
+    use crate::{ProcessMemory, Tenant};
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    const MIB: usize = 1 << 20;
+
+    struct FakeOperation {
+        database: &'static str,
+        bytes: usize,
+        is_cancelled: AtomicBool,
+    }
+
+    impl MemoryConsumer for FakeOperation {
+        fn tenant(&self) -> Tenant {
+            Tenant::of_database(self.database)
+        }
+
+        fn memory_bytes(&self) -> Option<usize> {
+            Some(self.bytes)
+        }
+
+        fn is_ending(&self) -> bool {
+            self.is_cancelled.load(Ordering::Relaxed)
+        }
+
+        fn cancel(&self) {
+            self.is_cancelled.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the sizes in MiB of the operations that a limit of 100 MiB cancels. The first
+    /// operation is the one that grows.
+    fn victims(process: &ProcessMemory, sizes: &[(&'static str, usize)]) -> Vec<usize> {
+        let consumers = MemoryConsumers::new(100 * MIB);
+        let mut operations = Vec::new();
+        for &(database, size) in sizes {
+            let operation =
+                FakeOperation { database, bytes: size * MIB, is_cancelled: false.into() };
+            let operation = Arc::new(operation);
+            consumers.register(Arc::<FakeOperation>::downgrade(&operation));
+            operations.push(operation);
+        }
+
+        // The victims still hold their memory at the second check.
+        for _ in 0..2 {
+            consumers.enforce(process, Some(operations[0].as_ref()));
+        }
+
+        operations.retain(|operation| operation.is_ending());
+        assert_eq!(consumers.cancellations(), operations.len() as u64);
+        operations.iter().map(|operation| operation.bytes / MIB).collect()
+    }
+
+    #[test]
+    fn cancels_the_largest_operations_and_no_more_than_needed() {
+        let process = ProcessMemory::unlimited();
+        assert!(victims(&process, &[("a", 40), ("a", 60)]).is_empty());
+        assert_eq!(victims(&process, &[("a", 5), ("a", 70), ("a", 30)]), [70]);
+        assert_eq!(victims(&process, &[("a", 60), ("a", 70), ("a", 50)]), [60, 70]);
+    }
+
+    #[test]
+    fn many_small_operations_do_not_displace_another_tenant() {
+        let sizes = [("b", 40), ("a", 20), ("a", 22), ("a", 21)];
+        assert_eq!(victims(&ProcessMemory::unlimited(), &sizes), [22]);
+    }
+
+    #[test]
+    fn process_limit_applies_to_live_memory_only() {
+        let sizes = [("a", 5), ("a", 30)];
+        assert_eq!(victims(&measured(1000 * MIB, 920 * MIB, 0), &sizes), [30]);
+        assert!(victims(&measured(1000 * MIB, 800 * MIB, 300 * MIB), &sizes).is_empty());
+    }
+
+    #[test]
+    fn no_operation_grows_beyond_the_process_limit() {
+        let sizes = [("b", 2), ("b", 3), ("a", 60), ("a", 0)];
+        assert_eq!(victims(&measured(200 * MIB, 201 * MIB, 0), &sizes), [2, 60]);
+    }
+}

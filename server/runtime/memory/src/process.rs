@@ -1,0 +1,211 @@
+//! Compares the resident memory of the process and its children with the limit.
+
+use crate::budget::MemoryBudget;
+use quire_allocator::{ExternalMemory, MemoryAccount};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// The percentages of the limit at which each reaction begins.
+const RESTORE_CACHES_PERCENT: usize = 70;
+const SHRINK_CACHES_PERCENT: usize = 75;
+const SPILL_PERCENT: usize = 85;
+const CANCEL_PERCENT: usize = 90;
+
+/// The caches keep one part in this many, without which reads would almost stop.
+const CACHE_PARTS: usize = 4;
+
+/// The operating system and the allocator.
+pub trait MemoryProbe: fmt::Debug + Send + Sync {
+    /// Returns the resident memory of this process, without its children.
+    fn resident_bytes(&self) -> usize;
+
+    /// Makes the allocator return its free pages to the operating system.
+    fn release_free_pages(&self);
+}
+
+/// How close the process is to its limit. Each level includes the reactions of the lower ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MemoryPressure {
+    None,
+    ShrinkCaches,
+    Spill,
+    Cancel,
+    OverLimit,
+}
+
+/// The limit of the process, and its last measurement.
+#[derive(Debug)]
+pub struct ProcessMemory {
+    limit_bytes: usize,
+    probe: Option<Box<dyn MemoryProbe>>,
+    resident_bytes: AtomicUsize,
+    child_bytes: AtomicUsize,
+}
+
+impl ProcessMemory {
+    pub fn new(limit_bytes: usize, probe: Box<dyn MemoryProbe>) -> ProcessMemory {
+        ProcessMemory { limit_bytes, probe: Some(probe), ..ProcessMemory::unlimited() }
+    }
+
+    pub(crate) fn unlimited() -> ProcessMemory {
+        ProcessMemory {
+            limit_bytes: usize::MAX,
+            probe: None,
+            resident_bytes: AtomicUsize::new(0),
+            child_bytes: AtomicUsize::new(0),
+        }
+    }
+
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
+    /// Returns the memory of the process and its children at the last measurement.
+    pub fn used_bytes(&self) -> usize {
+        self.resident_bytes.load(Ordering::Relaxed).saturating_add(self.child_bytes())
+    }
+
+    pub fn child_bytes(&self) -> usize {
+        self.child_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn pressure(&self) -> MemoryPressure {
+        match self.used_bytes() {
+            used if used <= self.part(SHRINK_CACHES_PERCENT) => MemoryPressure::None,
+            used if used <= self.part(SPILL_PERCENT) => MemoryPressure::ShrinkCaches,
+            used if used <= self.part(CANCEL_PERCENT) => MemoryPressure::Spill,
+            used if used <= self.limit_bytes => MemoryPressure::Cancel,
+            _ => MemoryPressure::OverLimit,
+        }
+    }
+
+    /// Measures the process. If the pressure reaches `release_from`, returns the allocator's free
+    /// pages and measures again, so that the caller does not react to memory that is already free.
+    pub fn measure(&self, release_from: MemoryPressure) {
+        let Some(probe) = &self.probe else { return };
+        self.resident_bytes.store(probe.resident_bytes(), Ordering::Relaxed);
+
+        if self.pressure() >= release_from {
+            probe.release_free_pages();
+            self.resident_bytes.store(probe.resident_bytes(), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the next capacity of a cache that has `current` of its `configured` bytes. Called
+    /// repeatedly, it shrinks the cache by the excess, and restores it by 1 % of the limit at a time.
+    pub fn next_cache_capacity(&self, current: usize, configured: usize) -> usize {
+        let used = self.used_bytes();
+        if used <= self.part(RESTORE_CACHES_PERCENT) {
+            return current.saturating_add(self.part(1)).min(configured);
+        }
+
+        let excess = used.saturating_sub(self.part(SHRINK_CACHES_PERCENT));
+        let minimum = configured.min(self.limit_bytes / 2) / CACHE_PARTS;
+        current.min(self.limit_bytes).saturating_sub(excess).max(minimum)
+    }
+
+    /// Returns how much memory cancellations must free.
+    pub(crate) fn bytes_to_cancel(&self) -> usize {
+        self.used_bytes().saturating_sub(self.part(CANCEL_PERCENT))
+    }
+
+    fn part(&self, percent: usize) -> usize {
+        self.limit_bytes / 100 * percent
+    }
+}
+
+/// The memory of a child process. Until dropped, it counts towards the limit and towards the account
+/// under which it was created.
+#[derive(Debug)]
+pub struct ChildMemory {
+    budget: Arc<MemoryBudget>,
+    charged: ExternalMemory,
+}
+
+impl ChildMemory {
+    pub fn new(budget: &Arc<MemoryBudget>) -> ChildMemory {
+        let account = MemoryAccount::current().unwrap_or_default();
+        ChildMemory { budget: budget.clone(), charged: ExternalMemory::new(account) }
+    }
+
+    pub fn set_bytes(&mut self, bytes: usize) {
+        // The counter wraps, so adding the wrapped difference also subtracts.
+        let difference = bytes.wrapping_sub(self.charged.bytes());
+        self.budget.process.child_bytes.fetch_add(difference, Ordering::Relaxed);
+        self.charged.set_bytes(bytes);
+    }
+}
+
+impl Drop for ChildMemory {
+    fn drop(&mut self) {
+        self.set_bytes(0);
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
+    use crate::{MemoryAccount, MemoryBudget};
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    #[derive(Debug)]
+    struct FakeProbe {
+        live: usize,
+        free: AtomicUsize,
+    }
+
+    impl MemoryProbe for FakeProbe {
+        fn resident_bytes(&self) -> usize {
+            self.live + self.free.load(Ordering::Relaxed)
+        }
+
+        fn release_free_pages(&self) {
+            self.free.store(0, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn measured(limit: usize, live: usize, free: usize) -> ProcessMemory {
+        let process = ProcessMemory::new(limit, Box::new(FakeProbe { live, free: free.into() }));
+        process.measure(MemoryPressure::ShrinkCaches);
+        process
+    }
+
+    #[test]
+    fn free_pages_are_released_only_under_pressure() {
+        assert_eq!(measured(1000, 100, 600).used_bytes(), 700);
+        assert_eq!(measured(1000, 100, 900).used_bytes(), 100);
+    }
+
+    #[test]
+    fn cache_yields_to_other_memory_and_recovers() {
+        let mut cache = 600;
+        let mut settle = |other: usize| {
+            for _ in 0..100 {
+                cache = measured(1000, other + cache, 0).next_cache_capacity(cache, 600);
+            }
+            cache
+        };
+
+        assert_eq!(settle(100), 600);
+        assert_eq!(settle(400), 350);
+        assert_eq!(settle(900), 125);
+        assert_eq!(settle(50), 600);
+    }
+
+    #[test]
+    fn child_counts_for_the_process_and_the_operation() {
+        let budget = Arc::new(MemoryBudget::in_process(250, measured(1000, 500, 0)));
+        let account = MemoryAccount::default();
+        let mut child = account.enter(|| ChildMemory::new(&budget));
+
+        child.set_bytes(600);
+        child.set_bytes(420);
+        assert_eq!(budget.process.pressure(), MemoryPressure::Cancel);
+        assert_eq!(account.bytes(), 420);
+
+        drop(child);
+        assert_eq!((budget.process.used_bytes(), account.bytes()), (500, 0));
+    }
+}

@@ -1,0 +1,100 @@
+//! The memory limit of the process: its default, its shares, and how the process is measured.
+
+use crate::machine;
+use quire_config::Settings;
+use quire_memory::{MemoryBudget, MemoryProbe, ProcessMemory};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+
+/// By default, requests and the cache each get at most the limit divided by this.
+const SHARE_DIVISOR: u64 = 4;
+
+/// The requests' share holds at least a few documents of the maximum size.
+const REQUEST_BYTES_MIN: u64 = 128 << 20;
+const DEFAULT_CACHE_BYTES: u64 = 256 << 20;
+
+/// Returns the configured limit, or else that of the container or the machine.
+fn limit_bytes(settings: &Settings) -> u64 {
+    settings.memory_limit_bytes.unwrap_or_else(|| match machine::memory_bytes() {
+        // Without `/proc`, neither the machine nor the process can be measured.
+        0 => SHARE_DIVISOR * DEFAULT_CACHE_BYTES,
+        bytes => bytes,
+    })
+}
+
+/// Returns the size of the storage engine's cache, or `None` if the engine's default fits the limit.
+pub fn cache_bytes(settings: &Settings) -> Option<u64> {
+    let share = limit_bytes(settings) / SHARE_DIVISOR;
+    settings.storage.cache_bytes.or((share < DEFAULT_CACHE_BYTES).then_some(share))
+}
+
+/// Returns the server's budget. `release_free_pages` belongs to the global allocator.
+pub fn budget(settings: &Settings, release_free_pages: fn()) -> MemoryBudget {
+    let limit = limit_bytes(settings);
+    let requests = settings
+        .request_memory_bytes
+        .unwrap_or_else(|| default_request_bytes(limit, settings.storage.cache_bytes));
+
+    let to_usize = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
+    let probe = ResidentMemory {
+        statm: File::open("/proc/self/statm").ok(),
+        program_bytes: fs::metadata("/proc/self/exe").map_or(0, |program| to_usize(program.len())),
+        release_free_pages,
+    };
+    MemoryBudget::in_process(
+        to_usize(requests),
+        ProcessMemory::new(to_usize(limit), Box::new(probe)),
+    )
+}
+
+fn default_request_bytes(limit_bytes: u64, cache_bytes: Option<u64>) -> u64 {
+    let share = limit_bytes / SHARE_DIVISOR;
+    cache_bytes.map_or(share, |cache| cache.min(share)).max(REQUEST_BYTES_MIN)
+}
+
+#[derive(Debug)]
+struct ResidentMemory {
+    /// Kept open, so that measuring is one system call and needs no free descriptor.
+    statm: Option<File>,
+    program_bytes: usize,
+    release_free_pages: fn(),
+}
+
+impl ResidentMemory {
+    fn read(&self) -> Option<usize> {
+        let mut buffer = [0; 128];
+        let length = self.statm.as_ref()?.read_at(&mut buffer, 0).ok()?;
+        let mut fields = str::from_utf8(buffer.get(..length)?).ok()?.split(' ').skip(1);
+        let mut next_bytes =
+            || Some(fields.next()?.parse::<usize>().ok()? * rustix::param::page_size());
+        let resident = next_bytes()?;
+        let mapped_files = next_bytes()?;
+
+        // The kernel drops mapped search indexes when it needs the memory, but the code must stay.
+        Some(resident.saturating_sub(mapped_files) + mapped_files.min(self.program_bytes))
+    }
+}
+
+impl MemoryProbe for ResidentMemory {
+    fn resident_bytes(&self) -> usize {
+        self.read().unwrap_or(0)
+    }
+
+    fn release_free_pages(&self) {
+        (self.release_free_pages)();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::default_request_bytes;
+
+    #[test]
+    fn request_share_follows_the_limit_and_the_cache() {
+        const GIB: u64 = 1 << 30;
+        assert_eq!(default_request_bytes(16 * GIB, None), 4 * GIB);
+        assert_eq!(default_request_bytes(16 * GIB, Some(GIB)), GIB);
+        assert_eq!(default_request_bytes(16 * GIB, Some(8 * GIB)), 4 * GIB);
+        assert_eq!(default_request_bytes(GIB / 4, None), GIB / 8);
+    }
+}

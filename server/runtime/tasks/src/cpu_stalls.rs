@@ -1,0 +1,206 @@
+//! The detector of CPU stalls: work that computes for long without yielding or checking for
+//! interruption (design record 0022).
+//!
+//! Each thread publishes its [`Activity`] and a progress counter. [`CpuStallDetector`] samples them
+//! from another thread, so it also finds a loop that never ends. It measures the stalled thread's user
+//! CPU time, which neither waiting nor a busy machine increases.
+
+use parking_lot::Mutex;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// The unit of times in `/proc`, on all supported architectures.
+const CLOCK_TICK: Duration = Duration::from_millis(10);
+
+/// The threads that the detector has not adopted yet.
+static NEW_THREADS: Mutex<Vec<Weak<WatchedThread>>> = Mutex::new(Vec::new());
+static STALLS: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    static THIS_THREAD: Arc<WatchedThread> = WatchedThread::register();
+}
+
+/// The owner of the work that a thread runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    Connection { id: i64 },
+    Task { name: &'static str },
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Position {
+    activity: Option<Activity>,
+    progress: u64,
+}
+
+struct WatchedThread {
+    /// The thread's `stat` file, or `None` without `/proc`.
+    stat: Option<PathBuf>,
+    position: Mutex<Position>,
+}
+
+impl WatchedThread {
+    fn register() -> Arc<WatchedThread> {
+        let directory = fs::read_link("/proc/thread-self").ok();
+        let stat = directory.map(|directory| Path::new("/proc").join(directory).join("stat"));
+        let thread = Arc::new(WatchedThread { stat, position: Mutex::default() });
+        NEW_THREADS.lock().push(Arc::downgrade(&thread));
+        thread
+    }
+
+    /// Returns the previous activity.
+    fn switch_to(&self, activity: Option<Activity>) -> Option<Activity> {
+        let mut position = self.position.lock();
+        position.progress += 1;
+        std::mem::replace(&mut position.activity, activity)
+    }
+
+    fn user_cpu_time(&self) -> Option<Duration> {
+        let stat = fs::read_to_string(self.stat.as_ref()?).ok()?;
+        // The thread's name may contain any character. `utime` is the twelfth field after it.
+        let (_, fields) = stat.rsplit_once(')')?;
+        Some(CLOCK_TICK * fields.split_whitespace().nth(11)?.parse().ok()?)
+    }
+}
+
+/// Runs `work`, usually one poll of a future, under the stall detector.
+pub fn watch<T>(activity: Activity, work: impl FnOnce() -> T) -> T {
+    struct Restore(Option<Activity>);
+
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            THIS_THREAD.with(|thread| thread.switch_to(self.0));
+        }
+    }
+
+    let _restore = Restore(THIS_THREAD.with(|thread| thread.switch_to(Some(activity))));
+    work()
+}
+
+/// Records that the work on this thread has checked for interruption and offered its CPU to others.
+pub fn note_progress() {
+    THIS_THREAD.with(|thread| thread.position.lock().progress += 1);
+}
+
+/// Returns the number of stalls since startup.
+pub fn count() -> u64 {
+    STALLS.load(Ordering::Relaxed)
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct CpuStall {
+    pub activity: Activity,
+    /// A lower bound: the work may still be running.
+    pub cpu_time: Duration,
+}
+
+/// Finds stalls in all threads. A process has at most one detector.
+#[derive(Default)]
+pub struct CpuStallDetector {
+    observations: Vec<Observation>,
+}
+
+struct Observation {
+    thread: Weak<WatchedThread>,
+    position: Position,
+    state: StallState,
+}
+
+#[derive(Clone, Copy)]
+enum StallState {
+    Progressing,
+    /// The position has not changed since the thread had used this much CPU time.
+    UnchangedSince(Duration),
+    Reported,
+}
+
+impl CpuStallDetector {
+    /// Samples all threads, and returns the stalls that have reached `threshold` since the last call.
+    pub fn poll(&mut self, threshold: Duration) -> Vec<CpuStall> {
+        for thread in NEW_THREADS.lock().drain(..) {
+            let state = StallState::Progressing;
+            self.observations.push(Observation { thread, position: Position::default(), state });
+        }
+        self.observations.retain(|observation| observation.thread.strong_count() > 0);
+
+        let observations = self.observations.iter_mut();
+        let stalls: Vec<_> =
+            observations.filter_map(|observation| observation.update(threshold)).collect();
+        STALLS.fetch_add(stalls.len() as u64, Ordering::Relaxed);
+        stalls
+    }
+}
+
+impl Observation {
+    fn update(&mut self, threshold: Duration) -> Option<CpuStall> {
+        let thread = self.thread.upgrade()?;
+        let position = *thread.position.lock();
+        if position != self.position {
+            self.position = position;
+            self.state = StallState::Progressing;
+            return None;
+        }
+
+        let activity = position.activity?;
+        let cpu_time = match self.state {
+            StallState::Progressing => {
+                self.state = StallState::UnchangedSince(thread.user_cpu_time()?);
+                return None;
+            }
+            StallState::UnchangedSince(start) => thread.user_cpu_time()?.saturating_sub(start),
+            StallState::Reported => return None,
+        };
+
+        // The detector itself may have been descheduled since it read the position.
+        if cpu_time < threshold || *thread.position.lock() != position {
+            return None;
+        }
+        self.state = StallState::Reported;
+        Some(CpuStall { activity, cpu_time })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Activity, CpuStallDetector, THIS_THREAD, note_progress, watch};
+    use std::hint::black_box;
+    use std::thread;
+    use std::time::Duration;
+
+    const THRESHOLD: Duration = Duration::from_millis(50);
+    const ACTIVITY: Activity = Activity::Connection { id: 7 };
+
+    fn compute() {
+        let cpu_time = || THIS_THREAD.with(|thread| thread.user_cpu_time().unwrap());
+        let start = cpu_time();
+        while cpu_time() < start + THRESHOLD {
+            black_box((0..100_000_u64).map(black_box).sum::<u64>());
+        }
+    }
+
+    #[test]
+    fn reports_only_computing_without_progress_and_only_once() {
+        let mut detector = CpuStallDetector::default();
+        let mut count_stalls = |step: fn()| {
+            let mut stalls = Vec::new();
+            for _ in 0..5 {
+                step();
+                stalls.extend(detector.poll(THRESHOLD));
+            }
+            stalls.iter().filter(|stall| stall.activity == ACTIVITY).count()
+        };
+
+        assert_eq!(watch(ACTIVITY, || count_stalls(compute)), 1);
+        assert_eq!(count_stalls(compute), 0, "work that is not watched");
+        assert_eq!(watch(ACTIVITY, || count_stalls(|| thread::sleep(THRESHOLD))), 0);
+
+        let cooperative = || {
+            compute();
+            note_progress();
+        };
+        assert_eq!(watch(ACTIVITY, || count_stalls(cooperative)), 0);
+    }
+}

@@ -1,0 +1,205 @@
+//! A semaphore that shares its permits fairly between tenants.
+//!
+//! A free permit goes to the waiting tenant that holds the fewest. Tenants that hold equally many
+//! take turns, and each tenant's requests are served in order. A tenant therefore gains nothing from
+//! sending more requests.
+
+use parking_lot::Mutex;
+use quire_memory::Tenant;
+use std::collections::{BTreeMap, HashMap};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+/// How long permits are held, which determines whether one tenant may take all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PermitDuration {
+    /// Permits are returned within milliseconds, so none needs to be kept free.
+    TimeSlice,
+    /// A tenant gets at most three quarters of the permits that the others leave.
+    Unbounded,
+}
+
+#[derive(Clone)]
+pub struct FairSemaphore(Arc<Mutex<State>>);
+
+struct State {
+    duration: PermitDuration,
+    available: usize,
+    /// The tenants that hold or wait for a permit.
+    tenants: HashMap<Tenant, TenantQueue>,
+    /// A logical clock, which numbers requests and turns.
+    clock: u64,
+}
+
+struct TenantQueue {
+    held: usize,
+    /// When the tenant arrived or was last granted a permit.
+    last_turn: u64,
+    /// The waiting requests by number. A request that is missing here has been granted.
+    waiting: BTreeMap<u64, Waker>,
+}
+
+impl FairSemaphore {
+    pub fn new(permits: usize, duration: PermitDuration) -> FairSemaphore {
+        let state = State { duration, available: permits, tenants: HashMap::new(), clock: 0 };
+        FairSemaphore(Arc::new(Mutex::new(state)))
+    }
+
+    /// Joins the queue at once, and returns a future for the permit. Dropping it leaves the queue.
+    pub fn acquire(&self, tenant: Tenant) -> PendingPermit {
+        let mut state = self.0.lock();
+        state.clock += 1;
+        let number = state.clock;
+        let empty = TenantQueue { held: 0, last_turn: number, waiting: BTreeMap::new() };
+        state.tenants.entry(tenant).or_insert(empty).waiting.insert(number, Waker::noop().clone());
+
+        // Only the new request can have become eligible, and it needs no wake-up.
+        state.grant_next();
+        PendingPermit(Some(FairPermit { semaphore: self.clone(), tenant, number }))
+    }
+
+    pub fn try_acquire(&self, tenant: Tenant) -> Option<FairPermit> {
+        match Pin::new(&mut self.acquire(tenant)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(permit) => Some(permit),
+            Poll::Pending => None,
+        }
+    }
+
+    pub fn available(&self) -> usize {
+        self.0.lock().available
+    }
+
+    pub fn has_waiters(&self) -> bool {
+        self.0.lock().tenants.values().any(|queue| !queue.waiting.is_empty())
+    }
+
+    pub fn is_awaited_by(&self, tenant: Tenant) -> bool {
+        self.0.lock().tenants.get(&tenant).is_some_and(|queue| !queue.waiting.is_empty())
+    }
+}
+
+impl State {
+    /// Grants a permit to the next request, if it may have one, and returns its waker.
+    fn grant_next(&mut self) -> Option<Waker> {
+        if self.available == 0 {
+            return None;
+        }
+        let waiting = self.tenants.values_mut().filter(|queue| !queue.waiting.is_empty());
+        let queue = waiting.min_by_key(|queue| (queue.held, queue.last_turn))?;
+        if self.duration == PermitDuration::Unbounded && queue.held >= 3 * self.available {
+            return None;
+        }
+
+        self.available -= 1;
+        self.clock += 1;
+        queue.held += 1;
+        queue.last_turn = self.clock;
+        queue.waiting.pop_first().map(|(_, waker)| waker)
+    }
+}
+
+/// A permit, which is returned on drop.
+pub struct FairPermit {
+    semaphore: FairSemaphore,
+    tenant: Tenant,
+    number: u64,
+}
+
+impl Drop for FairPermit {
+    fn drop(&mut self) {
+        let mut guard = self.semaphore.0.lock();
+        let state = &mut *guard;
+        let Some(queue) = state.tenants.get_mut(&self.tenant) else { return };
+
+        // Inside a `PendingPermit`, the request may still be waiting.
+        let waiting = queue.waiting.remove(&self.number);
+        if waiting.is_none() {
+            queue.held -= 1;
+            state.available += 1;
+        }
+        if queue.held == 0 && queue.waiting.is_empty() {
+            state.tenants.remove(&self.tenant);
+        }
+
+        let granted: Vec<Waker> = std::iter::from_fn(|| state.grant_next()).collect();
+        drop(guard);
+        granted.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// A place in the queue of a [`FairSemaphore`].
+pub struct PendingPermit(Option<FairPermit>);
+
+impl Future for PendingPermit {
+    type Output = FairPermit;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<FairPermit> {
+        if let Some(request) = &self.0
+            && let Some(queue) = request.semaphore.0.lock().tenants.get_mut(&request.tenant)
+            && let Some(waker) = queue.waiting.get_mut(&request.number)
+        {
+            waker.clone_from(cx.waker());
+            return Poll::Pending;
+        }
+        self.0.take().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{FairPermit, FairSemaphore, PermitDuration};
+    use parking_lot::Mutex;
+    use quire_memory::Tenant;
+    use std::sync::Arc;
+
+    fn take_all(semaphore: &FairSemaphore, database: &str) -> Vec<FairPermit> {
+        std::iter::from_fn(|| semaphore.try_acquire(Tenant::of_database(database))).collect()
+    }
+
+    #[tokio::test]
+    async fn tenants_take_turns_however_many_requests_they_send() {
+        let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
+        let order = Arc::new(Mutex::new(String::new()));
+        let mut tasks = tokio::task::JoinSet::new();
+        let blocker = take_all(&semaphore, "other");
+        for database in ["a", "a", "a", "a", "a", "b", "b", "c"] {
+            let permit = semaphore.acquire(Tenant::of_database(database));
+            let order = order.clone();
+            tasks.spawn(async move {
+                let _permit = permit.await;
+                order.lock().push_str(database);
+            });
+        }
+
+        tokio::task::yield_now().await;
+        drop(blocker);
+        tasks.join_all().await;
+        assert_eq!(*order.lock(), "abcabaaa");
+    }
+
+    #[test]
+    fn a_tenant_leaves_long_lived_permits_for_others() {
+        let semaphore = FairSemaphore::new(64, PermitDuration::Unbounded);
+        let held = ["a", "b", "c", "d", "e"].map(|database| take_all(&semaphore, database));
+        assert_eq!(held.each_ref().map(Vec::len), [48, 12, 3, 1, 0]);
+
+        let time_slices = FairSemaphore::new(64, PermitDuration::TimeSlice);
+        assert_eq!(take_all(&time_slices, "a").len(), 64);
+    }
+
+    #[test]
+    fn abandoned_requests_leave_nothing_behind() {
+        let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
+        let held = take_all(&semaphore, "a");
+        let granted_later = semaphore.acquire(Tenant::of_database("b"));
+        drop(semaphore.acquire(Tenant::of_database("c")));
+        assert!(semaphore.has_waiters());
+
+        drop(held);
+        assert_eq!((semaphore.available(), semaphore.has_waiters()), (0, false));
+        drop(granted_later);
+        assert_eq!(semaphore.available(), 1);
+        assert!(semaphore.0.lock().tenants.is_empty());
+    }
+}

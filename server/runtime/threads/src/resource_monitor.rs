@@ -1,0 +1,88 @@
+//! The tasks that watch memory and CPU use from outside the operations (design record 0022).
+//!
+//! They have their own threads, so they keep working while all Tokio workers are blocked.
+
+use quire_memory::MemoryPressure;
+use quire_server_state::Server;
+use quire_tasks::cpu_stalls::{Activity, CpuStall, CpuStallDetector};
+use quire_tasks::{Next, Task};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// The interval between memory checks once half of the limit is in use.
+const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
+
+pub fn start(server: &Arc<Server>) -> io::Result<()> {
+    let mut memory = MemoryMonitor::new(server.clone());
+    server.tasks().spawn_thread(Task::new("memoryLimit"), move || Ok(memory.check()))?;
+
+    let mut detector = CpuStallDetector::default();
+    let watched = server.clone();
+    server.tasks().spawn_thread(Task::new("cpuStalls"), move || {
+        for stall in detector.poll(watched.parameters().cpu_stall_threshold()) {
+            log_stall(&watched, stall);
+        }
+        Ok(Next::After(CHECK_EVERY))
+    })?;
+    Ok(())
+}
+
+struct MemoryMonitor {
+    server: Arc<Server>,
+    configured_cache_bytes: usize,
+    cache_bytes: usize,
+}
+
+impl MemoryMonitor {
+    fn new(server: Arc<Server>) -> MemoryMonitor {
+        let capacity = server.groups().replicated().documents.engine_stats().cache_capacity_bytes;
+        let cache_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
+        MemoryMonitor { server, configured_cache_bytes: cache_bytes, cache_bytes }
+    }
+
+    fn check(&mut self) -> Next {
+        let budget = &self.server.workspace().memory;
+        let process = &budget.process;
+
+        process.measure(MemoryPressure::ShrinkCaches);
+        let cache_bytes =
+            process.next_cache_capacity(self.cache_bytes, self.configured_cache_bytes);
+        if cache_bytes != self.cache_bytes {
+            self.server.groups().replicated().documents.limit_caches(cache_bytes);
+            self.cache_bytes = cache_bytes;
+        }
+
+        // Operations register at their checkpoints, but work on a blocking thread has none.
+        for operation in self.server.operations().list() {
+            operation.register_if_large();
+        }
+        budget.enforce(None);
+
+        let is_near_limit = process.used_bytes() > process.limit_bytes() / 2;
+        Next::After(if is_near_limit { NEAR_LIMIT_EVERY } else { CHECK_EVERY })
+    }
+}
+
+fn log_stall(server: &Server, stall: CpuStall) {
+    let (connection, task) = match stall.activity {
+        Activity::Connection { id } => (Some(id), None),
+        Activity::Task { name } => (None, Some(name)),
+    };
+    let operations = server.operations().list();
+    let operation = operations.iter().find(|operation| Some(operation.client.id) == connection);
+
+    tracing::warn!(
+        target: "CONTROL",
+        id = 7_148_001,
+        cpuMillis = stall.cpu_time.as_millis() as u64,
+        task,
+        connectionId = connection,
+        opId = operation.map(|operation| operation.id),
+        command = operation.map(|operation| operation.command.name),
+        ns = operation.map(|operation| operation.namespace.as_str()),
+        "CPU stall: work is running without yielding or checking for interruption"
+    );
+}
