@@ -66,6 +66,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left."
           runbook_url: "{{ $externalLabels.quire_docs }}/operations/failures.html#disk-full"
+      - alert: QuireTaskFailing
+        expr: quire_task_consecutive_failures > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The task {{ $labels.task }} keeps failing on {{ $labels.instance }}."
+          runbook_url: "{{ $externalLabels.quire_docs }}/operations/monitoring.html#a-background-task-is-failing"
+      - alert: QuireTaskStuck
+        expr: quire_task_running_seconds > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The task {{ $labels.task }} has not completed a round for an hour on {{ $labels.instance }}."
+          runbook_url: "{{ $externalLabels.quire_docs }}/operations/monitoring.html#a-background-task-is-failing"
+      - alert: QuirePanic
+        expr: increase(quire_panics_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had an internal error."
+          runbook_url: "{{ $externalLabels.quire_docs }}/operations/monitoring.html#a-background-task-is-failing"
       - alert: QuireCertificateExpires
         expr: quire_tls_certificate_expiry_seconds - time() < 14 * 86400
         for: 1m

@@ -35,7 +35,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/operations/backup/src/scratch_directory.rs", 1, "cleanup in Drop"),
     ("server/operations/backup/src/service/maintenance.rs", 1, "an empty bucket resets the scrubbing cursor"),
     ("server/operations/backup/src/service/status.rs", 1, "without a manifest, nothing is restorable"),
-    ("server/operations/backup/src/tasks.rs", 5, "two best-effort waits; three joins of periodic work, which the next round repeats"),
+    ("server/operations/backup/src/tasks.rs", 1, "a best-effort round at startup and shutdown"),
     ("server/operations/tiering/src/cache.rs", 1, "cleanup in Drop, which the next start repeats"),
     ("server/operations/tiering/src/cache/table.rs", 2, "an evicted chunk stays evicted; caching a download is optional"),
     ("server/operations/tiering/src/engine.rs", 2, "cleanup, which the next start repeats; a failed spawn closes the store in place"),

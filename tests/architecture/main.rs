@@ -10,6 +10,7 @@ mod imports;
 mod modules;
 mod names;
 mod sources;
+mod spawns;
 mod storage_access;
 mod wording;
 

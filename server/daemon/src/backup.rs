@@ -6,10 +6,8 @@ use quire_data_directory::stores::Stores;
 use quire_data_directory::{backup_repository, spill_files};
 use quire_execution::Clock;
 use quire_process::random;
-use quire_process::shutdown::Shutdown;
 use quire_process::wall_clock::WallClock;
-use quire_request::host::Host;
-use quire_threads::background_tasks;
+use quire_server_state::Server;
 use std::sync::Arc;
 
 const MILLIS_PER_DAY: f64 = 86_400_000.0;
@@ -38,11 +36,9 @@ pub(crate) fn create(
 }
 
 /// Starts the backup's tasks. Must be called before other members can connect.
-pub(crate) async fn start(tasks: &BackupTasks, host: Arc<dyn Host>, shutdown: &Arc<Shutdown>) {
+pub(crate) async fn start(tasks: &BackupTasks, server: &Server) {
     tasks.enable_seeding().await;
 
-    let free_disk_bytes = move || host.disk().map(|disk| disk.free);
-    for task in tasks.loops(free_disk_bytes) {
-        background_tasks::spawn(shutdown, task);
-    }
+    let host = server.host().clone();
+    tasks.start(server.tasks(), move || host.disk().map(|disk| disk.free));
 }

@@ -14,18 +14,19 @@ use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
 use quire_protocol::Request;
 use quire_request::client::Client;
+use quire_request::operations::Stop;
 use quire_security::access_control::{expect_first_user, needs_first_user};
 use quire_server_state::Server;
+use quire_tasks::{Next, RoundResult, Task};
 use scripts::InitScripts;
 use std::fs::File;
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a member checks whether it has become primary.
 const POLL_EVERY: Duration = Duration::from_millis(500);
-
-const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A marker file that exists during initialisation and remains if it does not complete.
 const MARKER_FILE: &str = "initializing";
@@ -47,22 +48,26 @@ pub(crate) async fn initialise(
 ) -> Result<(), FatalError> {
     let failed = |why: String| FatalError::new(FAILURE, why);
     let scripts = Arc::new(InitScripts::read(first).map_err(failed)?);
-    let (server, shutdown, user) = (server.clone(), shutdown.clone(), first.user.clone());
-    let initialisation = Initialisation { server, shutdown, user, scripts };
-    if initialisation.server.replica_set().is_none_or(|set| set.is_standalone()) {
-        return initialisation.run_without_peers(data).await.map_err(failed);
+    let user = first.user.clone();
+    let initialisation =
+        Initialisation { server: server.clone(), shutdown: shutdown.clone(), user, scripts };
+
+    if server.replica_set().is_none_or(|set| set.is_standalone()) {
+        // The shutdown sequence, which interrupts operations, runs only after a completed startup.
+        let mut running = pin!(initialisation.run_without_peers(data));
+        tokio::select! {
+            outcome = &mut running => return outcome.map_err(failed),
+            () = shutdown.started() => server.operations().stop_all(Stop::ShuttingDown),
+        }
+        return running.await.map_err(failed);
     }
+
     if let Some(user) = initialisation.user.as_ref().filter(|_| initialisation.lacks_user()) {
         expect_first_user(initialisation.server.security(), &user.name, user.password.reveal())
             .map_err(|error| failed(format!("The first user cannot be created: {error}")))?;
     }
-    tokio::spawn(async move {
-        let shutdown = initialisation.shutdown.clone();
-        tokio::select! {
-            () = shutdown.started() => {}
-            () = initialisation.run_in_replica_set() => {}
-        }
-    });
+    let task = Task::new("first-start");
+    server.tasks().spawn(task, Arc::new(initialisation), Initialisation::run_in_replica_set);
     Ok(())
 }
 
@@ -89,23 +94,24 @@ impl Initialisation {
         std::fs::remove_file(&marker).map_err(failed)
     }
 
-    async fn run_in_replica_set(&self) {
-        while self.lacks_user() || self.lacks_data() {
-            if !self.server.groups().accepts_writes() {
-                tokio::time::sleep(POLL_EVERY).await;
-            } else if let Err(why) = self.run_once().await {
-                tracing::error!(
-                    target: "CONTROL",
-                    id = 7_100_103,
-                    error = why,
-                    "Failed to initialise the replica set with the first user and init scripts; \
-                     will retry"
-                );
-                tokio::time::sleep(RETRY_DELAY).await;
-            } else if !self.lacks_user() {
-                return;
-            }
+    async fn run_in_replica_set(self: Arc<Self>) -> RoundResult {
+        if !self.lacks_user() && !self.lacks_data() {
+            return Ok(Next::Finished);
         }
+        if !self.server.groups().accepts_writes() {
+            return Ok(Next::After(POLL_EVERY));
+        }
+
+        // Log this as an error, because a script that has written data is not run again.
+        self.run_once().await.inspect_err(|error| {
+            tracing::error!(
+                target: "CONTROL",
+                id = 7_100_103,
+                error,
+                "Failed to initialise the replica set with the first user and init scripts"
+            );
+        })?;
+        Ok(if self.lacks_user() { Next::NOW } else { Next::Finished })
     }
 
     fn lacks_user(&self) -> bool {

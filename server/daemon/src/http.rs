@@ -10,7 +10,6 @@ use quire_logging::Logging;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
 use quire_server_state::Server;
-use quire_threads::background_tasks;
 use quire_transport::tls::TlsContext;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -35,7 +34,7 @@ pub(crate) fn serve_http(
     server: &Arc<Server>,
     shutdown: &Arc<Shutdown>,
     logging: &Arc<Logging>,
-) {
+) -> Result<(), FatalError> {
     if let Ok(address) = http_server.local_addr() {
         tracing::info!(
             target: "NETWORK",
@@ -46,7 +45,8 @@ pub(crate) fn serve_http(
         );
     }
     if console.is_some() {
-        background_tasks::spawn(shutdown, history::record_samples(server.clone()));
+        history::record_samples(server)
+            .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
     }
 
     let metrics = Metrics {
@@ -60,4 +60,5 @@ pub(crate) fn serve_http(
     let http_runtime = http_server.runtime.clone();
     http_runtime
         .spawn(http_server.serve(Arc::new(metrics), async move { shutdown.started().await }));
+    Ok(())
 }

@@ -4,19 +4,16 @@ use quire_bson::DocBuf;
 use quire_data_directory::directory::RESTORED_MIGRATION;
 use quire_dispatch::Response;
 use quire_execution::wait::BoxedFuture;
-use quire_process::shutdown::Shutdown;
 use quire_protocol::Request;
 use quire_request::client::Client;
 use quire_server_state::Server;
-use quire_threads::background_tasks;
 use std::path::Path;
 use std::sync::Arc;
 
 /// Starts the task that runs migrations. `data` is the data directory, if there is one.
-pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>, data: Option<&Path>) {
+pub(crate) fn start(server: &Arc<Server>, data: Option<&Path>) {
     let restore_marker = data.map(|data| data.join(RESTORED_MIGRATION));
-    let task = quire_migration::run_migrations(server.clone(), execute, restore_marker);
-    background_tasks::spawn(shutdown, task);
+    quire_migration::start_task(server, execute, restore_marker);
 }
 
 /// Executes one of the migration's commands with the server's own privileges.

@@ -18,7 +18,6 @@ use quire_failpoints::{Election, FailPoints};
 use quire_log::{LogStore, StateMachine};
 use quire_peers::{ConfigurationVersion, Identity, Keys, LocalMember, PeerLinks, PeerStatus};
 use quire_process::random;
-use quire_process::shutdown::Shutdown;
 use quire_process::wall_clock::WallClock;
 use quire_replset::set::{
     MemberStartup, PERIODIC_TASK_INTERVAL, PeerIdentity, PeerNotice, ReplicaSetHost,
@@ -26,6 +25,7 @@ use quire_replset::set::{
 };
 use quire_replset::{BoundConfig, HostPort, ReplicaSet};
 use quire_server_state::Server;
+use quire_tasks::{Next, RoundResult, Task, TaskSupervisor};
 use quire_transport::tls::TlsContext;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -110,45 +110,36 @@ impl Replication {
     }
 
     /// Forwards topology changes to the server, and starts the periodic replica set task.
-    pub(crate) fn serve(&self, server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
+    pub(crate) fn serve(&self, server: &Arc<Server>) {
         self.set.listen(Arc::new(ServerListener { server: Arc::downgrade(server) }));
-        let (set, shutdown) = (self.set.clone(), shutdown.clone());
-        let (points, replica) =
-            (self.points.clone(), server.groups().replicated().replica().clone());
-        tokio::spawn(async move {
-            let beats = async {
-                loop {
-                    campaign_if_forced(&points, &replica);
-                    set.run_periodic_tasks().await;
-                    let seen = set.progressed.generation();
-                    let due = tokio::time::sleep(PERIODIC_TASK_INTERVAL);
-                    tokio::pin!(due);
-                    // Rerun the periodic tasks soon after replication makes progress, with a short
-                    // delay to coalesce bursts of changes.
-                    tokio::select! {
-                        () = &mut due => {}
-                        () = set.progressed.changed_since(seen) => {
-                            tokio::time::sleep(PERIODIC_TASK_INTERVAL / 10).await;
-                        }
-                    }
-                }
-            };
-            tokio::select! {
-                () = shutdown.started() => {}
-                () = beats => {}
+
+        // The other members expect this member's gossip at every interval.
+        let task = Task::new("replica-set").backoff_max(PERIODIC_TASK_INTERVAL);
+        let state = (self.clone(), server.groups().replicated().replica().clone());
+        server.tasks().spawn(task, state, |(replication, replica)| replication.maintain(replica));
+    }
+
+    async fn maintain(self, replica: Arc<Replica>) -> RoundResult {
+        campaign_if_forced(&self.points, &replica);
+        self.set.run_periodic_tasks().await;
+
+        // Run again soon after replication makes progress, with a short delay to coalesce bursts of
+        // changes.
+        let seen = self.set.progressed.generation();
+        Ok(Next::on(async move {
+            let progressed = self.set.progressed.changed_since(seen);
+            if tokio::time::timeout(PERIODIC_TASK_INTERVAL, progressed).await.is_ok() {
+                tokio::time::sleep(PERIODIC_TASK_INTERVAL / 10).await;
             }
-        });
+        }))
     }
 
     /// Initiates the replica set from the hosts given at startup, if any. Call only after this
     /// process can answer other members' connection probes.
-    pub(crate) fn auto_initiate(&self, shutdown: &Arc<Shutdown>) {
-        let (set, hosts, shutdown) = (self.set.clone(), self.initiate.clone(), shutdown.clone());
-        tokio::spawn(async move {
-            tokio::select! {
-                () = shutdown.started() => {}
-                () = set.auto_initiate(&hosts) => {}
-            }
+    pub(crate) fn auto_initiate(&self, tasks: &TaskSupervisor) {
+        tasks.spawn(Task::new("replica-set-initiate"), self.clone(), |replication| async move {
+            replication.set.auto_initiate(&replication.initiate).await;
+            Ok(Next::Finished)
         });
     }
 }

@@ -37,6 +37,7 @@ use quire_process::wall_clock::WallClock;
 use quire_replset::HostPort;
 use quire_security::audit::{AuditEvent, AuditLog};
 use quire_server_state::{Server, ServerParts};
+use quire_tasks::TaskSupervisor;
 use quire_threads::background_tasks;
 use quire_threads::client_probe::RuntimeProbe;
 use quire_threads::resource_monitor;
@@ -50,6 +51,9 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a background task that is blocked, such as on an unreachable bucket, can delay the exit.
+const TASK_STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn serve(mut settings: Settings) -> Result<(), FatalError> {
     let started = Instant::now();
@@ -132,9 +136,10 @@ async fn run(
     let http_address = http_server.as_ref().and_then(|http_server| http_server.local_addr().ok());
 
     // Open the data, and join the replica set.
+    let tasks = Arc::new(TaskSupervisor::new(parameters.failpoints().clone()));
     let mut server_info = parts::server_info(&settings, emulated_version, listeners.port, started);
     let (stores, replication) =
-        open_stores(&settings, &parameters, &server_info, keys.as_ref(), tls.clone())?;
+        open_stores(&settings, &parameters, &server_info, &tasks, keys.as_ref(), tls.clone())?;
     // A single-node server is writable from the start, unless its data belongs to a replica set.
     server_info.read_only = replication.is_none() && !stores.group.replica().is_writable();
 
@@ -158,6 +163,7 @@ async fn run(
     let backup_tasks = backup.map(|(settings, target)| backup::create(settings, target, &stores));
     let backup = backup_tasks.as_ref().map(|tasks| tasks.service.clone());
     let server = Arc::new(Server::new(ServerParts {
+        tasks,
         access,
         audit_log,
         own_group,
@@ -171,33 +177,30 @@ async fn run(
     // Start the background work.
     resource_monitor::start(&server)
         .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
-    background_tasks::start(&server, &shutdown);
+    background_tasks::start(&server);
     if let Some(tasks) = &backup_tasks {
-        backup::start(tasks, server.host().clone(), &shutdown).await;
+        backup::start(tasks, &server).await;
     }
     if let Some(tls) = &tls {
-        background_tasks::spawn(&shutdown, watch_expiry(tls.clone()));
+        watch_expiry(server.tasks(), tls.clone());
         if server.parameters().ocsp_enabled() {
-            background_tasks::spawn(
-                &shutdown,
-                keep_stapled(tls.clone(), server.failpoints().clone()),
-            );
+            keep_stapled(server.tasks(), tls.clone(), server.failpoints().clone());
         }
     }
     if let Some(replication) = &replication {
-        replication.serve(&server, &shutdown);
+        replication.serve(&server);
     }
 
     let console = ConsoleAccess::of(&settings.net, listeners.addresses(), tls.clone());
     if let Some(http_server) = http_server {
-        serve_http(http_server, console.clone(), &server, &shutdown, &logging);
+        serve_http(http_server, console.clone(), &server, &shutdown, &logging)?;
     }
 
     // The first user and the init scripts precede the first client.
     if settings.storage.queryable_backup.is_none() {
         let data = settings.storage.on_disk();
         first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
-        migration::start(&server, &shutdown, data);
+        migration::start(&server, data);
     }
 
     let probe = RuntimeProbe::new(Handle::current(), server.failpoints().clone());
@@ -222,7 +225,7 @@ async fn run(
     }
     startup_log::log_listening(port, tls.is_some());
     if let Some(replication) = &replication {
-        replication.auto_initiate(&shutdown);
+        replication.auto_initiate(server.tasks());
     }
     announce(&settings, &logging)?;
     let http =
@@ -234,11 +237,13 @@ async fn run(
         error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),
     }
 
+    server.tasks().begin_shutdown();
     shut_down(&server, &shutdown, acceptors, replication.as_ref()).await?;
     if let Some(tasks) = backup_tasks {
         tasks.finish().await;
     }
     server.search().stop();
+    server.tasks().finish_shutdown(TASK_STOP_TIMEOUT);
     drop(stores);
     Ok(())
 }
@@ -247,6 +252,7 @@ fn open_stores(
     settings: &Settings,
     parameters: &Parameters,
     server_info: &ServerInfo,
+    tasks: &TaskSupervisor,
     keys: Option<&KeyFile>,
     tls: Option<Arc<TlsContext>>,
 ) -> Result<(Stores, Option<Replication>), FatalError> {
@@ -265,25 +271,27 @@ fn open_stores(
         return Ok((Stores::open_backup(storage, backup, clock)?, None));
     }
 
-    let stores = Stores::open(storage, start_mode, clock, points.as_ref(), |log, machine| {
-        let machine = match &points {
-            Some(points) => Arc::new(FailPointStateMachine::new(machine, points.clone())),
-            None => machine,
-        };
-        let Some(setting) = &settings.replica_set else {
-            let retention = oplog_size::decide_single_node(&settings.oplog, storage.on_disk());
-            return standalone::open(log, machine, retention);
-        };
-        let node = establish_identity(&*log, &*machine, start_mode, stores::new_node_id())?;
-        let address = HostPort::new(server_info.host.clone(), server_info.port);
-        let process = server_info.process;
-        let member = Replication::new(setting, keys, tls, address, process, node, points.clone());
-        let retention = match parameters.retained_entries() {
-            Some(count) => Retention::Entries(count),
-            None => oplog_size::decide(&settings.oplog, settings.storage.on_disk()),
-        };
-        replication.insert(member).join(log, machine, retention)
-    })?;
+    let stores =
+        Stores::open(storage, start_mode, clock, points.as_ref(), tasks, |log, machine| {
+            let machine = match &points {
+                Some(points) => Arc::new(FailPointStateMachine::new(machine, points.clone())),
+                None => machine,
+            };
+            let Some(setting) = &settings.replica_set else {
+                let retention = oplog_size::decide_single_node(&settings.oplog, storage.on_disk());
+                return standalone::open(log, machine, retention);
+            };
+            let node = establish_identity(&*log, &*machine, start_mode, stores::new_node_id())?;
+            let address = HostPort::new(server_info.host.clone(), server_info.port);
+            let process = server_info.process;
+            let member =
+                Replication::new(setting, keys, tls, address, process, node, points.clone());
+            let retention = match parameters.retained_entries() {
+                Some(count) => Retention::Entries(count),
+                None => oplog_size::decide(&settings.oplog, settings.storage.on_disk()),
+            };
+            replication.insert(member).join(log, machine, retention)
+        })?;
 
     if let Some(directory) = &stores.directory {
         file_modes::restrict_data_files(directory.path(), parameters.umask());

@@ -62,6 +62,6 @@ def test_queries_and_alerts(tmp_path, certificates):
         wait_for_alerts()
         (tmp_path / "bucket").rename(tmp_path / "elsewhere")
         client.admin.command("fsync")
-        wait_for_alerts("QuireBucketUnreachable")
+        wait_for_alerts("QuireBucketUnreachable", "QuireTaskFailing")
         cluster.primary().kill()
         wait_for_alerts("QuireMemberDown", "QuireNoPrimary")

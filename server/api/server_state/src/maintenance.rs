@@ -56,6 +56,15 @@ impl Watch for BackgroundWork<'_> {
 /// maintenance.
 type MaintainedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
+/// Returns the error of `outcome`, unless a step-down or a shutdown has interrupted the work. That is
+/// not a failure, because the next primary continues it.
+fn unless_interrupted<T>(outcome: Result<T>, watch: &dyn Watch) -> Result<()> {
+    match outcome {
+        Err(error) if watch.check().is_ok() => Err(error),
+        _ => Ok(()),
+    }
+}
+
 impl Server {
     /// Returns the background job that persists and expires logical sessions.
     pub fn session_upkeep(&self) -> SessionUpkeep<'_> {
@@ -98,15 +107,8 @@ impl Server {
     }
 
     /// Runs one TTL monitor pass. Called every `ttlMonitorSleepSecs`.
-    pub async fn ttl_pass(&self) {
-        if let Err(error) = self.delete_expired().await {
-            tracing::warn!(
-                target: "INDEX",
-                id = 22537,
-                error = %error,
-                "Failed to delete expired documents; retrying in the next TTL pass"
-            );
-        }
+    pub async fn ttl_pass(&self) -> Result<()> {
+        self.delete_expired().await.map(drop)
     }
 
     /// Deletes expired documents and returns how many were deleted.
@@ -133,10 +135,13 @@ impl Server {
         self.cursors().age_by(time);
         self.transactions().expire_transactions();
         self.expire_idle();
+
+        // If a pass fails, its background task repeats it and reports a lasting error.
         if self.parameters().ttl_monitor_enabled() {
-            self.ttl_pass().await;
+            let _ = self.ttl_pass().await;
         }
-        self.expire_session_records().await;
+        let _ = self.expire_session_records().await;
+
         if self.groups().accepts_writes() {
             // Wait for pending writes, because a concurrent background expiry pass may still have
             // deletions in flight.
@@ -144,31 +149,20 @@ impl Server {
         }
     }
 
-    /// Trims capped collections to their limits. Returns false if it must be retried.
-    pub async fn trim_capped(&self) -> bool {
-        let mut is_done = true;
+    /// Trims capped collections to their limits.
+    pub async fn trim_capped(&self) -> Result<()> {
+        let mut outcome = Ok(());
         for (group, watch) in self.expiring_groups() {
             let trimmed = trim_capped(&group.sequencer, watch.as_ref()).await;
-            // Do not report errors caused by a step-down: the next primary trims the collections.
-            if let Err(error) = trimmed
-                && watch.check().is_ok()
-            {
-                tracing::warn!(
-                    target: "STORAGE",
-                    id = 7_100_092,
-                    error = %error,
-                    "Failed to trim capped collections; retrying"
-                );
-                is_done = false;
-            }
+            outcome = outcome.and(unless_interrupted(trimmed, watch.as_ref()));
         }
-        is_done
+        outcome
     }
 
     /// Deletes the records of expired sessions. Called every `logicalSessionRefreshMillis`.
-    pub async fn expire_session_records(&self) {
+    pub async fn expire_session_records(&self) -> Result<()> {
         if self.replica_set().is_none() || !self.groups().accepts_writes() {
-            return;
+            return Ok(());
         }
         let timeout = i64::try_from(self.parameters().session_timeout().as_millis());
         let before = self.now_millis().saturating_sub(timeout.unwrap_or(i64::MAX));
@@ -184,34 +178,28 @@ impl Server {
             ended,
             ..SessionJobStats::default()
         });
-        // Do not report errors caused by a step-down: the next primary deletes the session records.
-        if let Err(error) = reaped
-            && self.groups().accepts_writes()
-        {
-            tracing::warn!(
-                target: "CONTROL",
-                id = 7_100_030,
-                error = %error,
-                "Failed to delete expired session records; retrying in the next pass"
-            );
-        }
+        unless_interrupted(reaped, &BackgroundWork(self))
     }
 
     /// Finishes or drops abandoned index builds. Called at startup and whenever a build is
     /// abandoned or the role changes.
-    pub async fn resume_index_builds(&self) {
+    pub async fn resume_index_builds(&self) -> Result<()> {
+        let mut outcome = Ok(());
         for (group, watch) in self.maintained_groups() {
-            self.resume_index_builds_in(group, watch.as_ref()).await;
+            outcome = outcome.and(self.resume_index_builds_in(group, watch.as_ref()).await);
         }
+        outcome
     }
 
-    async fn resume_index_builds_in(&self, group: &RaftGroup, watch: &dyn Watch) {
+    async fn resume_index_builds_in(&self, group: &RaftGroup, watch: &dyn Watch) -> Result<()> {
         let resuming = index_build::resume_builds(&group.sequencer, self.index_builds(), watch);
         let pool = self.compute_pool();
         let supervisor = BackgroundSupervisor::new(pool.clone(), "admin");
         let resuming = ComputeFuture::new(Box::pin(resuming), Arc::new(supervisor), pool.as_ref());
         let failures = resuming.await;
+
         // A step-down is not a failure: the next primary continues the build.
+        let mut outcome = Ok(());
         for (collection, error) in failures.into_iter().filter(|_| watch.check().is_ok()) {
             tracing::warn!(
                 target: "INDEX",
@@ -220,39 +208,27 @@ impl Server {
                 error = %error,
                 "Failed to resume an abandoned index build"
             );
+            outcome = Err(error);
         }
+        outcome
     }
 
-    /// Drops orphaned temporary collections. Returns false if the call must be retried.
-    pub async fn drop_orphans(&self) -> bool {
-        let mut is_done = true;
+    /// Drops orphaned temporary collections.
+    pub async fn drop_orphans(&self) -> Result<()> {
+        let mut outcome = Ok(());
         for (group, watch) in self.maintained_groups() {
-            match drop_orphans(&group.sequencer, self.temporaries()).await {
-                Ok(dropped) => {
-                    for namespace in dropped {
-                        tracing::info!(
-                            target: "STORAGE",
-                            id = 7_100_072,
-                            namespace = %namespace,
-                            "Dropped an orphaned temporary collection"
-                        );
-                    }
-                }
-                // Do not report errors caused by a step-down: the next primary drops the
-                // collections.
-                Err(error) if watch.check().is_ok() => {
-                    tracing::warn!(
-                        target: "STORAGE",
-                        id = 7_100_073,
-                        error = %error,
-                        "Failed to drop orphaned temporary collections; retrying"
-                    );
-                    is_done = false;
-                }
-                Err(_) => {}
+            let dropped = drop_orphans(&group.sequencer, self.temporaries()).await;
+            for namespace in dropped.iter().flatten() {
+                tracing::info!(
+                    target: "STORAGE",
+                    id = 7_100_072,
+                    namespace = %namespace,
+                    "Dropped an orphaned temporary collection"
+                );
             }
+            outcome = outcome.and(unless_interrupted(dropped, watch.as_ref()));
         }
-        is_done
+        outcome
     }
 
     /// Returns the change counters to pass to `wait_for_orphans`. Call before dropping orphaned

@@ -7,6 +7,7 @@ use quire_bson::{DocBuf, Document};
 use quire_config::FirstStart;
 use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
+use quire_execution::wait::{Either, race};
 use quire_javascript::{RunCommand, ShellScript};
 use quire_process::shutdown::Shutdown;
 use quire_protocol::Request;
@@ -76,25 +77,24 @@ pub(super) async fn run(
     scripts: &Arc<InitScripts>,
 ) -> Result<(), String> {
     let host = server.host();
-    let (server, scripts, runtime) = (server.clone(), scripts.clone(), Handle::current());
-    let ending = shutdown.clone();
-    let check: Check = Arc::new(move || match ending.has_started() {
+    let run = run_command(server.clone(), shutdown.clone());
+    let shutdown = shutdown.clone();
+    let check: Check = Arc::new(move || match shutdown.has_started() {
         false => Ok(()),
-        true => Err(CommandError::new(Code::InterruptedAtShutdown, "the server is shutting down")),
+        true => Err(shutdown_error()),
     });
 
-    let work = move || run_all(&server, &runtime, &scripts, &check);
+    let scripts = scripts.clone();
+    let work = move || run_all(&run, &scripts, &check);
     let outcome = host.run_blocking(BlockingWork::Long, work).await;
     outcome.map_err(|_| "the init script thread terminated unexpectedly".to_owned())?
 }
 
 fn run_all(
-    server: &Arc<Server>,
-    runtime: &Handle,
+    run: &RunCommand,
     scripts: &InitScripts,
     check: &Check,
 ) -> Result<(), String> {
-    let run = run_command(server.clone(), runtime.clone());
     let environment: Vec<(String, String)> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();
@@ -102,23 +102,33 @@ fn run_all(
         tracing::info!(target: "CONTROL", id = 7_100_106, script = name, "Running init script");
         let database = &scripts.database;
         let script = ShellScript { name, source, database, environment: &environment };
-        let ran = script.run(check.clone(), &run);
-        ran.map_err(|error| format!("{name}: {}", error.message()))?;
+        let ran = script.run(check.clone(), run);
+
+        // A script that has caught the error of an interrupted command is still incomplete.
+        ran.and_then(|()| check()).map_err(|error| format!("{name}: {}", error.message()))?;
     }
     Ok(())
 }
 
-fn run_command(server: Arc<Server>, runtime: Handle) -> RunCommand {
+/// Returns the function that executes a script's commands. A shutdown cancels a waiting command.
+fn run_command(server: Arc<Server>, shutdown: Arc<Shutdown>) -> RunCommand {
+    let runtime = Handle::current();
     let client = internal_client();
     Arc::new(move |database: &str, command: &Document| {
         let request = Request::embedded(database, DocBuf::from(command).as_raw());
-        match runtime.block_on(quire_dispatch::run(&server, &client, &request)) {
-            Response::Answer(answer) => answer.body,
-            Response::HangUp => {
+        let response = quire_dispatch::run(&server, &client, &request);
+        match runtime.block_on(race(shutdown.started(), response)) {
+            Either::First(()) => error_reply(&shutdown_error()),
+            Either::Second(Response::Answer(answer)) => answer.body,
+            Either::Second(Response::HangUp) => {
                 error_reply(&CommandError::new(Code::HostUnreachable, "connection closed"))
             }
         }
     })
+}
+
+fn shutdown_error() -> CommandError {
+    CommandError::new(Code::InterruptedAtShutdown, "the server is shutting down")
 }
 
 #[cfg(test)]

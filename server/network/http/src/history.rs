@@ -3,24 +3,27 @@
 use quire_bson::DateTime;
 use quire_replset::MemberState;
 use quire_server_state::Server;
+use quire_tasks::{Next, Task};
 use quire_telemetry::history::{ActivityMeter, SAMPLE_INTERVAL, SampledActivity, ServerSample};
+use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Records samples until cancelled.
-pub async fn record_samples(server: Arc<Server>) {
+/// Starts the task that records samples. It has its own thread, because it queries the file system.
+pub fn record_samples(server: &Arc<Server>) -> io::Result<()> {
+    let sampled = server.clone();
     let mut meter = ActivityMeter::default();
     let mut previous = server.info().started;
-    loop {
+
+    server.tasks().spawn_thread(Task::new("metrics-history"), move || {
         let now = Instant::now();
-        let activity = meter.measure(server.counters(), now.duration_since(previous));
+        let activity = meter.measure(sampled.counters(), now.duration_since(previous));
         previous = now;
-        let server = server.clone();
-        // Sampling queries the file system, which may block.
-        let record = move || server.counters().history.push(sample(&server, activity));
-        let _ = tokio::task::spawn_blocking(record).await;
-        tokio::time::sleep(SAMPLE_INTERVAL).await;
-    }
+
+        sampled.counters().history.push(sample(&sampled, activity));
+        Ok(Next::After(SAMPLE_INTERVAL))
+    })?;
+    Ok(())
 }
 
 fn sample(server: &Server, activity: SampledActivity) -> ServerSample {

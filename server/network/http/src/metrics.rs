@@ -5,6 +5,7 @@ mod bucket;
 mod collections;
 mod process;
 mod replica_set;
+mod tasks;
 mod text;
 
 use crate::console::ConsoleAccess;
@@ -93,6 +94,7 @@ impl HttpSource for Metrics {
         self.connections(&mut page);
         self.storage(&mut page);
         self.log(&mut page);
+        tasks::write_metrics(&mut page, &self.server.tasks().statuses());
         if let Some(service) = self.server.backup() {
             backup::write_metrics(&mut page, &service.status());
         }

@@ -17,6 +17,7 @@ use quire_execution::rules_of;
 use quire_log::{Completeness, Fatal, LogError, LogIndex, LogStore, StateMachine};
 use quire_process::exit::FatalError;
 use quire_process::wall_clock::WallClock;
+use quire_tasks::TaskSupervisor;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -58,15 +59,17 @@ pub fn run(storage: &Storage) -> Result<(), FatalError> {
 fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
     let retention = oplog_size::decide_single_node(&Oplog::default(), storage.on_disk());
     let clock = Arc::new(WallClock);
-    let stores = Stores::open(storage, StartMode::Standalone, clock, None, |log, machine| {
-        if let Some(directory) = storage.on_disk() {
-            if let Some(first) = storage.discard_log_from {
-                discard_log(log.as_ref(), machine.as_ref(), LogIndex(first), directory)?;
+    let tasks = TaskSupervisor::default();
+    let stores =
+        Stores::open(storage, StartMode::Standalone, clock, None, &tasks, |log, machine| {
+            if let Some(directory) = storage.on_disk() {
+                if let Some(first) = storage.discard_log_from {
+                    discard_log(log.as_ref(), machine.as_ref(), LogIndex(first), directory)?;
+                }
+                replay(log.as_ref(), machine.as_ref(), directory)?;
             }
-            replay(log.as_ref(), machine.as_ref(), directory)?;
-        }
-        standalone::open(log, machine, retention)
-    })?;
+            standalone::open(log, machine, retention)
+        })?;
 
     let view = stores.group.documents.view();
     let mut damaged = Vec::new();

@@ -44,28 +44,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// How often an idle member checks whether it has a migration to run.
-const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
-
 /// How often the primary checks whether the running job must be cancelled.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-const RETRY_DELAY: Duration = Duration::from_millis(300);
-
-/// Waits until this member is the primary and there is a migration.
-pub(crate) async fn wait_until_needed(server: &Server) {
-    loop {
-        sleep(IDLE_POLL_INTERVAL).await;
-        if server.groups().accepts_writes()
-            && matches!(MigrationState::stored_version(server), Ok(Some(_)))
-        {
-            return;
-        }
-    }
-}
-
-/// Runs the migration's jobs until it ends or this member steps down. Jobs read the disk
-/// synchronously, so the calling thread must be allowed to block.
+/// Runs the migration's jobs until it ends or this member steps down. After an error, the caller
+/// retries. Jobs read the disk synchronously, so the calling thread must be allowed to block.
 pub(crate) async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
     let local = LocalPrimary::new(server);
     let mut runner = JobRunner { local: local.clone(), execute, connection: None };
@@ -84,10 +67,7 @@ pub(crate) async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
         if let Err(error) = outcome
             && local.is_primary()
         {
-            let recorded = runner.handle_failure(state, &error).await;
-            if recorded.is_err() {
-                sleep(RETRY_DELAY).await;
-            }
+            runner.handle_failure(state, error).await?;
         }
     }
     Ok(())
@@ -327,7 +307,7 @@ impl JobRunner {
 
     /// Records a job's error. A transient error leads to a retry, unless a cut-over has passed its
     /// deadline; every other error is treated as fatal.
-    async fn handle_failure(&mut self, state: MigrationState, error: &CommandError) -> Result<()> {
+    async fn handle_failure(&self, state: MigrationState, error: CommandError) -> Result<()> {
         let message = format!("{:.2000}", error.message());
         self.local.sequencer().caught_up().await;
 
@@ -335,20 +315,19 @@ impl JobRunner {
             matches!(state.phase, Phase::CuttingOver | Phase::CatchingUp | Phase::Returning);
         let is_overdue =
             has_deadline && self.local.server.now_millis() > state.cutover_deadline_millis;
-        if is_transient(error) && !is_overdue {
-            return self.prepare_retry(message).await;
+        if is_transient(&error) && !is_overdue {
+            // The retry needs a new runner and thus a new connection. Once the driver has seen a
+            // MongoDB member running outside its replica set, it never uses that member again.
+            self.record_retry(message).await?;
+            return Err(error);
         }
 
         tracing::error!(target: "REPL", id = 7_400_002, error = message, "Migration step failed");
         state_after_fatal_error(state, message).commit(&self.local).await
     }
 
-    /// Stores a transient error's message for status reports, and waits before the next attempt.
-    async fn prepare_retry(&mut self, message: String) -> Result<()> {
-        // Reconnect for the retry. Once the driver has seen a MongoDB member running outside its
-        // replica set, as during maintenance, it never uses that member again.
-        self.connection = None;
-
+    /// Stores a transient error's message for status reports.
+    async fn record_retry(&self, message: String) -> Result<()> {
         let mut progress = MigrationProgress::read(&self.local.server)?;
         if progress.retrying.as_ref() != Some(&message) {
             tracing::info!(
@@ -360,8 +339,6 @@ impl JobRunner {
             progress.retrying = Some(message);
             progress.commit(&self.local).await?;
         }
-
-        sleep(RETRY_DELAY).await;
         Ok(())
     }
 }

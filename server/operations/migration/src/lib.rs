@@ -39,7 +39,7 @@ mod state;
 mod time_series;
 mod verify;
 
-pub use background_task::run_migrations;
+pub use background_task::start_task;
 pub use check::Validator;
 pub use definition::Definition;
 pub use error::is_transient;

@@ -5,6 +5,7 @@ use crate::{SetControl, SetView, Tiering};
 use quire_consensus::{Replica, Seeder, incarnation_of};
 use quire_documents::Documents;
 use quire_log::Term;
+use quire_tasks::TaskSupervisor;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Weak};
@@ -15,6 +16,7 @@ impl Tiering {
     /// be called on a Tokio runtime, before other members can connect.
     pub fn start_for_member(
         self: &Arc<Self>,
+        tasks: &TaskSupervisor,
         replica: &Arc<Replica>,
         documents: &Arc<Documents>,
     ) -> io::Result<()> {
@@ -27,13 +29,13 @@ impl Tiering {
         replica.add_seeder(member.clone());
 
         let control: Arc<dyn SetControl> = member;
-        self.start(&control)
+        self.start(tasks, &control)
     }
 
     /// Starts the uploads of a store that is being restored, and will run with the Raft id `node`.
     pub fn start_for_restore(self: &Arc<Self>, node: u64) -> io::Result<()> {
         let control: Arc<dyn SetControl> = Arc::new(RestoredMember { node });
-        self.start(&control)
+        self.start(&TaskSupervisor::default(), &control)
     }
 }
 

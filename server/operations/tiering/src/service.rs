@@ -22,8 +22,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// How long a background task waits after it has failed or has found that it cannot run yet.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How long a background task waits if it has nothing to do or cannot run yet.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The settings of tiered storage.
 pub struct TieringOptions {

@@ -20,11 +20,10 @@ use parking_lot::Mutex;
 use quire_bson::DocBuf;
 use quire_documents::{Effect, Effects};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::yield_now;
 use quire_groups::RaftGroup;
 use quire_log::{AppliedPosition, Entry, EntryKind, LogError, LogStore, Timestamp};
 use quire_oplog::oplog_view::effects_of;
-use quire_request::host::Host;
+use quire_tasks::Next;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -166,26 +165,29 @@ impl ChangeFeed {
         WatchRegistration::begin(&self.watchers, scope)
     }
 
-    /// Background task that scans newly applied entries and wakes the affected streams. Runs until
-    /// shutdown.
-    pub async fn follow(&self, group: &RaftGroup, host: &dyn Host) {
-        let signal = group.sequencer.applied_signal();
-        loop {
+    /// Runs one round of the background task that scans newly applied entries and wakes the affected
+    /// streams.
+    pub fn follow(&self, group: &RaftGroup) -> Next {
+        if !self.watchers.has_streams() {
             self.release_if_idle();
-            self.watchers.first().await;
-            let generation = signal.generation();
-            let applied = group.replica().applied().index.0;
-            let next = self.watchers.begin(applied);
-            if let Some(next) = next {
-                self.scan_entries(next, applied);
-            }
-            if self.watchers.wake_due(Instant::now()) {
-                host.sleep(PAUSE).await;
-            } else if next.is_some() {
-                yield_now().await;
-            } else {
-                signal.changed_since(generation).await;
-            }
+            let watchers = self.watchers.clone();
+            return Next::on(async move { watchers.first().await });
+        }
+
+        let signal = group.sequencer.applied_signal().clone();
+        let generation = signal.generation();
+        let applied = group.replica().applied().index.0;
+        let unread = self.watchers.begin(applied);
+        if let Some(first) = unread {
+            self.scan_entries(first, applied);
+        }
+
+        if self.watchers.wake_due(Instant::now()) {
+            Next::After(PAUSE)
+        } else if unread.is_some() {
+            Next::NOW
+        } else {
+            Next::on(async move { signal.changed_since(generation).await })
         }
     }
 

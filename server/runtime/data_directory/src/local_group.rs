@@ -10,6 +10,7 @@ use quire_errors::{Code, CommandError};
 use quire_groups::{LOCAL, LocalGroup};
 use quire_process::exit::FatalError;
 use quire_process::wall_clock::WallClock;
+use quire_tasks::TaskSupervisor;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -69,7 +70,11 @@ fn open_stores(storage: &Storage) -> Result<Stores, FatalError> {
         std::fs::create_dir_all(path)
             .map_err(|error| FatalError::new(UNCAUGHT, format!("{}: {error}", path.display())))?;
     }
-    Stores::open(storage, StartMode::Standalone, Arc::new(WallClock), None, |log, machine| {
+
+    // This store has no bucket, so it starts no tasks.
+    let tasks = TaskSupervisor::default();
+    let clock = Arc::new(WallClock);
+    Stores::open(storage, StartMode::Standalone, clock, None, &tasks, |log, machine| {
         standalone::open(log, machine, LOG)
     })
 }

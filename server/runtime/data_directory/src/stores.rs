@@ -21,6 +21,7 @@ use quire_log::{
 };
 use quire_process::exit::FatalError;
 use quire_process::random;
+use quire_tasks::TaskSupervisor;
 use quire_threads::disk_waits::DiskWaits;
 use std::path::Path;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ impl Stores {
         start_mode: StartMode,
         clock: Arc<dyn Clock>,
         points: Option<&Arc<FailPoints>>,
+        tasks: &TaskSupervisor,
         start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
     ) -> Result<Stores, FatalError> {
         if storage.on_disk().is_some_and(|path| path.join(QUERYABLE_BACKUP).exists()) {
@@ -61,7 +63,7 @@ impl Stores {
         let log = open_log(path, start_mode, documents.applied().index, points)?;
         let group = start_group(documents, log, clock, start)?;
         if let Some(tiering) = tiering {
-            tiering.start_for_member(group.replica(), &group.documents).map_err(failed)?;
+            tiering.start_for_member(tasks, group.replica(), &group.documents).map_err(failed)?;
         }
         Ok(Stores { group, directory })
     }

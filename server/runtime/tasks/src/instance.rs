@@ -99,19 +99,17 @@ impl Instance {
     /// Records the outcome of a round, which is `Err` after a panic. Returns the pause before the
     /// next round, or `None` if the task has finished.
     pub(crate) fn end_round(&self, outcome: thread::Result<RoundResult>) -> Option<Pause> {
+        let has_panicked = outcome.is_err();
         let failure = match outcome {
             Ok(Ok(next)) => {
                 self.record_success();
                 return Pause::until(next);
             }
             Ok(Err(failure)) => failure,
-            Err(panic) => {
-                self.totals.status.lock().panics += 1;
-                format!("panicked: {}", panic_message(&*panic)).into()
-            }
+            Err(panic) => format!("panicked: {}", panic_message(&*panic)).into(),
         };
 
-        let failures = self.record_failure(failure.message);
+        let failures = self.record_failure(failure.message, has_panicked);
         Some(Pause { timeout: Some(self.backoff.delay(failures)), event: failure.retry_event })
     }
 
@@ -133,7 +131,7 @@ impl Instance {
     }
 
     /// Returns the number of consecutive failures.
-    fn record_failure(&self, error: String) -> u32 {
+    fn record_failure(&self, error: String, has_panicked: bool) -> u32 {
         let failures = self.progress.lock().consecutive_failures.saturating_add(1);
         *self.progress.lock() = Progress { round_started: None, consecutive_failures: failures };
 
@@ -151,6 +149,7 @@ impl Instance {
 
         let mut status = self.totals.status.lock();
         status.failures += 1;
+        status.panics += u64::from(has_panicked);
         status.last_error = Some(error);
         failures
     }

@@ -16,7 +16,7 @@ mod task;
 pub use loops::run_blocking;
 pub use status::TaskStatus;
 pub use supervisor::{TaskHandle, TaskSupervisor};
-pub use task::{Next, RoundResult, Task, TaskFailure};
+pub use task::{Next, RoundResult, Task, TaskFailure, repeat_on};
 
 #[cfg(test)]
 mod tests;

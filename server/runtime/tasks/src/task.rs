@@ -78,9 +78,13 @@ impl<E: Display> From<E> for TaskFailure {
     }
 }
 
-impl TaskFailure {
-    /// Ends the backoff early when `event` completes.
-    pub fn retry_on(self, event: impl Future<Output = ()> + Send + 'static) -> TaskFailure {
-        TaskFailure { retry_event: Some(Box::pin(event)), ..self }
+/// Ends a round of a task that runs on `event` even after a failure: the event ends the backoff.
+pub fn repeat_on(
+    event: impl Future<Output = ()> + Send + 'static,
+    outcome: Result<(), impl Display>,
+) -> RoundResult {
+    match outcome {
+        Ok(()) => Ok(Next::on(event)),
+        Err(error) => Err(TaskFailure { retry_event: Some(Box::pin(event)), ..error.into() }),
     }
 }

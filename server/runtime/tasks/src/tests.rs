@@ -1,7 +1,7 @@
 //! Tests of the supervisor. Most run each task on Tokio and on its own thread.
 
 use crate::{
-    Next, RoundResult, Task, TaskFailure, TaskHandle, TaskStatus, TaskSupervisor, run_blocking,
+    Next, RoundResult, Task, TaskHandle, TaskStatus, TaskSupervisor, repeat_on, run_blocking,
 };
 use parking_lot::Mutex;
 use quire_allocator::TrackingAllocator;
@@ -107,7 +107,7 @@ async fn wake_ends_a_pause_but_not_a_backoff() {
 async fn retry_event_ends_the_backoff() {
     let tasks = TaskSupervisor::default();
     spawn_both(&tasks, |number| match number {
-        ..100 => Err(TaskFailure::from("unreachable").retry_on(ready(()))),
+        ..100 => repeat_on(ready(()), Err("unreachable")),
         _ => Ok(Next::Finished),
     });
 

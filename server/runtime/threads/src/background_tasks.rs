@@ -1,14 +1,15 @@
-//! Periodic background tasks, such as disk space monitoring, checkpoints and TTL deletion.
+//! The background tasks of every server, such as disk space monitoring, checkpoints and TTL deletion.
 //!
-//! [`start`] lists the tasks of every server. Optional features add their own with [`spawn`].
+//! [`start`] lists them, each with the function that runs one round. Optional features start their own.
 
+use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
 use quire_execution::DiskSpaceLevel;
-use quire_process::shutdown::Shutdown;
 use quire_request::host::DiskSpace;
-use quire_security::access_control::key_refresh_tasks;
+use quire_security::access_control::start_key_refresh;
 use quire_server_state::Server;
+use quire_tasks::{Next, RoundResult, Task, repeat_on, run_blocking};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,10 +46,8 @@ const CHECKPOINT_EVERY: Duration = Duration::from_secs(30);
 /// Checkpoint interval on a full disk, since deleted data occupies space until the next checkpoint.
 const CHECKPOINT_WHEN_FULL: Duration = Duration::from_secs(1);
 
-/// Retry delay after a failure to persist sessions.
-const SESSIONS_RETRY_DELAY: Duration = Duration::from_secs(5);
-
-const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A pass that fails on one collection still scans all others, so it should not be repeated often.
+const TTL_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 /// Minimum interval between checks for orphaned index builds and collections.
 const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -58,39 +57,49 @@ const TRANSACTION_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Interval between checks of whether periodic no-ops have been re-enabled.
 const NOOP_CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Starts all background tasks. They end at shutdown.
-pub fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
-    spawn(shutdown, watch_disk(server.clone()));
-    spawn(shutdown, write_checkpoints(server.clone()));
-    spawn(shutdown, expire(server.clone()));
-    spawn(shutdown, expire_transactions(server.clone()));
-    spawn(shutdown, refresh_sessions(server.clone()));
-    spawn(shutdown, delete_expired(server.clone()));
-    spawn(shutdown, trim_capped(server.clone()));
-    spawn(shutdown, reap_sessions(server.clone()));
-    spawn(shutdown, resume_index_builds(server.clone()));
-    spawn(shutdown, drop_orphans(server.clone()));
-    spawn(shutdown, write_noops(server.clone()));
-    spawn(shutdown, follow_changes(server.clone()));
-    spawn(shutdown, start_search(server.clone()));
-    for keeping in key_refresh_tasks(server.security()) {
-        spawn(shutdown, keeping);
+/// Starts the tasks. Must be called on a Tokio runtime.
+pub fn start(server: &Arc<Server>) {
+    let tasks = server.tasks();
+    tasks.spawn(Task::new("disk-space"), server.clone(), watch_disk);
+    tasks.spawn(Task::new("transaction-expiry"), server.clone(), expire_transactions);
+    tasks.spawn(Task::new("capped-trim"), server.clone(), trim_capped);
+    tasks.spawn(Task::new("index-builds"), server.clone(), resume_index_builds);
+    tasks.spawn(Task::new("orphan-cleanup"), server.clone(), drop_orphans);
+    tasks.spawn(Task::new("change-feed"), server.clone(), follow_changes);
+    tasks.spawn(Task::new("search-start"), server.clone(), start_search);
+    start_key_refresh(server.security(), tasks);
+
+    // These tasks wait for one interval before their first round.
+    let delayed = |name, interval: Interval| {
+        Task::new(name).starting(Next::on(sleep_for(server.clone(), interval)))
+    };
+    let task = delayed("cursor-expiry", Parameters::cursor_monitor_interval);
+    tasks.spawn(task, server.clone(), expire_idle);
+    let task = delayed("session-expiry", Parameters::session_refresh_interval);
+    tasks.spawn(task, server.clone(), reap_sessions);
+    let task = delayed("ttl", Parameters::ttl_monitor_sleep).backoff_max(TTL_BACKOFF_MAX);
+    tasks.spawn(task, server.clone(), delete_expired);
+    let task = Task::new("checkpoint").starting(Next::on(checkpoint_due(server.clone())));
+    tasks.spawn(task, Arc::new(Checkpoints::new(server)), Checkpoints::write);
+
+    if !server.info().read_only {
+        let task = Task::new("session-refresh").starting(Next::on(refresh_due(server.clone())));
+        tasks.spawn(task, server.clone(), refresh_sessions);
+    }
+
+    // A standalone server needs no periodic no-ops, because it has no secondaries.
+    if server.replica_set().is_some_and(|set| !set.is_standalone()) {
+        let task = Task::new("periodic-noop").starting(Next::on(noop_due(server.clone())));
+        tasks.spawn(task, server.clone(), write_noop);
     }
 }
 
-/// Spawns a task that is cancelled when the shutdown starts.
-pub fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + Send + 'static) {
-    let shutdown = shutdown.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            () = shutdown.started() => {}
-            () = work => {}
-        }
-    });
-}
+/// Reads a task's interval from the server parameters.
+type Interval = fn(&Parameters) -> Duration;
 
 /// Sleeps for a configurable interval. Changing the parameter also affects the current sleep.
-async fn sleep_for(parameters: &Parameters, interval: fn(&Parameters) -> Duration) {
+async fn sleep_for(server: Arc<Server>, interval: Interval) {
+    let parameters = server.parameters();
     let started = tokio::time::Instant::now();
     loop {
         let seen = parameters.changed().generation();
@@ -101,30 +110,23 @@ async fn sleep_for(parameters: &Parameters, interval: fn(&Parameters) -> Duratio
     }
 }
 
-async fn follow_changes(server: Arc<Server>) {
-    server.changes().follow(server.groups().replicated(), server.host().as_ref()).await;
+async fn follow_changes(server: Arc<Server>) -> RoundResult {
+    Ok(server.changes().follow(server.groups().replicated()))
 }
 
 /// Starts indexing when the first search index appears, also on a member that receives no queries.
-async fn start_search(server: Arc<Server>) {
-    while !server.search().start_if_needed() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+async fn start_search(server: Arc<Server>) -> RoundResult {
+    let has_started = server.search().start_if_needed();
+    Ok(if has_started { Next::Finished } else { Next::After(Duration::from_secs(1)) })
 }
 
-async fn watch_disk(server: Arc<Server>) {
-    loop {
-        let pause = match server.host().disk() {
-            Some(space) => {
-                let reserve = reserve(&server, space);
-                update_disk_state(&server, space, reserve);
-                let is_nearly_full = space.free < reserve.saturating_add(NEARLY_FULL_BYTES);
-                if is_nearly_full { NEARLY_FULL_EVERY } else { DISK_EVERY }
-            }
-            None => DISK_EVERY,
-        };
-        tokio::time::sleep(pause).await;
-    }
+async fn watch_disk(server: Arc<Server>) -> RoundResult {
+    let Some(space) = server.host().disk() else { return Ok(Next::After(DISK_EVERY)) };
+    let reserve = reserve(&server, space);
+    update_disk_state(&server, space, reserve);
+
+    let is_nearly_full = space.free < reserve.saturating_add(NEARLY_FULL_BYTES);
+    Ok(Next::After(if is_nearly_full { NEARLY_FULL_EVERY } else { DISK_EVERY }))
 }
 
 /// Returns the free space to reserve, including enough to flush all acknowledged writes that are
@@ -166,147 +168,150 @@ fn update_disk_state(server: &Server, space: DiskSpace, reserve: u64) {
     }
 }
 
-async fn write_checkpoints(server: Arc<Server>) {
-    // The last checkpointed index of each Raft group, keyed by the group's position.
-    let mut durable = BTreeMap::from([(0, server.groups().replicated().replica().applied().index)]);
-    loop {
-        let mut waited = Duration::ZERO;
-        while waited < CHECKPOINT_EVERY {
-            tokio::time::sleep(CHECKPOINT_WHEN_FULL).await;
-            let is_full =
-                server.groups().replicated().sequencer.disk_space() < DiskSpaceLevel::Plenty;
-            waited = if is_full { CHECKPOINT_EVERY } else { waited + CHECKPOINT_WHEN_FULL };
-        }
-        let replicas: Vec<_> = server.groups().all().map(|group| group.replica().clone()).collect();
-        for (position, replica) in replicas.into_iter().enumerate() {
-            let applied = replica.applied().index;
-            if durable.get(&position) == Some(&applied) {
+struct Checkpoints {
+    server: Arc<Server>,
+    /// The last checkpointed index of each Raft group, keyed by the group's position.
+    durable: Mutex<BTreeMap<usize, u64>>,
+}
+
+impl Checkpoints {
+    fn new(server: &Arc<Server>) -> Checkpoints {
+        let applied = server.groups().replicated().replica().applied().index.0;
+        Checkpoints { server: server.clone(), durable: Mutex::new([(0, applied)].into()) }
+    }
+
+    async fn write(self: Arc<Self>) -> RoundResult {
+        let due = checkpoint_due(self.server.clone());
+        let outcome = run_blocking(move || self.write_changed_groups()).await;
+        repeat_on(due, outcome)
+    }
+
+    /// Checkpoints each group that has applied entries, even if another one fails.
+    fn write_changed_groups(&self) -> Result<(), String> {
+        let mut outcome = Ok(());
+        for (position, group) in self.server.groups().all().enumerate() {
+            let applied = group.replica().applied().index.0;
+            if self.durable.lock().get(&position) == Some(&applied) {
                 continue;
             }
-            match tokio::task::spawn_blocking(move || replica.checkpoint()).await {
-                Ok(Ok(())) => {
-                    durable.insert(position, applied);
+
+            match group.replica().checkpoint() {
+                Ok(()) => _ = self.durable.lock().insert(position, applied),
+                Err(fatal) => {
+                    tracing::error!(
+                        target: "STORAGE",
+                        id = 7_100_012,
+                        reason = fatal.reason,
+                        "Checkpoint failed; the data remains recoverable from the log"
+                    );
+                    outcome = Err(fatal.reason);
                 }
-                Ok(Err(fatal)) => tracing::error!(
-                    target: "STORAGE",
-                    id = 7_100_012,
-                    reason = fatal.reason,
-                    "Checkpoint failed; the data remains recoverable from the log"
-                ),
-                Err(_) => return,
             }
         }
+        outcome
     }
 }
 
-async fn expire(server: Arc<Server>) {
+async fn checkpoint_due(server: Arc<Server>) {
+    let started = tokio::time::Instant::now();
     loop {
-        sleep_for(server.parameters(), Parameters::cursor_monitor_interval).await;
-        server.expire_idle();
-    }
-}
-
-async fn expire_transactions(server: Arc<Server>) {
-    loop {
-        tokio::time::sleep(TRANSACTION_CHECK_EVERY).await;
-        server.transactions().expire_transactions();
-    }
-}
-
-/// Persists sessions periodically, and immediately when another member reports its sessions.
-async fn refresh_sessions(server: Arc<Server>) {
-    let mut pause = server.parameters().session_refresh_interval();
-    let mut seen = server.sessions().remote_reported.generation();
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            () = server.sessions().remote_reported.changed_since(seen) => {}
-        }
-        pause = server.parameters().session_refresh_interval();
-        // Read the counter first, so that sessions reported during this refresh trigger another
-        // one.
-        seen = server.sessions().remote_reported.generation();
-        if let Err(error) = server.session_upkeep().refresh_sessions().await {
-            pause = pause.min(SESSIONS_RETRY_DELAY);
-            tracing::debug!(
-                target: "CONTROL",
-                id = 7_100_071,
-                error = %error,
-                "Failed to persist sessions; will retry"
-            );
+        tokio::time::sleep(CHECKPOINT_WHEN_FULL).await;
+        let is_full = server.groups().replicated().sequencer.disk_space() < DiskSpaceLevel::Plenty;
+        if is_full || started.elapsed() >= CHECKPOINT_EVERY {
+            return;
         }
     }
 }
 
-async fn delete_expired(server: Arc<Server>) {
-    loop {
-        sleep_for(server.parameters(), Parameters::ttl_monitor_sleep).await;
-        if server.parameters().ttl_monitor_enabled() {
-            server.ttl_pass().await;
-        }
+async fn expire_idle(server: Arc<Server>) -> RoundResult {
+    server.expire_idle();
+    Ok(Next::on(sleep_for(server, Parameters::cursor_monitor_interval)))
+}
+
+async fn expire_transactions(server: Arc<Server>) -> RoundResult {
+    server.transactions().expire_transactions();
+    Ok(Next::After(TRANSACTION_CHECK_EVERY))
+}
+
+/// Persists the sessions that have been used or ended.
+async fn refresh_sessions(server: Arc<Server>) -> RoundResult {
+    // Subscribe first, so that sessions reported during this refresh trigger another one.
+    let due = refresh_due(server.clone());
+    let outcome = server.session_upkeep().refresh_sessions().await;
+    repeat_on(due, outcome)
+}
+
+/// Returns a future that waits for the refresh interval, or until another member has reported its
+/// sessions since this call.
+fn refresh_due(server: Arc<Server>) -> impl Future<Output = ()> {
+    let seen = server.sessions().remote_reported.generation();
+    async move {
+        let reported = server.sessions().remote_reported.changed_since(seen);
+        let _ =
+            tokio::time::timeout(server.parameters().session_refresh_interval(), reported).await;
     }
+}
+
+async fn delete_expired(server: Arc<Server>) -> RoundResult {
+    let is_enabled = server.parameters().ttl_monitor_enabled();
+    let outcome = if is_enabled { server.ttl_pass().await } else { Ok(()) };
+    repeat_on(sleep_for(server, Parameters::ttl_monitor_sleep), outcome)
 }
 
 /// Trims oversized capped collections, including those left by a previous primary.
-async fn trim_capped(server: Arc<Server>) {
-    loop {
-        let seen = server.groups().capped_overflow_generation();
-        if server.trim_capped().await {
-            server.groups().wait_for_capped_overflow(seen).await;
-        } else {
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-    }
+async fn trim_capped(server: Arc<Server>) -> RoundResult {
+    let seen = server.groups().capped_overflow_generation();
+    server.trim_capped().await?;
+    Ok(Next::on(async move { server.groups().wait_for_capped_overflow(seen).await }))
 }
 
-async fn reap_sessions(server: Arc<Server>) {
-    loop {
-        sleep_for(server.parameters(), Parameters::session_refresh_interval).await;
-        server.expire_session_records().await;
-    }
+async fn reap_sessions(server: Arc<Server>) -> RoundResult {
+    server.expire_session_records().await?;
+    Ok(Next::on(sleep_for(server, Parameters::session_refresh_interval)))
 }
 
 /// Resumes index builds that no operation is running, including those that a restart interrupted.
-async fn resume_index_builds(server: Arc<Server>) {
-    loop {
-        let seen = server.abandoned_builds_generation();
-        server.resume_index_builds().await;
-        // Avoid a tight retry loop on a build that keeps failing.
+async fn resume_index_builds(server: Arc<Server>) -> RoundResult {
+    let seen = server.abandoned_builds_generation();
+    server.resume_index_builds().await?;
+    Ok(Next::on(async move {
         tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
         server.wait_for_abandoned_builds(seen).await;
-    }
+    }))
 }
 
 /// Drops temporary collections orphaned by an interrupted command or a restart.
-async fn drop_orphans(server: Arc<Server>) {
-    loop {
-        let seen = server.orphans_generation();
-        if server.drop_orphans().await {
-            tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
-            server.wait_for_orphans(seen).await;
-        } else {
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-    }
+async fn drop_orphans(server: Arc<Server>) -> RoundResult {
+    let seen = server.orphans_generation();
+    server.drop_orphans().await?;
+    Ok(Next::on(async move {
+        tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
+        server.wait_for_orphans(seen).await;
+    }))
 }
 
-/// Writes periodic no-op entries on an idle primary, because drivers estimate a member's staleness
-/// from its last write.
-async fn write_noops(server: Arc<Server>) {
-    // A standalone server needs no periodic no-ops, because it has no secondaries.
-    let Some(set) = server.replica_set().cloned().filter(|set| !set.is_standalone()) else {
-        return;
-    };
+/// Writes a no-op entry on the primary, because drivers estimate a member's staleness from its last
+/// write.
+async fn write_noop(server: Arc<Server>) -> RoundResult {
+    let is_locked = server.groups().replicated().sequencer.fsync_lock_count() > 0;
+    if let Some(set) = server.replica_set()
+        && server.groups().accepts_writes()
+        && !is_locked
+    {
+        set.write_noop(doc! { "msg": "periodic noop" }).await?;
+    }
+    Ok(Next::on(noop_due(server)))
+}
+
+/// Waits until periodic no-ops are enabled, and a whole interval has passed without a write.
+async fn noop_due(server: Arc<Server>) {
+    let last_write = || server.replica_set().map(|set| set.operation_time());
     loop {
-        let seen = set.operation_time();
+        let seen = last_write();
         let interval = server.parameters().noop_interval();
         tokio::time::sleep(interval.unwrap_or(NOOP_CHECK_EVERY)).await;
-        let is_idle = set.operation_time() == seen
-            && server.groups().replicated().sequencer.fsync_lock_count() == 0;
-        if interval.is_some() && is_idle && server.groups().accepts_writes() {
-            let note = doc! { "msg": "periodic noop" };
-            // Ignore a failed no-op write, since the member may have just stepped down.
-            let _ = set.write_noop(note).await;
+        if interval.is_some() && last_write() == seen {
+            return;
         }
     }
 }

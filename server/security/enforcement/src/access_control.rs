@@ -28,7 +28,7 @@ pub use control::AccessControl;
 pub use first_user::{expect_first_user, needs_first_user};
 pub use http_auth::authorize_http_request;
 pub use impersonation::{IMPERSONATION_ARGUMENT, Impersonation, append_impersonation, impersonate};
-pub use oidc::{await_keys, key_refresh_tasks};
+pub use oidc::{await_keys, start_key_refresh};
 pub use ownership::{adopt_session, is_owner, own_digest, owner, session_of};
 pub use pre_auth::{PreAuthLimits, is_login, pre_auth_limits};
 pub use provider_keys::ProviderKeys;

@@ -7,6 +7,7 @@ mod bucket;
 mod metrics;
 mod process;
 mod replication;
+mod tasks;
 mod tls;
 mod transactions;
 
@@ -34,6 +35,7 @@ struct Section {
 
 const SECTIONS: &[Section] = &[
     Section { name: "asserts", append: process::asserts },
+    Section { name: "backgroundTasks", append: tasks::append },
     Section { name: backup::NAME, append: backup::append },
     Section { name: bucket::NAME, append: bucket::append },
     Section { name: "catalogStats", append: process::catalog },

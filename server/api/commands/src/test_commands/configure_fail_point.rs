@@ -31,6 +31,12 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let data = data(body)?;
     fail_point_data::check(context.server.info().emulated_version, name, data)?;
     let entered = point.configure(mode, data)?;
+
+    // `quireTask` is evaluated in the task's next round, which might otherwise be a day away.
+    if let Some(task) = data.get("task").and_then(RawValue::as_str) {
+        context.server.tasks().wake(task);
+    }
+
     tracing::warn!(
         target: "COMMAND",
         id = 23829,

@@ -33,6 +33,6 @@ async fn refresh(context: &Context<'_>) -> Result<Reply> {
 async fn reap(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     context.server.session_upkeep().expire_sessions();
-    context.server.expire_session_records().await;
+    context.server.expire_session_records().await?;
     Ok(Reply::ok())
 }

@@ -421,10 +421,10 @@ fn idle_session_records_expire() {
     other.insert("txnNumber", 1_i64);
     rig.ok("db", other);
     let count = || rig.ok("config", doc! {"count": "transactions"}).get_i32("n").unwrap();
-    block_on(rig.server.expire_session_records());
+    block_on(rig.server.expire_session_records()).unwrap();
     assert_eq!(count(), 2);
     rig.host.advance(Duration::from_secs(2 * 60));
-    block_on(rig.server.expire_session_records());
+    block_on(rig.server.expire_session_records()).unwrap();
     assert_eq!(count(), 1);
     let left = first_batch(&rig.ok("config", doc! {"find": "transactions"}));
     assert_eq!(left[0].get_i64("txnNum").unwrap(), 1);
@@ -437,7 +437,7 @@ fn secondary_does_not_expire_session_records() {
     rig.ok("db", retryable(&insert(&[10]), 5));
     rig.host.advance(Duration::from_secs(31 * 60));
     rig.step_down();
-    block_on(rig.server.expire_session_records());
+    block_on(rig.server.expire_session_records()).unwrap();
     let session = rig.server.groups().replicated().documents.view();
     let mut kept = 0;
     let mut count = |_, _| {

@@ -27,6 +27,8 @@ pub(super) fn write_metrics(page: &mut MetricsPage<'_>, server: &Server) {
         "Total user and system CPU time, in seconds.",
         seconds,
     );
+    let help = "Panics in requests, background tasks and all other threads.";
+    page.counter("quire_panics_total", help, server.host().defects());
     page.gauge("process_threads", "Number of OS threads.", used.threads);
     let memory = server.host().memory();
     page.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", memory.resident);

@@ -3,6 +3,7 @@
 
 use super::TlsContext;
 use quire_request::tls::TlsHost;
+use quire_tasks::{Next, RoundResult, Task, TaskSupervisor};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -11,22 +12,24 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Number of days before expiry at which the warnings start.
 const WARNING_DAYS: i64 = 30;
 
-/// Checks the certificate once a day and logs a warning if it expires soon.
-pub async fn watch_expiry(tls: Arc<TlsContext>) {
-    loop {
-        let days = days_left(tls.status().expires_millis, SystemTime::now());
-        if days < WARNING_DAYS {
-            tracing::warn!(
-                target: "NETWORK",
-                id = 23_785,
-                tag = "startupWarnings",
-                days,
-                "The server's certificate will expire soon; replace the certificate file and run \
-                 rotateCertificates"
-            );
-        }
-        tokio::time::sleep(DAY).await;
+/// Starts the task that checks the certificate once a day, and logs a warning if it expires soon.
+pub fn watch_expiry(tasks: &TaskSupervisor, tls: Arc<TlsContext>) {
+    tasks.spawn(Task::new("certificate-expiry"), tls, check_expiry);
+}
+
+async fn check_expiry(tls: Arc<TlsContext>) -> RoundResult {
+    let days = days_left(tls.status().expires_millis, SystemTime::now());
+    if days < WARNING_DAYS {
+        tracing::warn!(
+            target: "NETWORK",
+            id = 23_785,
+            tag = "startupWarnings",
+            days,
+            "The server's certificate will expire soon; replace the certificate file and run \
+             rotateCertificates"
+        );
     }
+    Ok(Next::After(DAY))
 }
 
 fn days_left(expires_millis: i64, now: SystemTime) -> i64 {

@@ -12,6 +12,7 @@ use http_body_util::Full;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Request, Uri};
 use quire_failpoints::FailPoints;
+use quire_tasks::{RoundResult, Task, TaskSupervisor, repeat_on};
 use quire_x509::{OcspRequest, OcspStatus, X509Certificate};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,30 +20,33 @@ use tokio::time::timeout;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Delay before retrying after a failed OCSP request. Also the minimum refresh interval.
-const RETRY_DELAY: Duration = Duration::from_secs(60);
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const DEFAULT_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// Refreshes the stapled OCSP response for the lifetime of the process.
-pub async fn keep_stapled(tls: Arc<TlsContext>, points: Arc<FailPoints>) {
-    loop {
-        let refresh_delay = match points.disable_stapling.enter() {
-            Some(_) => DEFAULT_REFRESH_INTERVAL,
-            None => staple(&tls).await,
-        };
-        tokio::select! {
-            () = tokio::time::sleep(refresh_delay) => {}
-            () = tls.rotated.notified() => {}
-        }
-    }
+/// Starts the task that refreshes the stapled OCSP response.
+pub fn keep_stapled(tasks: &TaskSupervisor, tls: Arc<TlsContext>, points: Arc<FailPoints>) {
+    let task = Task::new("ocsp-stapling").backoff_max(REFRESH_INTERVAL_MIN);
+    tasks.spawn(task, (tls, points), |(tls, points)| refresh(tls, points));
+}
+
+async fn refresh(tls: Arc<TlsContext>, points: Arc<FailPoints>) -> RoundResult {
+    let outcome = match points.disable_stapling.enter() {
+        Some(_) => Ok(DEFAULT_REFRESH_INTERVAL),
+        None => staple(&tls).await,
+    };
+
+    let delay = *outcome.as_ref().unwrap_or(&REFRESH_INTERVAL_MIN);
+    let due = async move { _ = timeout(delay, tls.rotated.notified()).await };
+    repeat_on(due, outcome.map(drop))
 }
 
 /// Fetches and staples an OCSP response. Returns the delay until the next refresh.
-async fn staple(tls: &TlsContext) -> Duration {
+async fn staple(tls: &TlsContext) -> Result<Duration, String> {
     let configs = tls.configs();
     let Some((ocsp_request, responder)) = ocsp_request(&configs) else {
-        return DEFAULT_REFRESH_INTERVAL;
+        return Ok(DEFAULT_REFRESH_INTERVAL);
     };
+
     let fetched =
         match timeout(RESPONSE_TIMEOUT, fetch_response(&responder, ocsp_request.bytes.clone()))
             .await
@@ -50,38 +54,21 @@ async fn staple(tls: &TlsContext) -> Duration {
             Ok(answer) => answer.map_err(|error| format!("{responder}: {error}")),
             Err(_) => Err(format!("{responder}: the request timed out")),
         };
+
     let last = configs.presented.current().ocsp.clone();
     let good_for = |answer: &[u8]| good_for(&ocsp_request, answer, SystemTime::now());
-    let (answer, refresh_delay) = match select_response(fetched, last, good_for) {
-        Ok((answer, refresh_delay)) => (Some(answer), refresh_delay),
-        Err(why) => {
-            tracing::warn!(
-                target: "NETWORK",
-                id = 23_241,
-                error = why,
-                "Could not staple an OCSP response to the server certificate"
-            );
-            (None, RETRY_DELAY)
-        }
-    };
-    configs.presented.staple(answer);
-    refresh_delay
+    configs.presented.staple(select_response(fetched.clone().ok(), last, good_for));
+    good_for(&fetched?)
 }
 
-/// Returns the response to staple and the delay until the next refresh. While the responder is
-/// unreachable, the last response is kept as long as it is valid, because some clients require one.
+/// Returns the response to staple. While the responder is unreachable, the last response is kept as
+/// long as it is valid, because some clients require one.
 fn select_response(
-    fetched: Result<Vec<u8>, String>,
+    fetched: Option<Vec<u8>>,
     last: Option<Vec<u8>>,
     good_for: impl Fn(&[u8]) -> Result<Duration, String>,
-) -> Result<(Vec<u8>, Duration), String> {
-    match fetched {
-        Ok(answer) => good_for(&answer).map(|refresh_delay| (answer, refresh_delay)),
-        Err(why) => {
-            let last = last.filter(|last| good_for(last).is_ok());
-            last.map(|last| (last, RETRY_DELAY)).ok_or(why)
-        }
-    }
+) -> Option<Vec<u8>> {
+    fetched.or(last).filter(|response| good_for(response).is_ok())
 }
 
 /// Returns the refresh delay for a response with status `good`, or an error for any other response.
@@ -124,7 +111,7 @@ fn refresh_delay(valid_until: Option<i64>, now: SystemTime) -> Option<Duration> 
     let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
     let left = u64::try_from(until.saturating_sub(now)).ok().filter(|left| *left > 0)?;
-    Some(Duration::from_millis(left / 2).max(RETRY_DELAY))
+    Some(Duration::from_millis(left / 2).max(REFRESH_INTERVAL_MIN))
 }
 
 /// Sends an OCSP request over HTTP and returns the response body.
@@ -141,7 +128,7 @@ async fn fetch_response(
 
 #[cfg(test)]
 mod tests {
-    use super::{DEFAULT_REFRESH_INTERVAL, RETRY_DELAY, refresh_delay, select_response};
+    use super::{DEFAULT_REFRESH_INTERVAL, REFRESH_INTERVAL_MIN, refresh_delay, select_response};
     use std::time::{Duration, SystemTime};
 
     #[test]
@@ -151,7 +138,7 @@ mod tests {
             refresh_delay(Some(1_000_000 + 7_200_000), now),
             Some(Duration::from_secs(3600))
         );
-        assert_eq!(refresh_delay(Some(1_000_000 + 10), now), Some(RETRY_DELAY));
+        assert_eq!(refresh_delay(Some(1_000_000 + 10), now), Some(REFRESH_INTERVAL_MIN));
         assert_eq!(
             (refresh_delay(Some(1), now), refresh_delay(None, now)),
             (None, Some(DEFAULT_REFRESH_INTERVAL))
@@ -164,15 +151,12 @@ mod tests {
             b"good" => Ok(DEFAULT_REFRESH_INTERVAL),
             _ => Err("it is not good".to_owned()),
         };
-        let shown = |fetched: Result<&str, &str>, last: Option<&str>| {
-            let fetched = fetched.map(|said| said.as_bytes().to_vec()).map_err(str::to_owned);
-            let shown =
-                select_response(fetched, last.map(|last| last.as_bytes().to_vec()), good_for);
-            shown.map(|(_, refresh_delay)| refresh_delay)
+        let stapled = |fetched: Option<&str>, last: Option<&str>| {
+            select_response(fetched.map(Vec::from), last.map(Vec::from), good_for)
         };
-        assert_eq!(shown(Ok("good"), None), Ok(DEFAULT_REFRESH_INTERVAL));
-        assert_eq!(shown(Err("away"), Some("good")), Ok(RETRY_DELAY));
-        assert_eq!(shown(Err("away"), Some("over")), Err("away".to_owned()));
-        assert_eq!(shown(Ok("revoked"), Some("good")), Err("it is not good".to_owned()));
+        assert_eq!(stapled(Some("good"), None), Some(b"good".to_vec()));
+        assert_eq!(stapled(None, Some("good")), Some(b"good".to_vec()));
+        assert_eq!(stapled(None, Some("expired")), None);
+        assert_eq!(stapled(Some("revoked"), Some("good")), None);
     }
 }

@@ -79,6 +79,13 @@ impl BaseRequest {
     }
 }
 
+impl Drop for BaseRequest {
+    /// Fails an unanswered request, so that its clients do not wait forever if a round panics.
+    fn drop(&mut self) {
+        self.outcome.get_or_init(|| Err(BackupError::Interrupted));
+    }
+}
+
 /// The time, applied index and role of this member at the start of a round of log archiving.
 #[derive(Clone, Copy)]
 pub(super) struct ArchiveRound {
@@ -179,6 +186,24 @@ impl BackupService {
     pub fn has_request(&self) -> bool {
         let progress = self.progress.lock();
         progress.new_request.is_some() && progress.accepted_request.is_none()
+    }
+
+    /// Returns the error of the last round of log archiving, unless it is normal on a secondary.
+    pub(crate) fn archive_outcome(&self) -> BackupResult<()> {
+        let progress = self.progress.lock();
+        match (&progress.archive_outcome, progress.error()) {
+            (Some(Err(_)), Some(error)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the error of the last maintenance, if this member is still responsible for it.
+    pub(crate) fn maintenance_outcome(&self) -> BackupResult<()> {
+        let progress = self.progress.lock();
+        match &progress.maintenance_error {
+            Some(error) if progress.is_archiving_leader() => Err(error.clone()),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the status of the backup, from the cached manifest and without sending a request.
@@ -321,5 +346,16 @@ fn log_status(status: &BackupStatus) {
             damagedObjects = summary.damaged.len(),
             "The backup has missing or corrupt objects"
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BackupError, BaseRequest};
+
+    #[test]
+    fn dropped_request_fails_its_clients() {
+        let outcome = BaseRequest::default().outcome.clone();
+        assert!(matches!(outcome.get(), Some(Err(BackupError::Interrupted))));
     }
 }

@@ -8,7 +8,7 @@
 //!    data, so it is requested only after every possible source has been verified. Until then, the
 //!    member keeps serving the data that it can read.
 
-use super::{RETRY_DELAY, SetControl, Tiering};
+use super::{POLL_INTERVAL, SetControl, Tiering};
 use crate::cache::TableCache;
 use crate::engine::StoreFiles;
 use crate::liveness::{TABLES, latest_report};
@@ -61,7 +61,7 @@ impl Tiering {
     /// intact member. Returns the delay until the next run.
     pub(super) fn repair(&self, set: &dyn SetControl) -> io::Result<Duration> {
         let files = self.files()?;
-        let Some(reason) = repair_from_cache(&files)? else { return Ok(RETRY_DELAY) };
+        let Some(reason) = repair_from_cache(&files)? else { return Ok(POLL_INTERVAL) };
         tracing::error!(
             target: "STORAGE",
             id = 7_600_004,

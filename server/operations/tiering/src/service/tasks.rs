@@ -1,17 +1,18 @@
 //! The periodic background tasks of tiered storage. Each task has its own thread, so that a request
 //! that hangs during an outage does not delay the other tasks.
 
-use super::{RETRY_DELAY, SetControl, SetView, Tiering};
+use super::{POLL_INTERVAL, SetControl, SetView, Tiering};
 use crate::engine::PublishedReport;
 use crate::identity::BINDING_FILE;
 use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
 use crate::objects::is_outage;
 use crate::records::sync_parent;
 use quire_engine::Engine;
+use quire_tasks::{Next, Task, TaskSupervisor};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
-use std::{fs, io, thread};
+use std::{fs, io};
 
 /// The interval between runs of the upload, eviction and health check tasks.
 const TICK: Duration = Duration::from_millis(200);
@@ -22,68 +23,43 @@ const LISTING_INTERVAL_MAX: Duration = Duration::from_secs(600);
 /// lists all tables, so this keeps the report traffic constant as the store grows.
 const REPORT_DELAY_PER_TABLE: Duration = Duration::from_millis(2);
 
-struct Task {
-    thread_name: &'static str,
-    /// Runs the task once, and returns the delay until its next run.
-    run: fn(&Tiering, &dyn SetControl) -> io::Result<Duration>,
-}
-
-const TASKS: [Task; 6] = [
-    Task { thread_name: "bucket-transfer", run: Tiering::transfer },
-    Task { thread_name: "bucket-evict", run: Tiering::evict },
-    Task { thread_name: "bucket-probe", run: Tiering::monitor_health },
-    Task { thread_name: "bucket-audit", run: Tiering::audit },
-    Task { thread_name: "bucket-repair", run: Tiering::repair },
-    Task { thread_name: "bucket-collect", run: Tiering::collect },
-];
+/// Runs a task once, and returns the delay until its next run.
+type Round = fn(&Tiering, &dyn SetControl) -> io::Result<Duration>;
 
 impl Tiering {
     /// Starts the background tasks. They run until the store is closed or stops using the bucket.
-    pub fn start(self: &Arc<Self>, set: &Arc<dyn SetControl>) -> io::Result<()> {
+    pub fn start(
+        self: &Arc<Self>,
+        tasks: &TaskSupervisor,
+        set: &Arc<dyn SetControl>,
+    ) -> io::Result<()> {
         if let Some(view) = set.view() {
             self.bind(&view)?;
         }
 
-        for task in TASKS {
+        let start = |task: Task, round: Round| {
             let tiering = self.clone();
             let set = set.clone();
-            thread::Builder::new()
-                .name(task.thread_name.to_owned())
-                .spawn(move || tiering.run_periodically(&task, &*set))?;
-        }
+            tasks.spawn_thread(task, move || match tiering.is_running() {
+                true => Ok(Next::After(round(&tiering, &*set)?)),
+                false => Ok(Next::Finished),
+            })
+        };
+
+        // Cold reads and uploads should resume soon after an outage.
+        start(Task::new("bucket-probe").backoff_max(POLL_INTERVAL), Tiering::monitor_health)?;
+        start(Task::new("bucket-transfer").backoff_max(POLL_INTERVAL), Tiering::transfer)?;
+
+        start(Task::new("bucket-evict"), Tiering::evict)?;
+        start(Task::new("bucket-audit"), Tiering::audit)?;
+        start(Task::new("bucket-repair"), Tiering::repair)?;
+        start(Task::new("bucket-collect"), Tiering::collect)?;
         Ok(())
     }
 
     fn is_running(&self) -> bool {
         let is_store_open = self.engine.strong_count() > 0;
         is_store_open && !self.has_left_bucket.load(SeqCst)
-    }
-
-    fn run_periodically(&self, task: &Task, set: &dyn SetControl) {
-        let mut failures = 0_u64;
-        while self.is_running() {
-            match (task.run)(self, set) {
-                Ok(delay) => {
-                    failures = 0;
-                    thread::sleep(delay);
-                }
-                Err(error) => {
-                    // Log consecutive failures exponentially less often, to avoid flooding the log.
-                    failures += 1;
-                    if failures.is_power_of_two() {
-                        tracing::warn!(
-                            target: "STORAGE",
-                            id = 7_600_001,
-                            task = task.thread_name,
-                            failures,
-                            error = %error,
-                            "A bucket task failed; will retry"
-                        );
-                    }
-                    thread::sleep(RETRY_DELAY);
-                }
-            }
-        }
     }
 
     /// Returns the interval between runs of the tasks that list the whole bucket: the check for
@@ -99,7 +75,7 @@ impl Tiering {
             // from.
             let seed_sources = reporting_nodes(self.bucket())?;
             *self.seed_sources.lock() = seed_sources;
-            return Ok(RETRY_DELAY);
+            return Ok(POLL_INTERVAL);
         };
 
         if self.options.is_leaving_bucket() {
@@ -219,13 +195,13 @@ impl Tiering {
     /// Runs garbage collection of the bucket, if this member is the leader.
     fn collect(&self, set: &dyn SetControl) -> io::Result<Duration> {
         if !self.is_bound() || set.confirm_members().is_none() {
-            return Ok(RETRY_DELAY);
+            return Ok(POLL_INTERVAL);
         }
 
         // Wait until this store has registered. If the member's Raft id has changed, its objects
         // would otherwise appear to belong to a removed member, and could be deleted.
         if self.files()?.registration.lock().is_none() {
-            return Ok(RETRY_DELAY);
+            return Ok(POLL_INTERVAL);
         }
 
         // Check the bucket's id, so as never to delete another replica set's objects.

@@ -10,12 +10,12 @@ use crate::SecurityState;
 use quire_bson::{DocBuilder, Document, DocumentLimits, RawDoc, RawValue, doc, validate};
 use quire_compat::json;
 use quire_errors::Result;
-use quire_execution::wait::BoxedFuture;
 use quire_privileges::{
     EXTERNAL, IdentityProvider, LoggedIn, SaslConversation, SaslStep, UserName,
 };
 use quire_request::client::Client;
 use quire_sasl::{OIDC, TokenClaims, TokenOrigin};
+use quire_tasks::{Task, TaskSupervisor};
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]
@@ -54,16 +54,12 @@ pub async fn await_keys(security: &SecurityState, mechanism: &str, payload: &[u8
     known.await_key(&*security.host, rest, &origin).await;
 }
 
-/// Returns one background task per identity provider that keeps its signing keys (JWKS) up to date.
-pub fn key_refresh_tasks(security: &Arc<SecurityState>) -> Vec<BoxedFuture<'static, ()>> {
-    let keep = |index| {
-        let security = security.clone();
-        let kept = async move {
-            security.provider_keys().run_refresh_loop(index, &*security.host).await;
-        };
-        Box::pin(kept) as BoxedFuture<'static, ()>
-    };
-    (0..security.provider_keys().issuers_count()).map(keep).collect()
+/// Starts one background task per issuer, which keeps its signing keys (JWKS) up to date.
+pub fn start_key_refresh(security: &SecurityState, tasks: &TaskSupervisor) {
+    for issuer in security.provider_keys().issuers() {
+        let state = (issuer.clone(), security.host.clone());
+        tasks.spawn(Task::new("oidc-keys"), state, |(issuer, host)| issuer.fetch(host));
+    }
 }
 
 /// Handles `saslStart` for OIDC: authenticates a client that sends a token, or replies with the

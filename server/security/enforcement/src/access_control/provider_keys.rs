@@ -9,11 +9,10 @@ use quire_execution::wait::{Either, Signal, race};
 use quire_privileges::{IdentityProvider, IdentityProviders};
 use quire_request::host::Host;
 use quire_sasl::{TokenKeys, TokenOrigin};
+use quire_tasks::{RoundResult, repeat_on};
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long cached signing keys stay valid while their identity provider is unreachable. The time
 /// is limited because the provider may have revoked a key.
@@ -25,11 +24,11 @@ const FETCH_WAIT_MAX: Duration = Duration::from_secs(15);
 pub struct ProviderKeys {
     pub(super) providers: IdentityProviders,
     /// One entry per distinct issuer, which providers with different audiences may share.
-    issuers: Vec<IssuerKeys>,
+    issuers: Vec<Arc<IssuerKeys>>,
 }
 
 /// The cached keys and refresh state of one issuer.
-struct IssuerKeys {
+pub struct IssuerKeys {
     issuer: String,
     refresh_interval: Duration,
     published: Mutex<PublishedKeys>,
@@ -50,16 +49,16 @@ struct PublishedKeys {
 
 impl ProviderKeys {
     pub(super) fn new(providers: IdentityProviders) -> ProviderKeys {
-        let mut issuers: Vec<IssuerKeys> = Vec::new();
+        let mut issuers: Vec<Arc<IssuerKeys>> = Vec::new();
         for provider in &providers.providers {
             if issuers.iter().all(|known| known.issuer != provider.issuer) {
-                issuers.push(IssuerKeys::of(provider));
+                issuers.push(Arc::new(IssuerKeys::of(provider)));
             }
         }
         ProviderKeys { providers, issuers }
     }
 
-    fn issuer(&self, name: &str) -> Option<&IssuerKeys> {
+    fn issuer(&self, name: &str) -> Option<&Arc<IssuerKeys>> {
         self.issuers.iter().find(|known| known.issuer == name)
     }
 
@@ -88,7 +87,8 @@ impl ProviderKeys {
     /// Refreshes all issuers concurrently and waits for them. Returns the issuers that failed, with
     /// the reasons.
     pub async fn refresh(&self, host: &dyn Host) -> Vec<(&str, String)> {
-        let awaited: Vec<u64> = self.issuers.iter().map(IssuerKeys::request_refresh).collect();
+        let awaited: Vec<u64> =
+            self.issuers.iter().map(|issuer| issuer.request_refresh()).collect();
         let deadline = Instant::now() + FETCH_WAIT_MAX;
         let mut failed = Vec::new();
         for (issuer, awaited) in self.issuers.iter().zip(awaited) {
@@ -105,24 +105,8 @@ impl ProviderKeys {
         failed
     }
 
-    pub async fn fetch_all(&self, host: &dyn Host) {
-        for issuer in &self.issuers {
-            issuer.fetch(host).await;
-        }
-    }
-
-    pub(super) fn issuers_count(&self) -> usize {
-        self.issuers.len()
-    }
-
-    /// Runs the endless refresh loop for the issuer at the given list index.
-    pub(super) async fn run_refresh_loop(&self, location: usize, host: &dyn Host) {
-        let Some(issuer) = self.issuers.get(location) else { return };
-        loop {
-            let (refresh_requested, pause) = issuer.fetch(host).await;
-            race(host.sleep(pause), issuer.refresh_requested.changed_since(refresh_requested))
-                .await;
-        }
+    pub fn issuers(&self) -> &[Arc<IssuerKeys>] {
+        &self.issuers
     }
 }
 
@@ -165,19 +149,23 @@ impl IssuerKeys {
         race(self.fetch_finished.changed_since(answers), host.sleep(FETCH_WAIT_MAX)).await;
     }
 
-    /// Fetches the issuer's signing keys. Returns the refresh request count at the start, and the
-    /// delay until the next fetch.
-    async fn fetch(&self, host: &dyn Host) -> (u64, Duration) {
-        let refresh_requested = {
+    /// Runs one round of the background task that fetches the issuer's signing keys.
+    pub async fn fetch(self: Arc<Self>, host: Arc<dyn Host>) -> RoundResult {
+        let requests_seen = {
             let mut published = self.published.lock();
             published.is_fetching = true;
             self.refresh_requested.generation()
         };
-        let answer = fetch_keys(host, &self.issuer).await;
-        (refresh_requested, self.record_result(answer))
+        let outcome = self.record_result(fetch_keys(&*host, &self.issuer).await);
+
+        let due = async move {
+            let requested = self.refresh_requested.changed_since(requests_seen);
+            race(host.sleep(self.refresh_interval), requested).await;
+        };
+        repeat_on(due, outcome)
     }
 
-    fn record_result(&self, answer: Result<TokenKeys, String>) -> Duration {
+    fn record_result(&self, answer: Result<TokenKeys, String>) -> Result<(), String> {
         let now = Instant::now();
         let mut published = self.published.lock();
         (published.is_fetching, published.attempted_at) = (false, Some(now));
@@ -187,23 +175,16 @@ impl IssuerKeys {
         match answer {
             Ok(keys) => {
                 (published.keys, published.fetched_at) = (Arc::new(keys), Some(now));
-                self.refresh_interval
+                Ok(())
             }
             Err(why) => {
-                tracing::warn!(
-                    target: "ACCESS",
-                    id = 7_100_245,
-                    issuer = self.issuer,
-                    error = why,
-                    "Failed to fetch an identity provider's signing keys"
-                );
                 if published
                     .fetched_at
                     .is_some_and(|fetched_at| fetched_at.elapsed() > STALE_KEYS_TTL)
                 {
                     (published.keys, published.fetched_at) = (Arc::default(), None);
                 }
-                RETRY_INTERVAL
+                Err(format!("cannot fetch the signing keys of {}: {why}", self.issuer))
             }
         }
     }

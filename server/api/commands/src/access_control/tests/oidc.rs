@@ -4,7 +4,7 @@ use super::code;
 use quire_bson::{DocBuf, Document, RawDoc, doc};
 use quire_in_process::login::{TestProvider, binary};
 use quire_in_process::{Rig, block_on};
-use quire_security::access_control::key_refresh_tasks;
+use quire_tasks::Task;
 use std::time::Duration;
 
 const ISSUER: &str = "https://id.example";
@@ -34,7 +34,9 @@ fn server_with_provider_config(described: &str, provider: &TestProvider) -> Rig 
     let about = format!(r#"{{"issuer": "{ISSUER}", "jwks_uri": "{ISSUER}/keys"}}"#);
     let pages = [("/.well-known/openid-configuration", about), ("/keys", provider.keys())];
     rig.host.web.lock().extend(pages.map(|(path, text)| (format!("{ISSUER}{path}"), text)));
-    block_on(rig.server.security().provider_keys().fetch_all(&*rig.host));
+    for issuer in rig.server.security().provider_keys().issuers() {
+        assert!(block_on(issuer.clone().fetch(rig.host.clone())).is_ok());
+    }
     rig
 }
 
@@ -148,9 +150,11 @@ fn key_ids(root: &Rig) -> Vec<String> {
 fn keys_can_be_listed_and_refreshed() {
     let root = server_trusting(&TestProvider::new("k")).connect_as("root", "secret");
     assert_eq!(key_ids(&root), ["k"]);
-    for task in key_refresh_tasks(root.server.security()) {
-        std::thread::spawn(move || block_on(task));
-    }
+    let issuer = root.server.security().provider_keys().issuers()[0].clone();
+    let host = root.host.clone();
+    let round = move || block_on(issuer.clone().fetch(host.clone()));
+    let task = root.server.tasks().spawn_thread(Task::new("oidc-keys"), round).unwrap();
+
     let next = TestProvider::new("next").keys();
     root.host.web.lock().insert(format!("{ISSUER}/keys"), next);
     root.ok("admin", doc! {"oidcRefreshKeys": 1});
@@ -159,4 +163,5 @@ fn keys_can_be_listed_and_refreshed() {
     let (code, why) = root.rejected("admin", doc! {"oidcRefreshKeys": 1});
     assert!(code == 96 && why.contains(ISSUER), "{code} {why}");
     assert_eq!(key_ids(&root), ["next"], "a failed refresh must keep the cached keys");
+    task.stop();
 }

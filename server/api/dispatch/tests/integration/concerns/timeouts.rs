@@ -305,7 +305,7 @@ fn index_is_dropped_after_create_times_out() {
     let create = doc! {"createIndexes": "c", "indexes": [index], "maxTimeMS": 20};
     assert_eq!(rig.rejected("db", create).0, 50);
     drop(stalled);
-    block_on(rig.server.resume_index_builds());
+    block_on(rig.server.resume_index_builds()).unwrap();
     block_on(rig.server.groups().replicated().sequencer.caught_up());
     let collection = rig.collection("db", "c").unwrap();
     assert_eq!(collection.indexes.len(), 1, "only the _id index must remain");
@@ -318,7 +318,7 @@ fn temporary_collection_is_dropped_after_out_timeout() {
     let out = doc! {"aggregate": "c", "pipeline": [{"$out": "o"}], "cursor": {}, "maxTimeMS": 20};
     assert_eq!(rig.rejected("db", out).0, 50);
     drop(stalled);
-    assert!(block_on(rig.server.drop_orphans()));
+    block_on(rig.server.drop_orphans()).unwrap();
     block_on(rig.server.groups().replicated().sequencer.caught_up());
     let catalog = rig.server.groups().replicated().documents.catalog();
     let mut names = catalog.collections().map(|one| one.namespace.collection());

@@ -8,9 +8,9 @@ mod large_transactions;
 mod transactions;
 
 use quire_bson::{Bson, DateTime, Document, Timestamp, doc};
-use quire_execution::wait::{Signal, race};
 use quire_in_process::{Rig, block_on};
 use quire_replset::set::AdvertisedAddress;
+use quire_tasks::{Task, TaskHandle};
 
 struct Watcher<'a> {
     rig: &'a Rig,
@@ -420,16 +420,15 @@ fn waiting_stream_wakes_on_change() {
     let rig = Rig::primary();
     assert_eq!(events_after_wakeup(&rig), 1);
     // Repeat the check while the background task that wakes change streams is running.
-    let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
-    block_on(race(follow(), std::future::ready(())));
-    let stop = Signal::default();
-    let heard = std::thread::scope(|scope| {
-        scope.spawn(|| block_on(race(follow(), stop.changed_since(0))));
-        let heard = events_after_wakeup(&rig);
-        stop.notify();
-        heard
-    });
-    assert_eq!(heard, 1);
+    let feed = start_feed(&rig);
+    assert_eq!(events_after_wakeup(&rig), 1);
+    feed.stop();
+}
+
+fn start_feed(rig: &Rig) -> TaskHandle {
+    let server = rig.server.clone();
+    let round = move || Ok(server.changes().follow(server.groups().replicated()));
+    rig.server.tasks().spawn_thread(Task::new("change-feed"), round).unwrap()
 }
 
 #[test]
@@ -438,10 +437,8 @@ fn every_stream_receives_every_change() {
     const CHANGES: i32 = 3;
     let rig = Rig::primary();
     let clients: Vec<Rig> = (0..STREAMS).map(|_| rig.connect()).collect();
-    let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
-    let stop = Signal::default();
+    let feed = start_feed(&rig);
     let received: Vec<_> = std::thread::scope(|scope| {
-        scope.spawn(|| block_on(race(follow(), stop.changed_since(0))));
         let streams = clients.iter().map(|client| Watcher::open(client, "c", doc! {}));
         // Open all streams before the first change.
         let streams: Vec<Watcher<'_>> = streams.collect();
@@ -460,7 +457,7 @@ fn every_stream_receives_every_change() {
         let received: Vec<_> = received.collect();
         (0..CHANGES).for_each(|id| insert(&rig, "c", [id]));
         let received = received.into_iter().map(|thread| thread.join()).collect();
-        stop.notify();
+        feed.stop();
         received
     });
     for received in received {

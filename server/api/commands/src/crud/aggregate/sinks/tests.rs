@@ -513,7 +513,7 @@ fn orphaned_temporary_collection_is_dropped() {
     rig.ok("db", doc! {"create": "tmp.agg_out.mine"});
     let filled = begin(&rig, "c");
     let orphan = begin(&rig, "o").namespace().collection().to_owned();
-    assert!(block_on(rig.server.drop_orphans()));
+    block_on(rig.server.drop_orphans()).unwrap();
     let left = names(&rig);
     assert!(left.iter().any(|name| name == filled.namespace().collection()), "{left:?}");
     assert!(
@@ -522,7 +522,7 @@ fn orphaned_temporary_collection_is_dropped() {
     );
     assert!(!left.contains(&orphan), "{left:?}");
     drop(filled);
-    assert!(block_on(rig.server.drop_orphans()));
+    block_on(rig.server.drop_orphans()).unwrap();
     assert_eq!(names(&rig), ["c", "tmp.agg_out.mine"]);
 }
 
@@ -533,7 +533,7 @@ fn local_database_is_maintained_in_any_state() {
     rig.ok("local", doc! {"create": "k", "capped": true, "size": 1 << 20});
     rig.ok("local", doc! {"insert": "k", "documents": documents});
     rig.ok("local", doc! {"collMod": "k", "cappedSize": 1 << 20, "cappedMax": 3});
-    assert!(block_on(rig.server.trim_capped()));
+    block_on(rig.server.trim_capped()).unwrap();
     assert_eq!(first_batch(&rig.ok("local", doc! {"find": "k"})).len(), 3);
 
     let (server, target) = (rig.server.as_ref(), Namespace::new("local", "o").unwrap());
@@ -543,7 +543,7 @@ fn local_database_is_maintained_in_any_state() {
     drop(block_on(begun).unwrap());
     let left = || sequencer.documents().catalog().collections().count();
     assert_eq!(left(), 2);
-    assert!(block_on(rig.server.drop_orphans()));
+    block_on(rig.server.drop_orphans()).unwrap();
     assert_eq!(left(), 1);
 }
 
