@@ -1,14 +1,14 @@
 """All features at once, on three members with authentication and TLS, under faults.
 
 With QUIRE_LONG it runs for an hour, and adds power cuts, which need root to mount a file system.
-QUIRE_SEED selects other faults and data.
+QUIRE_SEED selects other faults and data, and QUIRE_SOAK_SECONDS another duration. A run of 20 minutes or more fails if it finds a leak.
+QUIRE_SOAK_LEAK=1 plants a memory leak of 1 MiB a minute, and the test then passes only if it finds that leak.
 """
 
 import fcntl
 import itertools
 import os
 import signal
-import statistics
 import struct
 import subprocess
 import threading
@@ -18,9 +18,13 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import soak_workloads as workloads
+from leak_detector import MINUTES_MIN, WARM_UP
+from soak_usage import MIB, UsageRecorder
 from soak_workloads import retry
 
 from harness.buckets import assert_equal_states, assert_nothing_missing_or_leaked
+from harness.fail_points import configure
+from harness.programs import reserve_port
 from harness.replica_set import ReplicaSet
 from harness.s3 import S3Server
 from harness.server import TEST_COMMANDS
@@ -28,6 +32,7 @@ from harness.waiting import eventually
 
 IS_LONG = bool(os.environ.get("QUIRE_LONG"))
 SECONDS = int(os.environ.get("QUIRE_SOAK_SECONDS", 3600 if IS_LONG else 0))
+PLANTS_LEAK = bool(os.environ.get("QUIRE_SOAK_LEAK"))
 EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
 
 
@@ -65,20 +70,13 @@ def inject(fault, cluster, s3, rng):
                 time.sleep(6)
 
 
-def usage(server):
-    return {
-        "memory MiB": int(Path(f"/proc/{server.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 20,
-        "disk MiB": int(shell(f"du -sm {server.directory} 2>/dev/null | cut -f1")),
-        "descriptors": len(os.listdir(f"/proc/{server.pid}/fd")),
-    }
-
-
-def run_under_faults(cluster, s3):
+def run_under_faults(cluster, s3, usage):
     print(f"QUIRE_SEED={workloads.SEED}")
     rng = workloads.seeded("faults")
     faults = ["kill", "partition", "clock jump", "outage"] + ["power cut"] * IS_LONG
     names = ["change_stream", "transactions", "time_series", "search", "cold_data", "hostile"]
-    steps, stopped, samples = dict.fromkeys(names, 0), threading.Event(), []
+    steps = dict.fromkeys(names, 0)
+    stopped = threading.Event()
 
     def run(name):
         with cluster.client(username="hostile" if name == "hostile" else "root") as client:
@@ -87,10 +85,14 @@ def run_under_faults(cluster, s3):
                 if stopped.wait(pause or 0):
                     return
 
-    with ThreadPoolExecutor(len(names)) as pool:
+    with ThreadPoolExecutor(len(names) + 1) as pool:
+        recording = pool.submit(usage.record_until, stopped)
         clients, end = {name: pool.submit(run, name) for name in names}, time.monotonic() + SECONDS
         try:
-            for fault in itertools.takewhile(lambda _: time.monotonic() < end or len(samples) < len(faults), itertools.cycle(faults)):
+            for number, fault in enumerate(itertools.cycle(faults)):
+                if recording.done() or (number >= len(faults) and time.monotonic() >= end):
+                    break
+
                 flushed = rng.choice(cluster.members)
                 retry(lambda: cluster.direct(flushed).admin.command("fsync"))
                 time.sleep(rng.random() * (10 if IS_LONG else 1))
@@ -99,12 +101,11 @@ def run_under_faults(cluster, s3):
                 before = dict(steps)
                 for name, it in clients.items():
                     eventually(lambda: it.result() if it.done() else steps[name] > before[name], f"{name} after a {fault}")
-                samples.append(usage(cluster.members[0]))
-                print(len(samples), fault, samples[-1], steps, flush=True)
+                print(number, fault, steps, flush=True)
         finally:
             stopped.set()
     assert not any(it.result() for it in clients.values())
-    return samples
+    recording.result()
 
 
 def test_everything_at_once(tmp_path, certificates):
@@ -119,10 +120,18 @@ def test_everything_at_once(tmp_path, certificates):
         flags = f"""--bucketUrl={tables} --bucketCacheGB=0.016 --bucketGraceSeconds=10 --backupUrl={backup} --backupKeepDays=0.02
             --wiredTigerCacheSizeGB=0.25 --oplogSize=100 --quiet --slowms=10000""".split()
         cluster = stack.enter_context(ReplicaSet(auth=True, certificates=certificates))
-        cluster.initiate([cluster.server(*TEST_COMMANDS, *flags, directory=str(it)) for it in directories])
+        http_ports = [reserve_port() for _ in directories]
+        cluster.initiate([cluster.server(*TEST_COMMANDS, *flags, f"--httpPort={port}", directory=str(path)) for path, port in zip(directories, http_ports)])
         stack.callback(lambda: [Path(f"{it.directory}.log").write_text("\n".join(it.lines)) for it in cluster.members])
         workloads.prepare(cluster.direct(cluster.primary()))
-        samples = run_under_faults(cluster, s3)
+
+        observed = cluster.members[0]
+        print(f"Recording the usage of process {observed.pid} in {tmp_path}/usage.csv")
+        usage = UsageRecorder(observed, http_ports[0], certificates.authority, tmp_path / "usage.csv")
+        if PLANTS_LEAK:
+            # This task runs once a second, and 16 KiB is a size that the allocator does not round up.
+            configure(cluster.direct(observed), "quireTask", "alwaysOn", {"task": "transaction-expiry", "leakBytes": MIB // 64})
+        run_under_faults(cluster, s3, usage)
 
         assert not [line for it in cluster.members for line in it.lines if any(word in line for word in ("panicked", "is damaged", "is corrupt"))]
         assert_equal_states(cluster)
@@ -136,8 +145,6 @@ def test_everything_at_once(tmp_path, certificates):
         for member in cluster.members:
             cluster.direct(member).admin.command("quireClock", advanceMS=600_000)
         assert_nothing_missing_or_leaked(s3, tables, cluster.members)
-    # Caches and the oplog fill during the first half.
-    for name in samples[0] if IS_LONG else []:
-        quarters = [statistics.median(it[name] for it in samples[n * len(samples) // 4 : (n + 1) * len(samples) // 4]) for n in range(4)]
-        print(name, "by quarter:", quarters)
-        assert quarters[3] <= 1.2 * quarters[2], name
+
+    if PLANTS_LEAK or SECONDS * (1 - WARM_UP) >= MINUTES_MIN * 60:
+        assert usage.leaks() == (["memory MiB"] if PLANTS_LEAK else [])
