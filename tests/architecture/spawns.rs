@@ -71,7 +71,8 @@ fn count_spawns(source: &str) -> usize {
 
 #[test]
 fn background_work_is_supervised() {
-    let mut reviewed: BTreeMap<_, _> = REVIEWED.iter().map(|(path, calls, _)| (*path, *calls)).collect();
+    let mut reviewed: BTreeMap<_, _> =
+        REVIEWED.iter().map(|(path, calls, _)| (*path, *calls)).collect();
     let mut problems = Vec::new();
     for (path, source) in files("rs") {
         let is_checked = CHECKED_PATHS.iter().any(|prefix| path.starts_with(prefix));

@@ -2,15 +2,13 @@
 
 import base64
 import csv
-import ssl
 import subprocess
 import time
-from urllib.request import Request, urlopen
 
 from leak_detector import MEMORY_MIB_PER_MINUTE_MAX, growth_per_minute
 
+from harness.programs import http
 from harness.security import ROOT
-from harness.waiting import TIMEOUT
 
 SAMPLE_SECONDS = 2
 MIB = 1 << 20
@@ -18,12 +16,10 @@ GROWTH_PER_MINUTE_MAX = {"memory MiB": MEMORY_MIB_PER_MINUTE_MAX, "disk MiB": 2,
 
 
 class UsageRecorder:
-    def __init__(self, server, http_port, authority, csv_path):
+    def __init__(self, server, http_port, csv_path):
         self._server = server
         self._csv_path = csv_path
-        self._tls = ssl.create_default_context(cafile=authority)
-        credentials = base64.b64encode(f"{ROOT['username']}:{ROOT['password']}".encode()).decode()
-        self._request = Request(f"https://127.0.0.1:{http_port}/metrics", headers={"Authorization": f"Basic {credentials}"})
+        self._url = f"https://127.0.0.1:{http_port}/metrics"
         self._samples = []
 
     def record_until(self, stopped):
@@ -36,8 +32,9 @@ class UsageRecorder:
                 writer.writerow(self._samples[-1])
 
     def _sample(self):
-        with urlopen(self._request, context=self._tls, timeout=TIMEOUT) as response:
-            lines = [line.rsplit(" ", 1) for line in response.read().decode().splitlines() if not line.startswith("#")]
+        credentials = base64.b64encode(f"{ROOT['username']}:{ROOT['password']}".encode()).decode()
+        page = http(self._url, Authorization=f"Basic {credentials}").decode()
+        lines = [line.rsplit(" ", 1) for line in page.splitlines() if not line.startswith("#")]
         metrics = {name: float(value) for name, value in lines}
 
         # `du` fails if a file is deleted while it runs, but still prints the total.

@@ -71,9 +71,12 @@ def assert_features_work(client):
     client.admin.command("fsync")
     eventually(lambda: uploaded_bytes() > before, "an upload to the bucket")
 
-    with ReplicaSet(program=mongod("8.0.23")).start(1) as source:
+    # A migration needs an empty target.
+    client.drop_database(shop)
+    with ReplicaSet(program=mongod()).start(1) as source:
         source.direct(source.primary()).legacy.orders.insert_one({})
-        client.admin.command({"quireMigrate": "start", "from": f"mongodb://{source.primary().address}/?replicaSet={source.name}"})
+        report = client.admin.command("quireMigrate", "start", sourceUri=f"mongodb://{source.primary().address}/?replicaSet={source.name}")
+        assert report["passed"], str(report)
         eventually(client.legacy.orders.find_one, "a migrated document")
 
 
@@ -115,7 +118,7 @@ def test_metrics_report_failures_and_memory():
     port = reserve_port()
 
     def metric(name):
-        page = http(f"http://127.0.0.1:{port}/metrics")
+        page = http(f"http://127.0.0.1:{port}/metrics").decode()
         return int(page.split(f'quire_task_{name}{{task="ttl"}} ')[1].split()[0])
 
     with Server(*TEST_COMMANDS, f"--httpPort={port}", "--setParameter=ttlMonitorSleepSecs=3600", is_secured=False) as server, server.client() as client:

@@ -127,7 +127,7 @@ def test_everything_at_once(tmp_path, certificates):
 
         observed = cluster.members[0]
         print(f"Recording the usage of process {observed.pid} in {tmp_path}/usage.csv")
-        usage = UsageRecorder(observed, http_ports[0], certificates.authority, tmp_path / "usage.csv")
+        usage = UsageRecorder(observed, http_ports[0], tmp_path / "usage.csv")
         if PLANTS_LEAK:
             # This task runs once a second, and 16 KiB is a size that the allocator does not round up.
             configure(cluster.direct(observed), "quireTask", "alwaysOn", {"task": "transaction-expiry", "leakBytes": MIB // 64})

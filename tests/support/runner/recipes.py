@@ -190,6 +190,7 @@ def release(job: Job) -> None:
     job.environment["QUIRE_NEXT_BIN"] = str(next_format)
 
     use_node_modules(job, NODE_DRIVER)
+    install.optional_tools(job, "mongodb-8.0.23")
     if job.options.tier != 1:
         install.optional_tools(job, "seaweedfs", "helm", "kubernetes", "prometheus")
     pytest(job)

@@ -20,7 +20,7 @@ SUITES = [
     Suite("migration",        [2, 1], "features/migration",                 recipes.migration,        "live migration from MongoDB, and back"),
     Suite("bucket",           [2, 1], "features/bucket",                    recipes.bucket,           "table files in object storage"),
     Suite("recovery",         [2, 1], "features/recovery",                  recipes.recovery,         "backups, dumps and the operations guide"),
-    Suite("release",          [2, 1], "features/release",                   recipes.release,          "upgrades, Helm, alerts and the soak test"),
+    Suite("release",          [2, 1], "features/release",                   recipes.release,          "upgrades, Helm, alerts, tasks and the soak test"),
     Suite("search",           [1, 2], "features/search",                    recipes.search,           "full-text and vector search"),
     Suite("differential",     [2, 1], "compatibility/differential",         recipes.differential,     "generated requests, compared with mongod"),
     Suite("node",             [1],    "compatibility/drivers/node",         recipes.node_test,        "the Node.js driver"),

@@ -8,6 +8,7 @@ use quire_log::Term;
 use quire_tasks::TaskSupervisor;
 use std::collections::BTreeSet;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 use tokio::runtime::Handle;
 
@@ -130,7 +131,9 @@ impl Seeder for RaftMember {
                 incarnation: incarnation_of(term),
                 is_voter: false,
             };
-            seed(&tiering, &documents, &view, leader);
+
+            // After a panic, as after an error, the member copies from the primary instead.
+            let _ = catch_unwind(AssertUnwindSafe(|| seed(&tiering, &documents, &view, leader)));
             replica.finish_seeding();
         });
         true

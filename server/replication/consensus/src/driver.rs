@@ -416,9 +416,7 @@ impl ReplicaShared {
     /// Main loop of the prefetch thread. Runs until the replica is closed.
     pub(crate) fn run_prefetches(&self, jobs: Receiver<PrefetchJob>) {
         for job in jobs {
-            let guard = AbortOnPanic;
             job();
-            std::mem::forget(guard);
             self.call_and_wake(Member::prefetched);
         }
     }
@@ -634,7 +632,7 @@ impl ReplicaShared {
 
 /// Aborts the process if the member panics, because its state is then unknown and nothing may be
 /// acknowledged.
-struct AbortOnPanic;
+pub(crate) struct AbortOnPanic;
 
 impl Drop for AbortOnPanic {
     fn drop(&mut self) {

@@ -1,7 +1,7 @@
 //! The public handle to a member's replicated log: startup, proposals, control operations, metrics
 //! and shutdown.
 
-use crate::driver::{CandidacyUpdate, ReplicaShared, Submitted};
+use crate::driver::{AbortOnPanic, CandidacyUpdate, ReplicaShared, Submitted};
 use crate::member::{Member, MemberView};
 use crate::message::{ENTRY_BYTES_MAX, Message, NoPeers, Transport};
 use crate::options::{ReplicaOptions, StartMode};
@@ -517,7 +517,11 @@ fn start_thread(
     work: impl FnOnce(&ReplicaShared) + Send + 'static,
 ) -> Result<JoinHandle<()>, RecoveryError> {
     let shared = shared.clone();
-    let started = std::thread::Builder::new().name(name.to_owned()).spawn(move || work(&shared));
+    let started = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+        let guard = AbortOnPanic;
+        work(&shared);
+        std::mem::forget(guard);
+    });
     started.map_err(|error| RecoveryError::Log(quire_log::LogError::Io(error.to_string())))
 }
 

@@ -5,6 +5,7 @@
 use crate::{BackupError, BackupResult, BackupService, RestorePoint};
 use quire_consensus::{Replica, Seeder};
 use quire_log::Term;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -40,7 +41,8 @@ impl Seeder for BackupSeeder {
 
         let service = self.service.clone();
         self.runtime.spawn_blocking(move || {
-            seed(&service);
+            // After a panic, as after an error, the member copies from the primary instead.
+            let _ = catch_unwind(AssertUnwindSafe(|| seed(&service)));
             replica.finish_seeding();
         });
         true
