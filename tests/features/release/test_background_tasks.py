@@ -134,6 +134,16 @@ def test_metrics_report_failures_and_memory():
         eventually(lambda: metric("memory_bytes") >> 20 == 8, "the leaked memory")
 
 
+def test_errors_require_the_privilege_to_read_the_log():
+    with ReplicaSet(auth=True).start(1, *TEST_COMMANDS) as cluster, cluster.client() as root:
+        root.admin.command("createRole", "status", privileges=[{"resource": {"cluster": True}, "actions": ["serverStatus"]}], roles=[])
+        root.admin.command("createUser", "monitor", pwd="secret", roles=["status"])
+        panic_and_await_recovery(root, "ttl")
+
+        with cluster.client(username="monitor", password="secret") as monitor:
+            assert "lastError" not in tasks(monitor)["ttl"]
+
+
 LOCKED_WRITE = "db.adminCommand({fsync: 1, lock: true}); print('blocking'); db.marks.insertOne({})"
 BLOCKED_SCRIPTS = {
     "locked write": LOCKED_WRITE,

@@ -10,9 +10,7 @@ use quire_execution::capped_trim::trim_capped;
 use quire_execution::wait::race;
 use quire_execution::{Watch, drop_orphans, expire_sessions, index_build, ttl};
 use quire_groups::RaftGroup;
-use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_transactions::sessions::{SessionJobStats, SessionUpkeep};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -192,11 +190,8 @@ impl Server {
     }
 
     async fn resume_index_builds_in(&self, group: &RaftGroup, watch: &dyn Watch) -> Result<()> {
-        let resuming = index_build::resume_builds(&group.sequencer, self.index_builds(), watch);
-        let pool = self.compute_pool();
-        let supervisor = BackgroundSupervisor::new(pool.clone(), "admin");
-        let resuming = ComputeFuture::new(Box::pin(resuming), Arc::new(supervisor), pool.as_ref());
-        let failures = resuming.await;
+        let failures =
+            index_build::resume_builds(&group.sequencer, self.index_builds(), watch).await;
 
         // A step-down is not a failure: the next primary continues the build.
         let mut outcome = Ok(());

@@ -90,11 +90,7 @@ pub(super) async fn run(
     outcome.map_err(|_| "the init script thread terminated unexpectedly".to_owned())?
 }
 
-fn run_all(
-    run: &RunCommand,
-    scripts: &InitScripts,
-    check: &Check,
-) -> Result<(), String> {
+fn run_all(run: &RunCommand, scripts: &InitScripts, check: &Check) -> Result<(), String> {
     let environment: Vec<(String, String)> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();

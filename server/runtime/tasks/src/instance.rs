@@ -15,7 +15,7 @@ use tokio::sync::{Notify, SetOnce};
 
 /// The statistics that all instances of a task share.
 #[derive(Default)]
-pub(crate) struct Totals {
+pub(crate) struct TaskTotals {
     /// Holds the counters and the last outcomes. The other fields are computed for each report.
     pub(crate) status: Mutex<TaskStatus>,
     pub(crate) memory: MemoryAccount,
@@ -32,9 +32,9 @@ pub(crate) struct Instance {
     pub(crate) name: &'static str,
     pub(crate) placement: Placement,
     pub(crate) backoff: Backoff,
-    pub(crate) totals: Arc<Totals>,
+    pub(crate) totals: Arc<TaskTotals>,
     pub(crate) fail_points: Arc<FailPoints>,
-    pub(crate) progress: Mutex<Progress>,
+    pub(crate) progress: Mutex<RoundProgress>,
     pub(crate) woken: Notify,
     pub(crate) stop_requested: SetOnce<()>,
     /// Set when the loop has ended and has dropped the task's state.
@@ -42,7 +42,7 @@ pub(crate) struct Instance {
 }
 
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Progress {
+pub(crate) struct RoundProgress {
     pub(crate) round_started: Option<Instant>,
     pub(crate) consecutive_failures: u32,
 }
@@ -133,7 +133,8 @@ impl Instance {
     /// Returns the number of consecutive failures.
     fn record_failure(&self, error: String, has_panicked: bool) -> u32 {
         let failures = self.progress.lock().consecutive_failures.saturating_add(1);
-        *self.progress.lock() = Progress { round_started: None, consecutive_failures: failures };
+        *self.progress.lock() =
+            RoundProgress { round_started: None, consecutive_failures: failures };
 
         // Log consecutive failures exponentially less often, to avoid flooding the log.
         if failures.is_power_of_two() {

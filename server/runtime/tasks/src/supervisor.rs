@@ -1,6 +1,6 @@
 //! The registry of tasks, which starts them, reports on them and stops them.
 
-use crate::instance::{Instance, Placement, Totals};
+use crate::instance::{Instance, Placement, TaskTotals};
 use crate::loops::{AsyncRound, block_until, run_on_thread, run_on_workers};
 use crate::{RoundResult, Task, TaskStatus};
 use parking_lot::Mutex;
@@ -23,7 +23,7 @@ pub struct TaskSupervisor {
 
 #[derive(Default)]
 struct Registry {
-    totals: BTreeMap<&'static str, Arc<Totals>>,
+    totals: BTreeMap<&'static str, Arc<TaskTotals>>,
     instances: Vec<Arc<Instance>>,
     /// The placements that have been shut down. A task that is started there runs no round.
     stopped: Vec<Placement>,

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
 use quire_execution::DiskSpaceLevel;
+use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_request::host::DiskSpace;
 use quire_security::access_control::start_key_refresh;
 use quire_server_state::Server;
@@ -108,6 +109,13 @@ async fn sleep_for(server: Arc<Server>, interval: Interval) {
             () = parameters.changed().changed_since(seen) => {}
         }
     }
+}
+
+/// Runs work whose size depends on the data. Like a request, it moves to the compute pool if it runs long.
+async fn compute<T>(server: &Server, work: impl Future<Output = T> + Send) -> T {
+    let pool = server.compute_pool();
+    let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "admin"));
+    ComputeFuture::new(Box::pin(work), supervisor, pool.as_ref()).await
 }
 
 async fn follow_changes(server: Arc<Server>) -> RoundResult {
@@ -237,7 +245,7 @@ async fn expire_transactions(server: Arc<Server>) -> RoundResult {
 async fn refresh_sessions(server: Arc<Server>) -> RoundResult {
     // Subscribe first, so that sessions reported during this refresh trigger another one.
     let due = refresh_due(server.clone());
-    let outcome = server.session_upkeep().refresh_sessions().await;
+    let outcome = compute(&server, server.session_upkeep().refresh_sessions()).await;
     repeat_on(due, outcome)
 }
 
@@ -254,26 +262,26 @@ fn refresh_due(server: Arc<Server>) -> impl Future<Output = ()> {
 
 async fn delete_expired(server: Arc<Server>) -> RoundResult {
     let is_enabled = server.parameters().ttl_monitor_enabled();
-    let outcome = if is_enabled { server.ttl_pass().await } else { Ok(()) };
+    let outcome = if is_enabled { compute(&server, server.ttl_pass()).await } else { Ok(()) };
     repeat_on(sleep_for(server, Parameters::ttl_monitor_sleep), outcome)
 }
 
 /// Trims oversized capped collections, including those left by a previous primary.
 async fn trim_capped(server: Arc<Server>) -> RoundResult {
     let seen = server.groups().capped_overflow_generation();
-    server.trim_capped().await?;
+    compute(&server, server.trim_capped()).await?;
     Ok(Next::on(async move { server.groups().wait_for_capped_overflow(seen).await }))
 }
 
 async fn reap_sessions(server: Arc<Server>) -> RoundResult {
-    server.expire_session_records().await?;
+    compute(&server, server.expire_session_records()).await?;
     Ok(Next::on(sleep_for(server, Parameters::session_refresh_interval)))
 }
 
 /// Resumes index builds that no operation is running, including those that a restart interrupted.
 async fn resume_index_builds(server: Arc<Server>) -> RoundResult {
     let seen = server.abandoned_builds_generation();
-    server.resume_index_builds().await?;
+    compute(&server, server.resume_index_builds()).await?;
     Ok(Next::on(async move {
         tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
         server.wait_for_abandoned_builds(seen).await;

@@ -17,11 +17,11 @@ const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
 
 pub fn start(server: &Arc<Server>) -> io::Result<()> {
     let mut memory = MemoryMonitor::new(server.clone());
-    server.tasks().spawn_thread(Task::new("memoryLimit"), move || Ok(memory.check()))?;
+    server.tasks().spawn_thread(Task::new("memory-limit"), move || Ok(memory.check()))?;
 
     let mut detector = CpuStallDetector::default();
     let watched = server.clone();
-    server.tasks().spawn_thread(Task::new("cpuStalls"), move || {
+    server.tasks().spawn_thread(Task::new("cpu-stalls"), move || {
         for stall in detector.poll(watched.parameters().cpu_stall_threshold()) {
             log_stall(&watched, stall);
         }

@@ -92,7 +92,8 @@ fn interrupted_index_build_is_resumed() {
     begin_build(&rig, doc! {"v": 2, "key": {"a": 1}, "name": "a_1"});
     begin_build(&rig, doc! {"v": 2, "key": {"a": 1}, "name": "u", "unique": true});
     assert_eq!(states(&rig).len(), 2);
-    block_on(rig.server.resume_index_builds()).unwrap();
+    let failure = block_on(rig.server.resume_index_builds()).unwrap_err();
+    assert_eq!(failure.code(), quire_errors::Code::DuplicateKey);
     assert_eq!(states(&rig), [("a_1".to_owned(), IndexState::Ready)]);
     rig.check_indexes("db", "c");
 }

@@ -2,11 +2,16 @@
 
 use super::saturating_i64;
 use quire_bson::{DateTime, DocBuilder, RawValue};
+use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_server_state::Context;
 use quire_tasks::TaskStatus;
 
 pub(super) fn append(b: &mut DocBuilder, context: &Context<'_>) {
-    for status in context.server.tasks().statuses() {
+    // An error can quote a document, so it requires the same privilege as the server log.
+    let may_read_errors = context.allows(&AccessTarget::Cluster, &[PrivilegeAction::GetLog]);
+
+    for mut status in context.server.tasks().statuses() {
+        status.last_error = status.last_error.filter(|_| may_read_errors);
         b.append_with(status.name, |b| append_task(b, &status));
     }
 }

@@ -8,7 +8,7 @@ mod large_transactions;
 mod transactions;
 
 use quire_bson::{Bson, DateTime, Document, Timestamp, doc};
-use quire_in_process::{Rig, block_on};
+use quire_in_process::Rig;
 use quire_replset::set::AdvertisedAddress;
 use quire_tasks::{Task, TaskHandle};
 
