@@ -14,7 +14,7 @@ mod views;
 use operation::AppliedOperation;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -22,6 +22,7 @@ pub const COMMAND: Command = Command::new(
     "applyOps",
     "Applies oplog operations",
     Authorization::OfNested(required_privileges::add_required),
+    Audit::ApplyOps,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 );

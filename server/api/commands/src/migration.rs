@@ -11,7 +11,9 @@ use quire_protocol::Request;
 use quire_request::command::PrivilegeAction::{
     CreateUser, Find, GrantRole, Insert, ReplSetConfigure, ServerStatus,
 };
-use quire_request::command::{AccessRequest, Authorization, DataUse, RequiredPrivileges, Resource};
+use quire_request::command::{
+    AccessRequest, Audit, Authorization, DataUse, RequiredPrivileges, Resource,
+};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -21,6 +23,7 @@ const MIGRATE: Command = Command::new(
     "quireMigrate",
     "Controls a live migration from MongoDB",
     Authorization::ByRequest(Resource::Cluster, &[ReplSetConfigure], required_privileges),
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(migrate(context))),
 )
@@ -30,6 +33,7 @@ const STATUS: Command = Command::new(
     "quireMigrationStatus",
     "Reports the progress of a live migration",
     Authorization::On(Resource::Cluster, &[ServerStatus]),
+    Audit::None,
     DataUse::Inspects,
     Handler::Sync(status),
 )

@@ -7,54 +7,54 @@ use quire_execution::IdentitySource;
 use quire_request::command::PrivilegeAction::{
     self, CreateSearchIndexes, DropSearchIndex, Find, ListSearchIndexes, UpdateSearchIndex,
 };
-use quire_request::command::{Authorization, DataUse, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, Resource};
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
 use quire_search::{IndexType, SearchDefinition, StoredIndex, index_list};
 use quire_server_state::{Command, Context, Handler};
 use std::time::{Duration, Instant};
 
-const fn command(
-    name: &'static str,
-    help: &'static str,
-    actions: &'static [PrivilegeAction],
-    run: Handler,
-) -> Command {
-    let data_use = if matches!(actions, [ListSearchIndexes]) {
-        DataUse::Lists
-    } else {
-        DataUse::AltersWithoutConcern
-    };
-    Command::new(name, help, Authorization::On(Resource::Collection, actions), data_use, run)
-        .on_collection()
-}
+pub const COMMANDS: &[&Command] = &[&CREATE, &DROP, &LIST, &UPDATE];
 
-pub const COMMANDS: &[&Command] = &[
-    &command(
-        "createSearchIndexes",
-        "Creates search indexes (preview)",
-        &[CreateSearchIndexes],
-        Handler::Async(|context| Box::pin(create(context))),
-    ),
-    &command(
-        "dropSearchIndex",
-        "Drops a search index",
-        &[DropSearchIndex],
-        Handler::Async(|context| Box::pin(drop_index(context))),
-    ),
-    &command(
-        "listSearchIndexes",
-        "Lists search indexes",
-        &[ListSearchIndexes],
-        Handler::Sync(list),
-    ),
-    &command(
-        "updateSearchIndex",
-        "Changes the definition of a search index",
-        &[UpdateSearchIndex],
-        Handler::Async(|context| Box::pin(update(context))),
-    ),
-];
+const CREATE: Command = Command::new(
+    "createSearchIndexes",
+    "Creates search indexes (preview)",
+    Authorization::On(Resource::Collection, &[CreateSearchIndexes]),
+    Audit::Command,
+    DataUse::AltersWithoutConcern,
+    Handler::Async(|context| Box::pin(create(context))),
+)
+.on_collection();
+
+const DROP: Command = Command::new(
+    "dropSearchIndex",
+    "Drops a search index",
+    Authorization::On(Resource::Collection, &[DropSearchIndex]),
+    Audit::Command,
+    DataUse::AltersWithoutConcern,
+    Handler::Async(|context| Box::pin(drop_index(context))),
+)
+.on_collection();
+
+const LIST: Command = Command::new(
+    "listSearchIndexes",
+    "Lists search indexes",
+    Authorization::On(Resource::Collection, &[ListSearchIndexes]),
+    Audit::None,
+    DataUse::Lists,
+    Handler::Sync(list),
+)
+.on_collection();
+
+const UPDATE: Command = Command::new(
+    "updateSearchIndex",
+    "Changes the definition of a search index",
+    Authorization::On(Resource::Collection, &[UpdateSearchIndex]),
+    Audit::Command,
+    DataUse::AltersWithoutConcern,
+    Handler::Async(|context| Box::pin(update(context))),
+)
+.on_collection();
 
 /// Up to this size a command waits `SMALL_BUILD_WAIT` for the build, otherwise `BUILD_WAIT`.
 const SMALL_COLLECTION_BYTES: u64 = 4 << 20;

@@ -26,7 +26,6 @@ use quire_request::operations::Operation;
 use quire_request::reply::{FinishedReply, Reply};
 use quire_security::access_control::tenant_of;
 use quire_security::access_control::{adopt_session, authorize, impersonate};
-use quire_security::audit::{AuditContext, AuditedCommand};
 use quire_server_state::{Command, Context, Server, profiler};
 use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::top::CollectionScan;
@@ -105,13 +104,7 @@ async fn respond(
         query_record: &query_record,
         scripts: OnceLock::new(),
     };
-    let audited = AuditedCommand::begin(&AuditContext {
-        security: server.security(),
-        client,
-        request,
-        generic: &generic,
-        operation,
-    });
+    let audited = context.begin_audit(command);
     let outcome = match rejection {
         None => {
             count(server, command.class);

@@ -503,7 +503,7 @@ impl Drop for WaiterGuard<'_> {
 mod tests {
     use super::{Operation, Operations, Running};
     use crate::client::Client;
-    use crate::command::{Authorization, CommandProperties, DataUse};
+    use crate::command::{Audit, Authorization, CommandProperties, DataUse};
     use crate::compute_pool::InlineComputePool;
     use quire_bson::DocBuf;
     use std::pin::pin;
@@ -512,7 +512,7 @@ mod tests {
     use std::time::Duration;
 
     static ANY: CommandProperties =
-        CommandProperties::new("any", "", Authorization::Anyone, DataUse::None);
+        CommandProperties::new("any", "", Authorization::Anyone, Audit::None, DataUse::None);
 
     fn begin(operations: &Arc<Operations>, is_write: bool) -> Running {
         let client = Arc::new(Client::new(1, None));

@@ -2,6 +2,7 @@
 //!
 //! A truncated command is still a valid document, so that tools can parse it.
 
+use crate::generic_arguments::is_generic;
 use quire_bson::{Bson, Document, RawDoc, RawValue};
 
 /// Commands whose arguments are all redacted.
@@ -23,6 +24,9 @@ pub const HIDDEN: &str = "###";
 const TEXT_BYTES_MAX: usize = 1024;
 
 const DEPTH_MAX: usize = 32;
+
+/// More arguments than any valid command has.
+const ARGUMENTS_MAX: usize = 256;
 
 /// Returns whether a command can carry passwords or authentication data. Runs for every request, so
 /// it first filters by name length.
@@ -58,6 +62,22 @@ pub fn command(body: RawDoc<'_>, bytes_max: usize) -> Document {
             break;
         }
         redacted.insert(key, value);
+    }
+    redacted
+}
+
+/// Returns a command's own arguments with secrets redacted. Each is truncated separately to about
+/// `bytes_max`, so that a client cannot hide one argument by padding another.
+pub fn arguments(body: RawDoc<'_>, bytes_max: usize) -> Document {
+    let mut redacted = Document::new();
+    for argument in body.iter().filter(|field| !is_generic(field.key())).take(ARGUMENTS_MAX) {
+        let mut budget = bytes_max;
+        let name = truncate_text(argument.key(), &mut budget);
+        if SECRET_FIELDS.contains(&argument.key()) {
+            redacted.insert(name, REDACTED);
+        } else {
+            redacted.insert(name, value(argument.value(), &mut budget, DEPTH_MAX));
+        }
     }
     redacted
 }

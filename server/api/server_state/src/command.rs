@@ -7,8 +7,8 @@ use quire_compat::stable_api::Api;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_request::command::{
-    Admission, Audience, Authorization, CheckReadLevel, CommandProperties, DataUse, DatabaseScope,
-    OperationClass,
+    Admission, Audience, Audit, Authorization, CheckReadLevel, CommandProperties, DataUse,
+    DatabaseScope, OperationClass,
 };
 use quire_request::reply::Reply;
 use std::fmt;
@@ -34,10 +34,11 @@ impl Command {
         name: &'static str,
         help: &'static str,
         authorization: Authorization,
+        audit: Audit,
         data_use: DataUse,
         run: Handler,
     ) -> Command {
-        let properties = CommandProperties::new(name, help, authorization, data_use);
+        let properties = CommandProperties::new(name, help, authorization, audit, data_use);
         Command { properties, run }
     }
 

@@ -4,7 +4,7 @@ use quire_bson::{DocBuilder, FieldReader};
 use quire_compat::stable_api::Api;
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::{EXTERNAL, UserName};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_sasl::X509;
 use quire_security::access_control::log_in_with_certificate;
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "authenticate",
     "Authenticates with an X.509 client certificate",
     Authorization::Anyone,
+    Audit::Login,
     DataUse::None,
     Handler::Sync(run),
 )

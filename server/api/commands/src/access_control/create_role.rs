@@ -7,7 +7,7 @@ use quire_privileges::{
     EXTERNAL, Privileges, Restrictions, RoleName, RoleRecord, is_builtin, resolve, role_names,
 };
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::read_role;
@@ -21,6 +21,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::CreateRole],
         required_privileges,
     ),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 );

@@ -6,7 +6,7 @@ use quire_bson::{Binary, BinarySubtype, DocBuilder, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_privileges::{Restrictions, UserName, append_role_names, role_names};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -20,6 +20,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::CreateUser],
         required_privileges,
     ),
+    Audit::UserChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 );

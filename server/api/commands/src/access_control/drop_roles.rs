@@ -7,7 +7,7 @@ use super::update_user::role_documents;
 use quire_bson::{RawValue, doc};
 use quire_errors::Result;
 use quire_privileges::RoleName;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -15,6 +15,7 @@ pub const ONE: Command = Command::new(
     "dropRole",
     "Drops a role",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropRole]),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(drop_one(context))),
 );
@@ -23,6 +24,7 @@ pub const ALL: Command = Command::new(
     "dropAllRolesFromDatabase",
     "Drops all user-defined roles of a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropRole]),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(drop_all(context))),
 );

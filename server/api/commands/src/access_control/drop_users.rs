@@ -5,7 +5,7 @@ use super::create_user::user_name;
 use super::stored::Principals;
 use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -13,6 +13,7 @@ pub const ONE: Command = Command::new(
     "dropUser",
     "Drops a user",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropUser]),
+    Audit::UserChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(drop_one(context))),
 );
@@ -21,6 +22,7 @@ pub const ALL: Command = Command::new(
     "dropAllUsersFromDatabase",
     "Drops all users of a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropUser]),
+    Audit::UserChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(drop_all(context))),
 );

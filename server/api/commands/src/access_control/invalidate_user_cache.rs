@@ -1,6 +1,6 @@
 //! `invalidateUserCache`: a no-op, because cached users are refreshed whenever they change.
 
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Handler};
 
@@ -8,6 +8,7 @@ pub const COMMAND: Command = Command::new(
     "invalidateUserCache",
     "No-op: the user cache is invalidated automatically",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::InvalidateUserCache]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(|context| {
         context.arguments()?.finish()?;

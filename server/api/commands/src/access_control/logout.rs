@@ -1,6 +1,6 @@
 //! `logout`: ends a connection's authentication.
 
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Handler};
 
@@ -8,6 +8,7 @@ pub const COMMAND: Command = Command::new(
     "logout",
     "Logs out the connection's user",
     Authorization::Anyone,
+    Audit::Logout,
     DataUse::None,
     Handler::Sync(|context| {
         context.arguments()?.finish()?;

@@ -6,8 +6,8 @@ use quire_bson::{DocBuf, RawDoc, RawValue, doc};
 use quire_errors::{CommandError, Result};
 use quire_privileges::{RoleRecord, UserRecord};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "_mergeAuthzCollections",
     "Merges restored users and roles into the existing ones (used by mongorestore)",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::CreateUser], required_privileges),
+    Audit::MergeAuthCollections,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -2,7 +2,7 @@
 //! providers.
 
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const LIST: Command = Command::new(
     "oidcListKeys",
     "Lists the cached signing keys of the OIDC identity providers",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::OidcListKeys]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(list),
 )
@@ -19,6 +20,7 @@ pub const REFRESH: Command = Command::new(
     "oidcRefreshKeys",
     "Refreshes the signing keys of the OIDC identity providers",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::OidcRefreshKeys]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(refresh(context))),
 )

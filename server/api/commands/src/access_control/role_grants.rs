@@ -9,7 +9,7 @@ use super::update_user::{require_non_empty, role_documents};
 use quire_bson::doc;
 use quire_errors::{CommandError, Result};
 use quire_privileges::{Privileges, role_names};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_security::access_control::read_role;
 use quire_server_state::{Command, Context, Handler};
@@ -20,6 +20,7 @@ pub const GRANT_PRIVILEGES: Command = Command::new(
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |access, required| {
         required_privileges::on_privileges(access, PrivilegeAction::GrantRole, required)
     }),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(change_privileges(context, GrantChange::Add))),
 );
@@ -34,6 +35,7 @@ pub const REVOKE_PRIVILEGES: Command = Command::new(
             required_privileges::on_privileges(access, PrivilegeAction::RevokeRole, required)
         },
     ),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(change_privileges(context, GrantChange::Remove))),
 );
@@ -44,6 +46,7 @@ pub const GRANT_ROLES: Command = Command::new(
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |access, required| {
         required_privileges::on_roles(access, "roles", PrivilegeAction::GrantRole, required)
     }),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(change_roles(context, GrantChange::Add))),
 );
@@ -58,6 +61,7 @@ pub const REVOKE_ROLES: Command = Command::new(
             required_privileges::on_roles(access, "roles", PrivilegeAction::RevokeRole, required)
         },
     ),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(change_roles(context, GrantChange::Remove))),
 );

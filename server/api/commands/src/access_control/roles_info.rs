@@ -10,8 +10,8 @@ use quire_privileges::{
 };
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::read_role;
@@ -21,6 +21,7 @@ pub const COMMAND: Command = Command::new(
     "rolesInfo",
     "Returns information about roles",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewRole], required_privileges),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(run),
 );

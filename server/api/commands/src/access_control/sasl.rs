@@ -8,7 +8,7 @@ use quire_compat::stable_api::Api;
 use quire_errors::{CommandError, Result};
 use quire_privileges::EXTERNAL;
 use quire_request::arguments::{integer, read_arguments};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_security::access_control::{self, SaslMessage, SaslReply};
 use quire_server_state::{Command, Context, Handler};
@@ -17,6 +17,7 @@ pub const START: Command = Command::new(
     "saslStart",
     "Starts SASL authentication",
     Authorization::Anyone,
+    Audit::Login,
     DataUse::None,
     Handler::Async(|context| Box::pin(start(context))),
 )
@@ -26,6 +27,7 @@ pub const CONTINUE: Command = Command::new(
     "saslContinue",
     "Continues SASL authentication",
     Authorization::Anyone,
+    Audit::Login,
     DataUse::None,
     Handler::Async(|context| Box::pin(proceed(context))),
 )

@@ -9,8 +9,8 @@ use quire_bson::{ArrayBuilder, Bson, Document, RawValue, doc};
 use quire_errors::{CommandError, Result};
 use quire_privileges::{Privileges, RoleName, append_privileges, role_names};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -23,6 +23,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::RevokeRole],
         required_privileges,
     ),
+    Audit::RoleChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 );

@@ -8,8 +8,8 @@ use quire_bson::{Bson, Document, RawDoc, RawValue, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::{Restrictions, UserName, role_names};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_sasl::ScramMechanism;
@@ -24,6 +24,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::ChangeCustomData, PrivilegeAction::ChangePassword],
         required_privileges,
     ),
+    Audit::UserChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 );

@@ -7,7 +7,7 @@ use quire_bson::doc;
 use quire_errors::Result;
 use quire_privileges::role_names;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::read_user;
@@ -19,6 +19,7 @@ pub const GRANT: Command = Command::new(
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |access, required| {
         required_privileges(access, PrivilegeAction::GrantRole, required)
     }),
+    Audit::UserChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context, "$addToSet"))),
 );
@@ -31,6 +32,7 @@ pub const REVOKE: Command = Command::new(
         &[PrivilegeAction::RevokeRole],
         |access, required| required_privileges(access, PrivilegeAction::RevokeRole, required),
     ),
+    Audit::UserChange,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context, "$pull"))),
 );

@@ -11,8 +11,8 @@ use quire_query::ValueOrder;
 use quire_query::filter::Filter;
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::read_role;
@@ -22,6 +22,7 @@ pub const COMMAND: Command = Command::new(
     "usersInfo",
     "Returns information about users",
     Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewUser], required_privileges),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(run),
 );

@@ -4,7 +4,7 @@
 use quire_bson::{DocBuf, Document, FieldReader, RawDoc, RawValue, Timestamp, doc, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_groups::shared_settings::SharedSetting;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, Server};
 use std::time::Duration;
@@ -13,6 +13,7 @@ pub const GET: Command = Command::new(
     "getClusterParameter",
     "Returns cluster parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetClusterParameter]),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(get),
 )
@@ -22,6 +23,7 @@ pub const SET: Command = Command::new(
     "setClusterParameter",
     "Sets a cluster parameter",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetClusterParameter]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(set(context))),
 )

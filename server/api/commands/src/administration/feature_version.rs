@@ -6,7 +6,7 @@
 use quire_bson::RawValue;
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "setFeatureCompatibilityVersion",
     "Sets the feature compatibility version",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetFeatureCompatibilityVersion]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Sync(run),
 )

@@ -6,7 +6,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_request::arguments::is_true;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, Server};
@@ -16,6 +16,7 @@ pub const FSYNC: Command = Command::new(
     "fsync",
     "Flushes data to disk and optionally blocks writes",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Fsync]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(fsync(context))),
 )
@@ -25,6 +26,7 @@ pub const UNLOCK: Command = Command::new(
     "fsyncUnlock",
     "Releases one fsync lock",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Unlock]),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(unlock),
 )

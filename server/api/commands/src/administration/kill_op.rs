@@ -3,7 +3,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
 use quire_request::command::{
-    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
+    AccessTarget, Audit, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
 };
 use quire_request::operations::Stop;
 use quire_request::reply::Reply;
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "killOp",
     "Interrupts a running operation",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Killop], own_resources),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

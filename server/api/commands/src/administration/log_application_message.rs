@@ -1,7 +1,7 @@
 //! `logApplicationMessage`: writes an application's message to the audit log.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "logApplicationMessage",
     "Writes a message to the audit log",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ApplicationMessage]),
+    Audit::ApplicationMessage,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -2,7 +2,7 @@
 
 use quire_bson::{RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "logRotate",
     "Rotates the log files",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::LogRotate]),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -4,7 +4,7 @@
 use crate::catalog::free_space_target;
 use quire_bson::RawValue;
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -12,6 +12,7 @@ pub const AUTO_COMPACT: Command = Command::new(
     "autoCompact",
     "No-op: storage is always compacted in the background",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Compact]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(auto_compact),
 )
@@ -21,6 +22,7 @@ pub const CONN_POOL_SYNC: Command = Command::new(
     "connPoolSync",
     "No-op: there is no outgoing connection pool",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ConnPoolSync]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(|_| Ok(Reply::ok())),
 )
@@ -31,6 +33,7 @@ pub const DROP_CONNECTIONS: Command = Command::new(
     "No-op: there are no pooled connections to drop. Fails if a specified host is a replica set \
      member",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::DropConnections]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(drop_connections),
 )

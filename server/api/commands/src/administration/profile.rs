@@ -4,8 +4,8 @@ use quire_bson::{RawValue, fields};
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::{integer, number};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -20,6 +20,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::EnableProfiler],
         required_privileges,
     ),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 );

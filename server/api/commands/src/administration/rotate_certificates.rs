@@ -2,7 +2,7 @@
 
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_request::tls::tls_not_enabled;
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "rotateCertificates",
     "Reloads the TLS certificates for new connections",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::RotateCertificates]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(run),
 )

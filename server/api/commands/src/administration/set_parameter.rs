@@ -3,7 +3,7 @@
 use quire_bson::Bson;
 use quire_compat::parameters::{Levels, tls_mode};
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 use quire_request::tls::tls_not_enabled;
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "setParameter",
     "Sets server parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetParameter]),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

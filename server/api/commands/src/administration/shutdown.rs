@@ -2,7 +2,7 @@
 
 use quire_compat::emulated_version::Behaviour;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::ShutdownRequest;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "shutdown",
     "Shuts down the server",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Shutdown]),
+    Audit::Shutdown,
     DataUse::None,
     Handler::Sync(run),
 )

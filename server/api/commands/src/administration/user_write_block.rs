@@ -1,7 +1,7 @@
 //! `setUserWriteBlockMode`: blocks or unblocks writes to user databases.
 
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, write_block};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "setUserWriteBlockMode",
     "Blocks or unblocks writes to user databases",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetUserWriteBlockMode]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -13,7 +13,7 @@ use quire_query::interruption::checkpoint;
 use quire_query::pipeline::Pipeline;
 use quire_query::plan::IndexDescription;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
@@ -32,6 +32,7 @@ pub const COMMAND: Command = Command::new(
     "quireAdviseIndex",
     "Recommends indexes for a query",
     Authorization::OfNested(required_privileges),
+    Audit::None,
     DataUse::Inspects,
     Handler::Async(|context| Box::pin(run(context))),
 );

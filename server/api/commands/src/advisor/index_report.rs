@@ -5,7 +5,9 @@ use quire_bson::{DateTime, Document, doc};
 use quire_documents::{Collection, FieldOrder, Index, IndexKind, IndexState};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource, own_resources};
+use quire_request::command::{
+    Audit, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
+};
 use quire_request::reply::Reply;
 use quire_server_state::namespaces::target_of;
 use quire_server_state::{Command, Context, Handler};
@@ -16,6 +18,7 @@ pub const COMMAND: Command = Command::new(
     "quireIndexReport",
     "Lists unused and redundant indexes",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::IndexStats], own_resources),
+    Audit::None,
     DataUse::Inspects,
     Handler::Sync(run),
 )

@@ -3,7 +3,7 @@
 use quire_bson::{Document, doc};
 use quire_errors::Result;
 use quire_privileges::AccessTarget;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::query_stats::QueryShapeSummary;
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "quireQueryShapes",
     "Returns the query shapes with the highest total execution time",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QueryStatsRead]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -45,15 +45,20 @@ pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) 
         if command.properties.scope == DatabaseScope::Admin { "admin" } else { change.database };
     let request = Request::embedded(database, change.o);
     let context = context.for_nested(&request);
-    let outcome = match (*name, change.uuid) {
-        ("create", Some(uuid)) => return crate::catalog::create_as(&context, uuid).await,
-        _ => match command.run {
-            Handler::Sync(run) => run(&context),
-            Handler::Async(run) => run(&context).await,
-        },
+    let created_uuid = change.uuid.filter(|_| *name == "create");
+
+    let audited = context.begin_audit(&command.properties);
+    let outcome = match (created_uuid, command.run) {
+        (Some(uuid), _) => crate::catalog::create_as(&context, uuid).await,
+        (None, Handler::Sync(run)) => run(&context).map(drop),
+        (None, Handler::Async(run)) => run(&context).await.map(drop),
     };
+    if let Some(audited) = audited {
+        audited.end(outcome.as_ref().err());
+    }
+
     match outcome {
-        Err(error) if !done.contains(&error.code()) => Err(error),
+        Err(error) if created_uuid.is_some() || !done.contains(&error.code()) => Err(error),
         _ => Ok(()),
     }
 }

@@ -6,7 +6,7 @@ use super::{BACKUP_ACTION, append_point, command_error, service, wait_for};
 use quire_backup::BackupError;
 use quire_errors::Result;
 use quire_privileges::AccessTarget;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::time::{Duration, Instant};
@@ -15,6 +15,7 @@ pub const COMMAND: Command = Command::new(
     "quireBackup",
     "Takes a base backup now",
     Authorization::On(Resource::Cluster, &[BACKUP_ACTION]),
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

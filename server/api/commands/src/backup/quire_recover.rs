@@ -21,7 +21,9 @@ use quire_execution::wait::{Either, race};
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_privileges::AccessTarget;
 use quire_request::command::PrivilegeAction::{self, CreateCollection, CreateIndex, Find, Insert};
-use quire_request::command::{AccessRequest, Authorization, DataUse, RequiredPrivileges, Resource};
+use quire_request::command::{
+    AccessRequest, Audit, Authorization, DataUse, RequiredPrivileges, Resource,
+};
 use quire_request::host::{BlockingWork, Host};
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
@@ -39,6 +41,7 @@ pub const COMMAND: Command = Command::new(
         &[Find, CreateCollection, CreateIndex, Insert],
         required_privileges,
     ),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

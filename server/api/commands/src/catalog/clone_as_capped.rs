@@ -6,7 +6,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_creatable;
 use quire_execution::writes::reject_view;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
@@ -16,6 +16,7 @@ pub const COMMAND: Command = Command::new(
     "cloneCollectionAsCapped",
     "Copies a collection into a new capped collection",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], required_privileges),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

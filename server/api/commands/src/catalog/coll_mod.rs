@@ -13,7 +13,7 @@ use quire_documents::{Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_view::Modification;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -27,6 +27,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::CollMod],
         required_privileges,
     ),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -7,7 +7,7 @@ use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes;
 use quire_oplog::oplog_view;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::views::DescribedNamespace;
 use quire_server_state::{Command, Context, Handler, Server};
@@ -16,6 +16,7 @@ pub const COMMAND: Command = Command::new(
     "collStats",
     "Returns storage statistics for a collection and its indexes",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CollStats]),
+    Audit::None,
     DataUse::Inspects,
     Handler::Sync(run),
 )

@@ -8,7 +8,7 @@ use quire_bson::FieldReader;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::arguments::number;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "compact",
     "Reclaims a collection's unused disk space",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Compact]),
+    Audit::Command,
     DataUse::Inspects,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -5,7 +5,7 @@
 use super::{capped_copy, target};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, virtual_collections};
 
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "convertToCapped",
     "Converts a collection to a capped collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ConvertToCapped]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -15,7 +15,7 @@ use quire_execution::{
     Creation, NewCollection, Sequencer, create_collection_within, create_with_uuid,
 };
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::namespaces::target_of;
@@ -35,6 +35,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::CreateCollection],
         required_privileges,
     ),
+    Audit::CreateCollection,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

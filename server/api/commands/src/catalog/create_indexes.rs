@@ -14,7 +14,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_execution::{CommitDeadline, plan_collection};
 use quire_groups::commit_quorums::CommitQuorum;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::virtual_collections::time_series::series_of;
 use quire_server_state::{Command, Context, Handler};
@@ -25,6 +25,7 @@ pub const COMMAND: Command = Command::new(
     "createIndexes",
     "Creates indexes on a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CreateIndex]),
+    Audit::CreateIndexes,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

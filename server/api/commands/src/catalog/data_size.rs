@@ -7,8 +7,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::reject_view;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "dataSize",
     "Returns the size of a collection's documents",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], required_privileges),
+    Audit::None,
     DataUse::Inspects,
     Handler::Async(|context| Box::pin(run(context))),
 )

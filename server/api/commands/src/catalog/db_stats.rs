@@ -4,7 +4,7 @@ use super::sizes::{self, Sizes};
 use quire_bson::fields;
 use quire_errors::Result;
 use quire_request::arguments::number;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "dbStats",
     "Returns storage statistics for a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DbStats]),
+    Audit::None,
     DataUse::Inspects,
     Handler::Sync(run),
 )

@@ -5,7 +5,7 @@ use quire_compat::stable_api::Api;
 use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_view;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::virtual_collections::views;
 use quire_server_state::{Command, Context, Handler};
@@ -16,6 +16,7 @@ pub const COMMAND: Command = Command::new(
     "drop",
     "Drops a collection or view, including its indexes",
     Authorization::On(Resource::Collection, &[PrivilegeAction::DropCollection]),
+    Audit::DropCollection,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

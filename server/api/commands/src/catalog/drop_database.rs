@@ -5,7 +5,7 @@ use quire_compat::stable_api::Api;
 use quire_documents::Effect;
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::number;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "dropDatabase",
     "Drops a database and all its collections",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropDatabase]),
+    Audit::DropDatabase,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -5,7 +5,7 @@ use quire_bson::{RawDoc, RawValue, fields, shell_text};
 use quire_compat::stable_api::Api;
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "dropIndexes",
     "Drops indexes from a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::DropIndex]),
+    Audit::DropIndexes,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -8,8 +8,8 @@ use quire_documents::Catalog;
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::enforced_rights;
@@ -23,6 +23,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::ListCollections],
         required_privileges,
     ),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(run),
 )

@@ -6,8 +6,8 @@ use quire_compat::stable_api::Api;
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::{enforced_rights, is_allowed};
@@ -22,6 +22,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::ListDatabases],
         required_privileges,
     ),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(run),
 )

@@ -6,7 +6,7 @@ use quire_bson::DocBuilder;
 use quire_compat::stable_api::Api;
 use quire_documents::Index;
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, virtual_collections};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ pub const COMMAND: Command = Command::new(
     "listIndexes",
     "Lists the indexes of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ListIndexes]),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(run),
 )

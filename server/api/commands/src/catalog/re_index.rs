@@ -8,7 +8,7 @@ use super::{listing, target};
 use quire_documents::{Effect, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::maintenance::BackgroundWork;
 use quire_server_state::{Command, Context, Handler};
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "reIndex",
     "Rebuilds the indexes of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ReIndex]),
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -9,8 +9,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Sequencer, check_case, check_creatable};
 use quire_request::arguments::is_true;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -24,6 +24,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::RenameCollectionSameDB],
         required_privileges,
     ),
+    Audit::RenameCollection,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

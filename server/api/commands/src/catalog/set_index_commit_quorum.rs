@@ -2,7 +2,7 @@
 
 use quire_errors::{Code, CommandError, Result};
 use quire_groups::commit_quorums::CommitQuorum;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "setIndexCommitQuorum",
     "Changes the commit quorum of a running index build",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CreateIndex]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Sync(set),
 )

@@ -6,7 +6,7 @@
 
 use super::target;
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -15,6 +15,7 @@ pub const COMPACT: Command = Command::new(
     "Compacts Queryable Encryption metadata (always fails: encrypted collections are not \
      supported)",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CompactStructuredEncryptionData]),
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Sync(|context| reject_unencrypted(context, "compactionTokens")),
 )
@@ -25,6 +26,7 @@ pub const CLEANUP: Command = Command::new(
     "Cleans up Queryable Encryption metadata (always fails: encrypted collections are not \
      supported)",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CleanupStructuredEncryptionData]),
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Sync(|context| reject_unencrypted(context, "cleanupTokens")),
 )

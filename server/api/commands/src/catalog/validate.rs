@@ -13,7 +13,7 @@ use quire_documents::{Collection, Index, ReadView, ValidationReport};
 use quire_errors::{Code, Result};
 use quire_execution::{DocumentRules, local_failure, rules_of};
 use quire_query::Constants;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -23,6 +23,7 @@ pub const COMMAND: Command = Command::new(
     "validate",
     "Checks the consistency of a collection's documents, indexes and counts",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Validate]),
+    Audit::None,
     DataUse::Inspects,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -6,8 +6,8 @@ use quire_compat::stable_api::check_pipeline;
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -16,6 +16,7 @@ pub const COMMAND: Command = Command::new(
     "validateDBMetadata",
     "Reports views and indexes that are not in the Stable API",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Validate], required_privileges),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(run),
 );

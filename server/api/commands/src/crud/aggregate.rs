@@ -23,7 +23,7 @@ use quire_query::pipeline::{Pipeline, ends_in_sink};
 use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::read_arguments;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, ReadConcernLevel, ReadLevels,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, ReadConcernLevel, ReadLevels,
     RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
@@ -38,6 +38,7 @@ pub const COMMAND: Command = Command::new(
     "aggregate",
     "Runs an aggregation pipeline",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], required_privileges),
+    Audit::DocumentWrites,
     DataUse::ReadsOrWrites(ReadLevels::All, writes),
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -21,7 +21,7 @@ use quire_execution::writes::{InsertOptions, WriteContext};
 use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::integer;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, OperationClass, PrivilegeAction,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, OperationClass, PrivilegeAction,
     RequiredPrivileges,
 };
 use quire_request::reply::Reply;
@@ -35,6 +35,7 @@ pub const COMMAND: Command = Command::new(
     "bulkWrite",
     "Inserts, updates and deletes documents across multiple collections",
     Authorization::OfNested(required_privileges),
+    Audit::DocumentWrites,
     DataUse::Writes,
     Handler::Async(|context| Box::pin(run(context))),
 )

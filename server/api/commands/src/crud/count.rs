@@ -13,7 +13,9 @@ use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::read_arguments;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadLevels, Resource};
+use quire_request::command::{
+    Audit, Authorization, DataUse, PrivilegeAction, ReadLevels, Resource,
+};
 use quire_request::reply::Reply;
 use quire_server_state::views::{self, ResolvedNamespace};
 use quire_server_state::{Command, Context, Handler};
@@ -23,6 +25,7 @@ pub const COMMAND: Command = Command::new(
     "count",
     "Counts the documents that match a query",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
+    Audit::None,
     DataUse::Reads(ReadLevels::AllButSnapshot),
     Handler::Async(|context| Box::pin(run(context))),
 )

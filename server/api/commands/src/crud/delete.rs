@@ -8,7 +8,9 @@ use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, WriteContext};
 use quire_query::ValueOrder;
-use quire_request::command::{Authorization, DataUse, OperationClass, PrivilegeAction, Resource};
+use quire_request::command::{
+    Audit, Authorization, DataUse, OperationClass, PrivilegeAction, Resource,
+};
 use quire_request::reply::Reply;
 use quire_server_state::profiler::StatementTimer;
 use quire_server_state::{Command, Context, Handler};
@@ -20,6 +22,7 @@ pub const COMMAND: Command = Command::new(
     "delete",
     "Deletes documents",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Remove]),
+    Audit::DocumentWrites,
     DataUse::Writes,
     Handler::Async(|context| Box::pin(run(context))),
 )

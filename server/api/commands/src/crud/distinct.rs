@@ -14,7 +14,9 @@ use quire_query::interruption::checkpoint;
 use quire_query::path::array_position;
 use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::read_arguments;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadLevels, Resource};
+use quire_request::command::{
+    Audit, Authorization, DataUse, PrivilegeAction, ReadLevels, Resource,
+};
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
 use quire_server_state::views::{self, ResolvedNamespace};
@@ -26,6 +28,7 @@ pub const COMMAND: Command = Command::new(
     "distinct",
     "Returns the distinct values of a field",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
+    Audit::None,
     DataUse::Reads(ReadLevels::All),
     Handler::Async(|context| Box::pin(run(context))),
 )

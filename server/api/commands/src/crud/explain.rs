@@ -22,7 +22,8 @@ use quire_execution::PlanNode;
 use quire_protocol::Request;
 use quire_query::pipeline::Pipeline;
 use quire_request::command::{
-    AccessRequest, Authorization, CommandProperties, DataUse, PrivilegeAction, RequiredPrivileges,
+    AccessRequest, Audit, Authorization, CommandProperties, DataUse, PrivilegeAction,
+    RequiredPrivileges,
 };
 use quire_request::reply::Reply;
 use quire_server_state::views::{self, ResolvedNamespace};
@@ -37,6 +38,7 @@ pub const COMMAND: Command = Command::new(
     "explain",
     "Returns the query plan and execution statistics of a command",
     Authorization::OfNested(required_privileges),
+    Audit::None,
     DataUse::Explains,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -6,7 +6,7 @@ use md5::{Digest, Md5};
 use quire_bson::{DocBuf, RawDoc, RawValue, as_exact_i64, doc, hex_text};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, ReadLevels, RequiredPrivileges,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, ReadLevels, RequiredPrivileges,
     Resource,
 };
 use quire_request::namespaces::namespace;
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "filemd5",
     "Returns the MD5 hash of a GridFS file",
     Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], required_privileges),
+    Audit::None,
     DataUse::Reads(ReadLevels::AllButSnapshot),
     Handler::Async(|context| Box::pin(run(context))),
 );

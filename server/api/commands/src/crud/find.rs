@@ -32,7 +32,7 @@ use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
 use quire_query::{Constants, MetadataKind, NeededFields};
 use quire_request::command::{
-    Authorization, DataUse, OperationClass, PrivilegeAction, ReadLevels, Resource,
+    Audit, Authorization, DataUse, OperationClass, PrivilegeAction, ReadLevels, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::views::{self, ResolvedNamespace};
@@ -43,6 +43,7 @@ pub const COMMAND: Command = Command::new(
     "find",
     "Returns the documents that match a filter",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
+    Audit::None,
     DataUse::Reads(ReadLevels::All),
     Handler::Async(start),
 )

@@ -17,7 +17,7 @@ use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, MetadataKind, PipelineRow, ValueOrder};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
+    AccessRequest, Audit, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -33,6 +33,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::Find, PrivilegeAction::Update],
         required_privileges,
     ),
+    Audit::DocumentWrites,
     DataUse::Writes,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -13,7 +13,7 @@ use quire_execution::Query;
 use quire_execution::wait::{Either, race};
 use quire_failpoints::FailPointRequest;
 use quire_oplog::oplog_view;
-use quire_request::command::{Authorization, DataUse, OperationClass};
+use quire_request::command::{Audit, Authorization, DataUse, OperationClass};
 use quire_request::reply::Reply;
 use quire_security::access_control::is_still_allowed;
 use quire_server_state::scripts::check;
@@ -27,6 +27,7 @@ pub const COMMAND: Command = Command::new(
     "getMore",
     "Returns the next batch of a cursor",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::ContinuesCursor,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -10,8 +10,8 @@ use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions, InsertOutcome, WriteContext};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, OperationClass, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, Audit, Authorization, DataUse, OperationClass, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::virtual_collections::time_series::series_of;
@@ -22,6 +22,7 @@ pub const COMMAND: Command = Command::new(
     "insert",
     "Inserts documents",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Insert], required_privileges),
+    Audit::DocumentWrites,
     DataUse::Writes,
     Handler::Async(|context| Box::pin(run(context))),
 )

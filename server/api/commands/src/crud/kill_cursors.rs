@@ -6,7 +6,7 @@ use quire_compat::stable_api::Api;
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::RequestKind;
 use quire_request::command::{
-    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
+    AccessTarget, Audit, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
 };
 use quire_request::reply::Reply;
 use quire_security::access_control::{is_allowed, is_owner};
@@ -20,6 +20,7 @@ pub const COMMAND: Command = Command::new(
         &[PrivilegeAction::KillAnyCursor],
         own_resources,
     ),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -15,7 +15,7 @@ use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, ReadLevels,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction, ReadLevels,
     RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
@@ -26,6 +26,7 @@ pub const COMMAND: Command = Command::new(
     "mapReduce",
     "Runs a map-reduce job with JavaScript functions",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], required_privileges),
+    Audit::DocumentWrites,
     DataUse::ReadsOrWrites(ReadLevels::AllButSnapshot, writes),
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -10,7 +10,7 @@ use quire_execution::{IndexFilter, IndexFilters, PlanShape, plans_of};
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub const CLEAR: Command = Command::new(
     "planCacheClear",
     "Clears the plan cache of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheWrite]),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(clear),
 )
@@ -28,6 +29,7 @@ pub const CLEAR_FILTERS: Command = Command::new(
     "planCacheClearFilters",
     "Removes index filters from a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
+    Audit::Command,
     DataUse::Lists,
     Handler::Sync(clear_filters),
 )
@@ -37,6 +39,7 @@ pub const LIST_FILTERS: Command = Command::new(
     "planCacheListFilters",
     "Lists the index filters of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
+    Audit::None,
     DataUse::Lists,
     Handler::Sync(|context| {
         let filters = collection(context)?.map(|collection| IndexFilters::of(&collection).list());
@@ -55,6 +58,7 @@ pub const SET_FILTER: Command = Command::new(
     "planCacheSetFilter",
     "Sets an index filter, which restricts the indexes that a query shape may use",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
+    Audit::Command,
     DataUse::Lists,
     Handler::Sync(set_filter),
 )

@@ -9,7 +9,7 @@ use crate::crud::query_settings::store::StoredQuerySettings;
 use quire_bson::{DocBuf, RawDoc, RawValue, fields, shell_text};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::QueryShape;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::query_settings::QuerySettings;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -18,6 +18,7 @@ pub const REMOVE: Command = Command::new(
     "removeQuerySettings",
     "Removes the query settings of a query shape",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QuerySettings]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(remove(context))),
 )
@@ -27,6 +28,7 @@ pub const SET: Command = Command::new(
     "setQuerySettings",
     "Sets query settings (index hints or rejection) for a query shape",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QuerySettings]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(set(context))),
 )

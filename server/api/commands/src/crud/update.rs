@@ -13,8 +13,8 @@ use quire_query::pipeline::check_stage_names;
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, ValueOrder};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, OperationClass, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, Audit, Authorization, DataUse, OperationClass, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::profiler::StatementTimer;
@@ -28,6 +28,7 @@ pub const COMMAND: Command = Command::new(
     "update",
     "Updates or upserts documents",
     Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Update], required_privileges),
+    Audit::DocumentWrites,
     DataUse::Writes,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -5,7 +5,7 @@
 
 use quire_bson::{Bson, DocBuilder, Document};
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "connPoolStats",
     "Returns statistics on outgoing connections to other members",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ConnPoolStats]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

@@ -2,7 +2,7 @@
 
 use quire_errors::Result;
 use quire_privileges::{append_privileges, append_role_names};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_security::access_control::rights_of;
 use quire_server_state::{Command, Context, Handler};
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "connectionStatus",
     "Returns the authenticated user and roles of this connection",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

@@ -6,8 +6,8 @@ use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::arguments::is_true;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "currentOp",
     "Returns the operations in progress",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Inprog], required_privileges),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -8,7 +8,9 @@ use quire_bson::{FieldReader, RawValue, hex_text};
 use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
-use quire_request::command::{AccessTarget, Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{
+    AccessTarget, Audit, Authorization, DataUse, PrivilegeAction, Resource,
+};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -20,6 +22,7 @@ pub const COMMAND: Command = Command::new(
     "dbHash",
     "Returns hashes of a database's collections, for comparing members",
     Authorization::On(Resource::Database, &[PrivilegeAction::DbHash]),
+    Audit::None,
     DataUse::Inspects,
     Handler::Async(|context| Box::pin(run(context))),
 )

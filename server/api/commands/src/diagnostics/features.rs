@@ -1,7 +1,7 @@
 //! The `features` command.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "features",
     "Returns the features compiled into the server",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

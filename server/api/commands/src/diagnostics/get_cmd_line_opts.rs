@@ -2,7 +2,7 @@
 
 use quire_bson::RawValue;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "getCmdLineOpts",
     "Returns the server's command line and parsed options",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetCmdLineOpts]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

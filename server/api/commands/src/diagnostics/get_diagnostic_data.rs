@@ -7,7 +7,7 @@ use super::server_status;
 use crate::catalog::append_oplog_stats;
 use quire_bson::{DocBuilder, Document, RawValue};
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -18,6 +18,7 @@ pub const COMMAND: Command = Command::new(
         (Resource::Cluster, &[PrivilegeAction::ReplSetGetStatus, PrivilegeAction::ServerStatus]),
         (Resource::Oplog, &[PrivilegeAction::CollStats]),
     ]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -5,7 +5,7 @@ use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_compat::parameters::ParameterReport;
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::is_true;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "getParameter",
     "Returns the values of server parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetParameter]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -2,7 +2,7 @@
 
 use quire_bson::{Bson, DateTime, Document};
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "hostInfo",
     "Returns information about the host system",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::HostInfo]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

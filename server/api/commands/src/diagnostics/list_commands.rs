@@ -3,7 +3,7 @@
 use quire_bson::{DocBuilder, RawValue};
 use quire_compat::stable_api::ApiVersion;
 use quire_errors::Result;
-use quire_request::command::{Authorization, CommandProperties, DataUse, DatabaseScope};
+use quire_request::command::{Audit, Authorization, CommandProperties, DataUse, DatabaseScope};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "listCommands",
     "Lists all commands with their descriptions",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

@@ -4,7 +4,7 @@
 //! concurrency control, so there are no database or collection locks.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "lockInfo",
     "Returns database and collection locks (always empty)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ServerStatus]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -2,7 +2,7 @@
 
 use quire_bson::{DocBuilder, RawValue};
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::history::ServerSample;
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "quireMetricsHistory",
     "Returns the last hour of metric samples, if the console is enabled",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ServerStatus]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -15,7 +15,7 @@ use crate::backup::status as backup;
 use quire_bson::{DocBuilder, RawValue};
 use quire_errors::Result;
 use quire_request::arguments::number;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -24,6 +24,7 @@ pub const COMMAND: Command = Command::new(
     "serverStatus",
     "Returns server status and metrics",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ServerStatus]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

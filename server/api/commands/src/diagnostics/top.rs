@@ -2,7 +2,7 @@
 
 use quire_bson::DocBuilder;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use quire_telemetry::top::{CollectionUsage, OperationUsage};
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "top",
     "Returns usage statistics for each collection",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Top]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

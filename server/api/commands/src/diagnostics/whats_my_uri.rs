@@ -1,7 +1,7 @@
 //! The `whatsmyuri` command.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "whatsmyuri",
     "Returns the client's address as seen by the server",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 );

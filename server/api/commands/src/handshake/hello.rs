@@ -17,7 +17,7 @@ use quire_replset::hello::{Hello as Shown, HelloMember, HelloVariant};
 use quire_replset::set::LocalStatus;
 use quire_request::arguments::integer;
 use quire_request::client::Client;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_security::access_control;
 use quire_server_state::{Command, Context, Handler, Server};
@@ -27,6 +27,7 @@ pub const COMMAND: Command = Command::new(
     "hello",
     "Returns the server's role and capabilities",
     Authorization::Anyone,
+    Audit::Login,
     DataUse::None,
     Handler::Async(run),
 )
@@ -38,6 +39,7 @@ pub const LEGACY: Command = Command::new(
     "isMaster",
     "Returns the server's role and capabilities (legacy form of hello)",
     Authorization::Anyone,
+    Audit::Login,
     DataUse::None,
     Handler::Async(run),
 )

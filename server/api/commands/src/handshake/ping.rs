@@ -2,7 +2,7 @@
 
 use quire_compat::stable_api::Api;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "ping",
     "Checks that the server is responding",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -6,7 +6,7 @@ use quire_compat::emulated_version::Behaviour;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
 use quire_request::client::Client;
-use quire_request::command::{Authorization, CommandProperties, DataUse};
+use quire_request::command::{Audit, Authorization, CommandProperties, DataUse};
 use quire_request::last_outcome::LastOutcome;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, Server};
@@ -15,6 +15,7 @@ pub const GET: Command = Command::new(
     "getLastError",
     "Returns the outcome of the previous command on this connection",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(get),
 )
@@ -25,6 +26,7 @@ pub const RESET: Command = Command::new(
     "resetError",
     "Clears the outcome that getLastError reports",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(reset),
 )

@@ -1,7 +1,7 @@
 //! The legacy `getnonce` command, the first step of the obsolete MONGODB-CR authentication.
 
 use quire_compat::emulated_version::Behaviour;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "getnonce",
     "Returns a random nonce for legacy authentication",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(|context| {
         context.arguments()?.finish()?;

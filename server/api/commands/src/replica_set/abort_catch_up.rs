@@ -1,7 +1,7 @@
 //! The `replSetAbortPrimaryCatchUp` command.
 
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "replSetAbortPrimaryCatchUp",
     "Aborts a new primary's catch-up phase (always fails: there is no such phase)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -6,7 +6,9 @@ use quire_compat::emulated_version::Behaviour;
 use quire_errors::{CommandError, Result};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, status};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadConcernLevel, Resource};
+use quire_request::command::{
+    Audit, Authorization, DataUse, PrivilegeAction, ReadConcernLevel, Resource,
+};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use quire_transactions::concerns::{self, Defaults, Provenance, ReadConcern};
@@ -16,6 +18,7 @@ pub const GET: Command = Command::new(
     "getDefaultRWConcern",
     "Returns the default read concern and write concern",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetDefaultRWConcern]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(get),
 )
@@ -26,6 +29,7 @@ pub const SET: Command = Command::new(
     "setDefaultRWConcern",
     "Sets the default read concern and write concern",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetDefaultRWConcern]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(set(context))),
 )

@@ -2,7 +2,7 @@
 
 use quire_errors::Result;
 use quire_request::arguments::integer;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "replSetFreeze",
     "Prevents this member from seeking election for a number of seconds",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

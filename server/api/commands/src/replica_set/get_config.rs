@@ -3,7 +3,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::config::NewlyAdded;
 use quire_replset::status;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "replSetGetConfig",
     "Returns the replica set configuration",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetGetConfig]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

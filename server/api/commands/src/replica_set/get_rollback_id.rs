@@ -1,7 +1,7 @@
 //! The `replSetGetRBID` command.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "replSetGetRBID",
     "Returns the rollback id of this member",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Internal]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

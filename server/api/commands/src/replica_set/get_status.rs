@@ -1,7 +1,7 @@
 //! The `replSetGetStatus` command: the replica set's status as this member sees it.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "replSetGetStatus",
     "Returns the replica set status",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetGetStatus]),
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -1,7 +1,7 @@
 //! The `replSetInitiate` command.
 
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "replSetInitiate",
     "Initiates a new replica set",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetConfigure]),
+    Audit::ReplicaSetConfig,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

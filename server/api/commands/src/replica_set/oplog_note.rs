@@ -4,7 +4,7 @@
 
 use quire_bson::{RawValue, Timestamp};
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "appendOplogNote",
     "Writes a no-op entry to the oplog",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::AppendOplogNote]),
+    Audit::Command,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -1,7 +1,7 @@
 //! The `replSetReconfig` command.
 
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use quire_transactions::concerns::Defaults;
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "replSetReconfig",
     "Changes the replica set configuration",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetConfigure]),
+    Audit::ReplicaSetConfig,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -3,7 +3,7 @@
 use quire_bson::{FieldReader, RawValue};
 use quire_consensus::Retention;
 use quire_errors::{Code, CommandError, Result};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "replSetResizeOplog",
     "Changes the size or minimum retention period of the oplog",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetResizeOplog]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

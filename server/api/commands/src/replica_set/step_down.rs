@@ -4,7 +4,7 @@ use quire_compat::emulated_version::Behaviour;
 use quire_errors::{CommandError, Result};
 use quire_replset::set::StepDownOptions;
 use quire_request::arguments::integer;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "replSetStepDown",
     "Steps down the primary so that another member can be elected",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

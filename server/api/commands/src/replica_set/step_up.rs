@@ -1,7 +1,7 @@
 //! The `replSetStepUp` command.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "replSetStepUp",
     "Starts an election on this member immediately",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -6,7 +6,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::set::LocalStatus;
 use quire_replset::{HostPort, MemberState, status};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "replSetSyncFrom",
     "Validates a requested sync source (no effect: members always sync from the primary)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

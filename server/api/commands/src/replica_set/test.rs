@@ -3,7 +3,7 @@
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_replset::MemberState;
-use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::time::Duration;
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "replSetTest",
     "Waits for this member to reach a state (for tests)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Internal]),
+    Audit::None,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

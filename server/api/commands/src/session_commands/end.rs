@@ -4,7 +4,7 @@ use super::kill::close_cursors_and_transactions;
 use super::patterns::sessions;
 use quire_compat::stable_api::Api;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::collections::HashSet;
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "endSessions",
     "Ends sessions, closing their cursors and aborting their transactions",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -9,8 +9,8 @@ use quire_bson::{DocBuf, RawDoc};
 use quire_documents::SessionKey;
 use quire_errors::Result;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource, own_resources,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource, own_resources,
 };
 use quire_request::lsid::session_key;
 use quire_request::operations::Stop;
@@ -23,6 +23,7 @@ pub const KILL_SESSIONS: Command = Command::new(
     "killSessions",
     "Kills the operations, cursors and transactions of the specified sessions",
     Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::KillAnySession], own_resources),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(kill_sessions(context))),
 );
@@ -31,6 +32,7 @@ pub const KILL_ALL_SESSIONS: Command = Command::new(
     "killAllSessions",
     "Kills all sessions, or those of the specified users",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::KillAnySession]),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(kill_all_sessions(context))),
 );
@@ -43,6 +45,7 @@ pub const KILL_BY_PATTERN: Command = Command::new(
         &[PrivilegeAction::KillAnySession],
         required_privileges,
     ),
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(kill_by_pattern(context))),
 );

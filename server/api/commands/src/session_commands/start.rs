@@ -4,7 +4,7 @@ use super::patterns::sessions;
 use quire_compat::stable_api::Api;
 use quire_documents::SessionKey;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::lsid::lsid_of;
 use quire_request::reply::Reply;
 use quire_security::access_control::own_digest;
@@ -14,6 +14,7 @@ pub const START: Command = Command::new(
     "startSession",
     "Starts a logical session",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Sync(start),
 );
@@ -22,6 +23,7 @@ pub const REFRESH: Command = Command::new(
     "refreshSessions",
     "Refreshes sessions so that they do not expire",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Sync(refresh),
 )

@@ -2,7 +2,7 @@
 
 use quire_compat::stable_api::Api;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, own_resources};
+use quire_request::command::{Audit, Authorization, DataUse, own_resources};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler, write_block};
 use quire_transactions::transactions;
@@ -11,6 +11,7 @@ pub const COMMIT: Command = Command::new(
     "commitTransaction",
     "Commits a multi-document transaction",
     Authorization::OfNested(own_resources),
+    Audit::DocumentWrites,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(commit(context))),
 )
@@ -22,6 +23,7 @@ pub const ABORT: Command = Command::new(
     "abortTransaction",
     "Aborts a multi-document transaction",
     Authorization::OfNested(own_resources),
+    Audit::DocumentWrites,
     DataUse::Alters,
     Handler::Async(|context| Box::pin(abort(context))),
 )

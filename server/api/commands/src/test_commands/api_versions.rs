@@ -2,7 +2,7 @@
 
 use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::{Api, ApiVersion};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Handler};
 
@@ -15,6 +15,7 @@ pub const TEST_DEPRECATION: Command = Command::new(
     "testDeprecation",
     "Does nothing; deprecated in Stable API version 1 (for tests)",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     NO_OP,
 )
@@ -26,6 +27,7 @@ pub const TEST_DEPRECATION_IN_VERSION_2: Command = Command::new(
     "testDeprecationInVersion2",
     "Does nothing; deprecated in Stable API version 2 (for tests)",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     NO_OP,
 )
@@ -37,6 +39,7 @@ pub const TEST_REMOVAL: Command = Command::new(
     "testRemoval",
     "Does nothing; in Stable API version 1 but not version 2 (for tests)",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     NO_OP,
 )
@@ -48,6 +51,7 @@ pub const TEST_VERSION_2: Command = Command::new(
     "testVersion2",
     "Does nothing; only in Stable API version 2 (for tests)",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     NO_OP,
 )
@@ -59,6 +63,7 @@ pub const TEST_VERSIONS_1_AND_2: Command = Command::new(
     "testVersions1And2",
     "Does nothing; in Stable API versions 1 and 2 (for tests)",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     NO_OP,
 )

@@ -5,7 +5,7 @@ use quire_documents::{Collection, Direction, Range};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_execution::writes::{self, DeleteStatement, Selection};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::ops::ControlFlow;
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "captrunc",
     "Removes the newest documents from a capped collection",
     Authorization::AnyUser,
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

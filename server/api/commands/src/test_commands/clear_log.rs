@@ -2,7 +2,7 @@
 
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const COMMAND: Command = Command::new(
     "clearLog",
     "Clears the log messages that getLog returns",
     Authorization::AnyUser,
+    Audit::Command,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -5,7 +5,7 @@ use quire_compat::emulated_version::fail_point_data;
 use quire_compat::json;
 use quire_errors::{CommandError, Result};
 use quire_failpoints::FailPointMode;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -15,6 +15,7 @@ pub const COMMAND: Command = Command::new(
     "configureFailPoint",
     "Enables or disables a fail point",
     Authorization::Anyone,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -5,7 +5,7 @@
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions};
-use quire_request::command::{Authorization, DataUse, PrivilegeAction};
+use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "godinsert",
     "Inserts a document, bypassing validation",
     Authorization::AnyUser,
+    Audit::DocumentWrites,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -7,7 +7,7 @@
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 use quire_request::adjustable_clock::ClockSetting;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::ops::RangeInclusive;
@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     "quireClock",
     "Returns, sets, advances or freezes the server's wall clock",
     Authorization::AnyUser,
+    Audit::Command,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -1,7 +1,7 @@
 //! The `quireExpire` test command: runs a TTL pass immediately.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -9,6 +9,7 @@ pub const COMMAND: Command = Command::new(
     "quireExpire",
     "Deletes expired TTL documents immediately",
     Authorization::AnyUser,
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -5,7 +5,7 @@ use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_documents::check_database;
 use quire_errors::{CommandError, Result};
 use quire_execution::{DatabaseFork, fork_database};
-use quire_request::command::DataUse;
+use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -13,6 +13,7 @@ pub const COMMAND: Command = Command::new(
     "quireFork",
     "Creates a copy-on-write clone of a database",
     OVER_ALL_DATABASES,
+    Audit::ReplaceDatabases,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -4,7 +4,7 @@
 use super::quire_snapshot::{OVER_ALL_DATABASES, name, size_reply};
 use quire_errors::Result;
 use quire_execution::restore_snapshot;
-use quire_request::command::DataUse;
+use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -12,6 +12,7 @@ pub const COMMAND: Command = Command::new(
     "quireRestore",
     "Restores databases from a named snapshot",
     OVER_ALL_DATABASES,
+    Audit::ReplaceDatabases,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -3,7 +3,7 @@
 use quire_bson::RawValue;
 use quire_errors::Result;
 use quire_request::arguments::integer;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "quireSeed",
     "Seeds the randomness of $sample, $rand, $sampleRate and elections; null removes the seed",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )

@@ -5,8 +5,8 @@ use quire_documents::check_database;
 use quire_errors::{CommandError, Result};
 use quire_execution::{NamedSnapshotSize, drop_snapshot, save_snapshot};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
-    Resource,
+    AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -15,6 +15,7 @@ pub const SAVE: Command = Command::new(
     "quireSnapshot",
     "Saves a named snapshot of all databases, for quireRestore and quireFork",
     OVER_ALL_DATABASES,
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(save(context))),
 )
@@ -25,6 +26,7 @@ pub const DROP: Command = Command::new(
     "quireDropSnapshot",
     "Drops a named snapshot",
     OVER_ALL_DATABASES,
+    Audit::Command,
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(drop_saved(context))),
 )

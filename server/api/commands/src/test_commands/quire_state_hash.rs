@@ -5,7 +5,7 @@ use quire_backup::BackupError;
 use quire_bson::{RawValue, hex_text};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
-use quire_request::command::DataUse;
+use quire_request::command::{Audit, DataUse};
 use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "quireStateHash",
     "Returns the hash that quired restore --stateHash prints for the current cluster time",
     OVER_ALL_DATABASES,
+    Audit::None,
     DataUse::Inspects,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -2,7 +2,7 @@
 //! the periodic session jobs immediately.
 
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -10,6 +10,7 @@ pub const REFRESH: Command = Command::new(
     "refreshLogicalSessionCacheNow",
     "Persists the active logical sessions immediately",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Async(|context| Box::pin(refresh(context))),
 )
@@ -19,6 +20,7 @@ pub const REAP: Command = Command::new(
     "reapLogicalSessionCacheNow",
     "Removes expired logical sessions and their transaction records immediately",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Async(|context| Box::pin(reap(context))),
 )

@@ -5,7 +5,7 @@
 
 use crate::administration::FsyncLockGuard;
 use quire_errors::{CommandError, Result};
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::time::Duration;
@@ -14,6 +14,7 @@ pub const COMMAND: Command = Command::new(
     "sleep",
     "Sleeps for a specified time, optionally blocking writes",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

@@ -3,7 +3,7 @@
 use super::configure_fail_point::name;
 use quire_compat::emulated_version::Behaviour;
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse};
+use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 
@@ -11,6 +11,7 @@ pub const COMMAND: Command = Command::new(
     "waitForFailPoint",
     "Waits until a fail point has been entered a number of times",
     Authorization::AnyUser,
+    Audit::None,
     DataUse::None,
     Handler::Async(|context| Box::pin(run(context))),
 )

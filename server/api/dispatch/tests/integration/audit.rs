@@ -290,3 +290,63 @@ fn audits_logins_and_user_changes_without_passwords() {
     let param = doc! {"user": "CN=ann", "db": "$external", "mechanism": "MONGODB-X509"};
     assert_eq!(audited(&rig), [("authenticate".to_owned(), param, 18)]);
 }
+
+#[test]
+fn audits_administrative_commands_with_their_arguments() {
+    let rig = Rig::with_audit_log(None);
+    rig.create("db", "c", doc! {});
+    let index = doc! {"name": "i", "definition": {"mappings": {"dynamic": true}}};
+
+    for (ns, command) in [
+        ("db.c", doc! {"createSearchIndexes": "c", "indexes": [index]}),
+        ("db.c", doc! {"dropSearchIndex": "c", "name": "i"}),
+        ("db.c", doc! {"collMod": "c", "validator": {"a": 1}}),
+        ("admin", doc! {"setParameter": 1, "auditAuthorizationSuccess": false}),
+        ("admin", doc! {"quireBackup": 1, "takeOver": true}),
+        ("admin", doc! {"quireRecover": "admin.system.users", "to": "db.users"}),
+    ] {
+        rig.host.audited.lock().clear();
+        let reply = rig.run(ns.trim_end_matches(".c"), command.clone());
+
+        let name = command.keys().next().unwrap().clone();
+        let result = reply.get_i32("code").unwrap_or(0);
+        assert_eq!(audited(&rig), [(name, doc! {"ns": ns, "args": command}, result)]);
+    }
+}
+
+#[test]
+fn audited_arguments_survive_padding_and_omit_secrets() {
+    let rig = Rig::with_audit_log(None);
+    let padding = vec!["x".repeat(1000); 60];
+    let uri = "mongodb://user:secret@host";
+    rig.run(
+        "admin",
+        doc! {"quireMigrate": "resume", "exclude": padding, "sourceUri": uri, "unlock": true},
+    );
+
+    let events = audited(&rig);
+    let arguments = events[0].1.get_document("args").unwrap();
+    assert_eq!(arguments.get_str("sourceUri").unwrap(), "xxx");
+    assert!(arguments.get_bool("unlock").unwrap());
+}
+
+#[test]
+fn audits_commands_nested_in_apply_ops() {
+    let rig = Rig::with_audit_log(None);
+    let nested = |command: Document| doc! {"op": "c", "ns": "db.$cmd", "o": command};
+    rig.ok("admin", doc! {"applyOps": [nested(doc! {"create": "c"}), nested(doc! {"drop": "c"})]});
+
+    let expected =
+        ["createCollection", "dropCollection"].map(|kind| event(kind, doc! {"ns": "db.c"}));
+    assert_eq!(audited(&rig), expected);
+}
+
+#[test]
+fn audits_bulk_write_whose_namespaces_are_a_document_sequence() {
+    let rig = Rig::with_audit_log(None);
+    let command = doc! {"bulkWrite": 1, "ops": [{"delete": 0, "filter": {}}]};
+    rig.run_with("admin", command, &[("nsInfo", &[doc! {"ns": "admin.system.users"}])]);
+
+    let param = doc! {"ns": "admin.system.users", "operation": "bulkWrite"};
+    assert_eq!(audited(&rig), [event("directAuthMutation", param)]);
+}

@@ -64,6 +64,17 @@ impl DataUse {
         }
     }
 
+    /// Returns whether any request of the command can write.
+    pub(super) const fn may_write(self) -> bool {
+        matches!(
+            self,
+            DataUse::ReadsOrWrites(..)
+                | DataUse::Writes
+                | DataUse::Alters
+                | DataUse::AltersWithoutConcern
+        )
+    }
+
     pub fn takes_write_concern(self) -> bool {
         matches!(self, DataUse::Writes | DataUse::Alters | DataUse::ReadsOrWrites(..))
     }

@@ -1,5 +1,6 @@
 //! Static properties of a command.
 
+use super::audit::Audit;
 use super::authorization::Authorization;
 use super::classes::OperationClass;
 use super::data_use::DataUse;
@@ -32,8 +33,8 @@ pub enum Admission {
     /// The command runs even under overload, because it releases resources that other operations
     /// wait for.
     Ahead,
-    /// Handshake and monitoring commands, which are never rejected for overload and do not count as
-    /// load, since they mostly wait.
+    /// Handshake, login and monitoring commands, which are never rejected for overload and do not
+    /// count as load, since they mostly wait.
     Always,
 }
 
@@ -50,6 +51,7 @@ pub struct CommandProperties {
     /// The one-line description that `listCommands` returns.
     pub help: &'static str,
     pub authorization: Authorization,
+    pub audit: Audit,
     pub data_use: DataUse,
     pub scope: DatabaseScope,
     /// The operation counter that the command increments.
@@ -72,13 +74,21 @@ impl CommandProperties {
         name: &'static str,
         help: &'static str,
         authorization: Authorization,
+        audit: Audit,
         data_use: DataUse,
     ) -> CommandProperties {
+        // Commands are constants, so this is checked at compile time.
+        assert!(
+            !(data_use.may_write() && matches!(audit, Audit::None)),
+            "a command that writes must declare an audit event"
+        );
+
         CommandProperties {
             name,
             aliases: &[],
             help,
             authorization,
+            audit,
             data_use,
             scope: DatabaseScope::Anywhere,
             class: OperationClass::Command,

@@ -1,9 +1,8 @@
 //! Audit events for commands.
 //!
-//! Changes to users, roles, collections and the replica set are audited; document reads and writes
-//! are not. A change is also recorded if the command is interrupted, because it may still take
-//! effect. Otherwise a client could avoid the audit log by disconnecting or by setting a tiny
-//! `maxTimeMS`.
+//! Each command declares its events with [`Audit`]. A change is also recorded if the command is
+//! interrupted, because it may still take effect. Otherwise a client could avoid the audit log by
+//! disconnecting or by setting a tiny `maxTimeMS`.
 
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation};
@@ -15,7 +14,9 @@ use quire_execution::writes::ends_command;
 use quire_protocol::Request;
 use quire_replset::config::NewlyAdded;
 use quire_request::client::Client;
-use quire_request::command::{Authorization, CommandProperties, OperationClass};
+use quire_request::command::{
+    Audit, Authorization, CommandProperties, DataUse, DatabaseScope, OperationClass,
+};
 use quire_request::generic_arguments::GenericArguments;
 use quire_request::namespaces::namespace;
 use quire_request::operations::Operation;
@@ -23,26 +24,6 @@ use quire_request::redaction;
 use std::sync::Arc;
 
 const COMMAND_BYTES_MAX: usize = 50_000;
-
-/// User management commands. The audit event has the same name as the command.
-const USER_COMMANDS: &[&str] = &[
-    "createUser",
-    "dropAllUsersFromDatabase",
-    "dropUser",
-    "grantRolesToUser",
-    "revokeRolesFromUser",
-    "updateUser",
-];
-const ROLE_COMMANDS: &[&str] = &[
-    "createRole",
-    "dropAllRolesFromDatabase",
-    "dropRole",
-    "grantPrivilegesToRole",
-    "grantRolesToRole",
-    "revokePrivilegesFromRole",
-    "revokeRolesFromRole",
-    "updateRole",
-];
 
 /// Arguments of user and role management commands that are copied to the audit record. Passwords
 /// are excluded.
@@ -54,6 +35,8 @@ const AUDITED_FIELDS: &[&str] =
 pub struct AuditContext<'a> {
     pub security: &'a SecurityState,
     pub client: &'a Client,
+    /// The audited command, which differs from the operation's if it is nested.
+    pub command: &'a CommandProperties,
     pub request: &'a Request,
     pub generic: &'a GenericArguments,
     pub operation: &'a Operation,
@@ -62,6 +45,24 @@ pub struct AuditContext<'a> {
 impl<'a> AuditContext<'a> {
     pub(super) fn target(&self) -> RawValue<'a> {
         self.request.body().nth(0).map_or(RawValue::Null, |first| first.value())
+    }
+
+    /// Returns the full name of the command's collection, or its database if it names none.
+    fn namespace(&self) -> String {
+        let database = self.request.database();
+        match self.target().as_str() {
+            Some(collection) if self.command.scope == DatabaseScope::Collection => {
+                format!("{database}.{collection}")
+            }
+            _ => database.to_owned(),
+        }
+    }
+
+    /// Returns the documents of an argument, which is an array or an `OP_MSG` document sequence.
+    fn documents(&self, name: &'a str) -> impl Iterator<Item = RawDoc<'a>> {
+        let array = self.request.body().get(name).and_then(RawValue::as_array);
+        let in_body = array.into_iter().flatten().filter_map(|item| item.value().as_document());
+        in_body.chain(self.request.sequence(name).into_iter().flatten())
     }
 }
 
@@ -89,15 +90,15 @@ impl<'a> AuditedCommand<'a> {
     /// Starts auditing a command. Returns `None` if auditing is disabled.
     pub fn begin(context: &AuditContext<'a>) -> Option<AuditedCommand<'a>> {
         context.security.audit_log.as_ref()?;
-        let (command, is_write) = (context.operation.command.name, context.operation.is_write);
-        // Reads cannot create collections, so skip the catalog lookup for them.
-        let mut missing = if is_write { named_collections(context) } else { Vec::new() };
+        let audit = context.command.audit;
+
+        let mut missing = written_collections(context);
         missing.retain(|namespace| !collection_exists(context, namespace));
-        let users = if command == "logout" { users(context) } else { Vec::new() };
+        let users = if audit == Audit::Logout { users(context) } else { Vec::new() };
         let replica_set_config = replica_set_config(context);
-        let replaces = database_replacement::replaces_databases(command);
-        let replaced = replaces
+        let replaced = (audit == Audit::ReplaceDatabases)
             .then(|| context.security.groups.of(context.request.database()).documents.catalog());
+
         let before = Box::new(BeforeCommand { missing, replaced, replica_set_config, users });
         Some(AuditedCommand { context: *context, before: Some(before) })
     }
@@ -125,13 +126,15 @@ impl BeforeCommand {
         let security = context.security;
         let record = |event| security.audit(Some(context.client), event);
         let is_denied = error.is_some_and(|error| error.code() == Code::Unauthorized);
-        let is_public = matches!(context.operation.command.authorization, Authorization::Anyone);
+        let is_public = matches!(context.command.authorization, Authorization::Anyone);
         let is_allowed = error.is_none() && !is_public && security.parameters.audits_successes();
         if is_denied || is_allowed {
             let result = if is_denied { Code::Unauthorized.number() } else { 0 };
             record(AuditEvent { kind: "authCheck", param: auth_check_param(context), result });
         }
-        if error.is_none_or(ends_command) {
+
+        let records_failure = context.command.audit == Audit::Command && !is_denied;
+        if records_failure || error.is_none_or(ends_command) {
             let changes = self.changes(context).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
             changes
@@ -141,33 +144,51 @@ impl BeforeCommand {
     }
 
     fn changes(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
-        let (command, body) = (context.operation.command, context.request.body());
+        let body = context.request.body();
         let database = context.request.database();
-        let ns = context.operation.namespace.as_str();
+        let ns = &context.namespace();
         let one = |kind, param| vec![AuditEvent { kind, param, result: 0 }];
-        match command.name {
+
+        match context.command.audit {
+            Audit::None | Audit::Login => Vec::new(),
+            Audit::Command => {
+                let arguments = redaction::arguments(body, COMMAND_BYTES_MAX);
+                one(context.command.name, doc! { "ns": ns, "args": arguments })
+            }
+            Audit::DocumentWrites => {
+                [self.created(context), direct_auth_mutation::of_writes(context)].concat()
+            }
+            Audit::ApplyOps => direct_auth_mutation::of_apply_ops(context),
+            Audit::MergeAuthCollections => direct_auth_mutation::of_merge(context),
+            Audit::UserChange => vec![user_management_event(context, "user")],
+            Audit::RoleChange => vec![user_management_event(context, "role")],
+            Audit::ReplaceDatabases => self.replaced(context),
             // Do not audit `create` if the collection already existed. In a transaction, the
             // creation is audited at commit.
-            "create" if self.missing.is_empty() || context.generic.in_transaction => Vec::new(),
-            "create" => {
+            Audit::CreateCollection
+                if self.missing.is_empty() || context.generic.in_transaction =>
+            {
+                Vec::new()
+            }
+            Audit::CreateCollection => {
                 one("createCollection", with(doc! { "ns": ns }, body, &["viewOn", "pipeline"]))
             }
-            "createIndexes" => indexes(ns, body),
-            "drop" => {
+            Audit::CreateIndexes => indexes(ns, context),
+            Audit::DropCollection => {
                 let result = match self.missing.is_empty() {
                     true => 0,
                     false => Code::NamespaceNotFound.number(),
                 };
                 vec![AuditEvent { kind: "dropCollection", param: doc! { "ns": ns }, result }]
             }
-            "dropDatabase" => one("dropDatabase", doc! { "ns": database }),
-            "dropIndexes" => dropped_indexes(ns, body),
-            "renameCollection" => {
+            Audit::DropDatabase => one("dropDatabase", doc! { "ns": database }),
+            Audit::DropIndexes => dropped_indexes(ns, body),
+            Audit::RenameCollection => {
                 let mut param = doc! { "old": context.target().to_bson() };
                 param.extend(body.get("to").map(|to| ("new".to_owned(), to.to_bson())));
                 one("renameCollection", param)
             }
-            "replSetInitiate" | "replSetReconfig" => {
+            Audit::ReplicaSetConfig => {
                 let mut param = Document::new();
                 let old =
                     self.replica_set_config.clone().map(|old| ("old".to_owned(), Bson::from(old)));
@@ -177,10 +198,11 @@ impl BeforeCommand {
                 );
                 one("replSetReconfig", param)
             }
-            "logApplicationMessage" => {
+            Audit::ApplicationMessage => {
                 one("applicationMessage", doc! { "msg": context.target().to_bson() })
             }
-            "logout" if self.users != users(context) => one(
+            Audit::Logout if self.users == users(context) => Vec::new(),
+            Audit::Logout => one(
                 "logout",
                 doc! {
                     "reason": "Logging out on user request",
@@ -188,16 +210,7 @@ impl BeforeCommand {
                     "updatedUsers": users(context),
                 },
             ),
-            "shutdown" => one("shutdown", Document::new()),
-            _ => match user_management_event(command, database, body) {
-                Some(event) => vec![event],
-                None => [
-                    self.replaced(context),
-                    self.created(context),
-                    direct_auth_mutation::changes(context),
-                ]
-                .concat(),
-            },
+            Audit::Shutdown => one("shutdown", Document::new()),
         }
     }
 
@@ -237,28 +250,42 @@ fn users(context: &AuditContext<'_>) -> Vec<Document> {
     context.client.login.current().iter().map(|user| user_document(&user.name)).collect()
 }
 
-pub(super) fn named_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
-    if context.operation.command.class != OperationClass::BulkWrite {
-        let named = context
+/// Returns the collections that the request writes to.
+pub(super) fn written_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
+    if !context.operation.is_write {
+        return Vec::new();
+    }
+    if context.command.class == OperationClass::BulkWrite {
+        let names = context.documents("nsInfo").filter_map(|entry| entry.get("ns")?.as_str());
+        return names.filter_map(|name| Namespace::parse(name).ok()).collect();
+    }
+
+    let written = match context.command.data_use {
+        DataUse::ReadsOrWrites(..) => {
+            pipeline_output(context).or_else(|| map_reduce_output(context))
+        }
+        _ => context
             .target()
             .as_str()
-            .and_then(|name| namespace(context.request.database(), name).ok());
-        return named.into_iter().chain(output_collection(context)).collect();
-    }
-    let Some(RawValue::Array(entries)) = context.request.body().get("nsInfo") else {
-        return Vec::new();
+            .and_then(|name| namespace(context.request.database(), name).ok()),
     };
-    let full = entries.iter().filter_map(|entry| entry.value().as_document()?.get("ns")?.as_str());
-    full.filter_map(|full| {
-        let (database, collection) = full.split_once('.')?;
-        namespace(database, collection).ok()
-    })
-    .collect()
+    written.into_iter().collect()
+}
+
+/// Returns the collection that the `out` argument of `mapReduce` names.
+fn map_reduce_output(context: &AuditContext<'_>) -> Option<Namespace> {
+    let database = context.request.database();
+    let out = context.request.body().get("out")?;
+    let Some(options) = out.as_document() else { return namespace(database, out.as_str()?).ok() };
+
+    let option = |name| options.get(name).and_then(RawValue::as_str);
+    let collection = ["replace", "merge", "reduce"].into_iter().find_map(option)?;
+    namespace(option("db").unwrap_or(database), collection).ok()
 }
 
 /// Returns the target collection of a pipeline's `$out` or `$merge` stage.
-fn output_collection(context: &AuditContext<'_>) -> Option<Namespace> {
-    let stages = context.request.body().get("pipeline").filter(|_| context.operation.is_write)?;
+fn pipeline_output(context: &AuditContext<'_>) -> Option<Namespace> {
+    let stages = context.request.body().get("pipeline")?;
     let last = stages.as_array()?.iter().last()?.value().as_document()?.nth(0)?;
     let options = last.value();
     let named = match last.key() {
@@ -278,7 +305,7 @@ fn output_collection(context: &AuditContext<'_>) -> Option<Namespace> {
 
 /// Returns the current replica set configuration if the command is one that changes it.
 fn replica_set_config(context: &AuditContext<'_>) -> Option<Document> {
-    if !matches!(context.operation.command.name, "replSetInitiate" | "replSetReconfig") {
+    if context.command.audit != Audit::ReplicaSetConfig {
         return None;
     }
     let detail = context.security.groups.replica_set()?.bound_config()?;
@@ -290,7 +317,7 @@ fn replica_set_config(context: &AuditContext<'_>) -> Option<Document> {
 fn auth_check_param(context: &AuditContext<'_>) -> Document {
     let ns = context.operation.namespace.as_str();
     doc! {
-        "command": context.operation.command.name,
+        "command": context.command.name,
         "ns": ns.strip_suffix(".$cmd").unwrap_or(ns),
         "args": redaction::command(context.request.body(), COMMAND_BYTES_MAX),
     }
@@ -303,10 +330,9 @@ fn with(mut param: Document, body: RawDoc<'_>, fields: &[&str]) -> Document {
     param
 }
 
-fn indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
-    let Some(RawValue::Array(specs)) = body.get("indexes") else { return Vec::new() };
-    let created = specs.iter().filter_map(|spec| spec.value().as_document());
-    created
+fn indexes(ns: &str, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    context
+        .documents("indexes")
         .map(|spec| AuditEvent {
             kind: "createIndex",
             param: doc! {
@@ -337,24 +363,18 @@ fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
     names.into_iter().map(event).collect()
 }
 
-/// Returns the audit event for a user or role management command, or `None` for other commands.
-pub(super) fn user_management_event(
-    command: &CommandProperties,
-    database: &str,
-    body: RawDoc<'_>,
-) -> Option<AuditEvent> {
-    let name_field = match command.name {
-        name if USER_COMMANDS.contains(&name) => "user",
-        name if ROLE_COMMANDS.contains(&name) => "role",
-        _ => return None,
-    };
+/// Returns the event of a user or role management command, with the target's name in `name_field`.
+fn user_management_event(context: &AuditContext<'_>, name_field: &str) -> AuditEvent {
+    let command = context.command;
+    let body = context.request.body();
+
     let mut param = Document::new();
-    if let Some(RawValue::String(name)) = body.nth(0).map(|element| element.value()) {
+    if let RawValue::String(name) = context.target() {
         param.insert(name_field, name);
     }
-    param.insert("db", database);
+    param.insert("db", context.request.database());
     if command.name == "updateUser" {
         param.insert("passwordChanged", body.get("pwd").is_some());
     }
-    Some(AuditEvent { kind: command.name, param: with(param, body, AUDITED_FIELDS), result: 0 })
+    AuditEvent { kind: command.name, param: with(param, body, AUDITED_FIELDS), result: 0 }
 }

@@ -7,12 +7,6 @@ use super::AuditEvent;
 use quire_bson::doc;
 use quire_documents::Catalog;
 
-const REPLACING_COMMANDS: &[&str] = &["quireFork", "quireRestore"];
-
-pub(super) fn replaces_databases(command: &str) -> bool {
-    REPLACING_COMMANDS.contains(&command)
-}
-
 pub(super) fn changes(before: &Catalog, after: &Catalog) -> Vec<AuditEvent> {
     let event = |kind, ns: String| AuditEvent { kind, param: doc! { "ns": ns }, result: 0 };
     let removed = before.collections().filter(|one| after.collection(one.id).is_none());

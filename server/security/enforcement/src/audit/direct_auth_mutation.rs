@@ -5,46 +5,53 @@
 //! are not logged, because they contain credentials.
 
 use super::AuditEvent;
-use super::commands::{AuditContext, named_collections};
+use super::commands::{AuditContext, written_collections};
 use quire_bson::{RawValue, doc};
 
 const DATABASE: &str = "admin";
 
-/// The role and user collections, each with the `_mergeAuthzCollections` field that names its
-/// temporary source collection.
-const AUTH_COLLECTIONS: [(&str, &str); 2] =
-    [("system.roles", "tempRolesCollection"), ("system.users", "tempUsersCollection")];
-
-/// Commands that write to the collections that they name.
-const WRITE_COMMANDS: &[&str] = &["bulkWrite", "delete", "findAndModify", "insert", "update"];
-
-pub(super) fn changes(context: &AuditContext<'_>) -> Vec<AuditEvent> {
-    let command = context.operation.command.name;
-    let written =
-        AUTH_COLLECTIONS.iter().filter(|(collection, field)| writes(context, collection, field));
-    written
-        .map(|(collection, _)| AuditEvent {
-            kind: "directAuthMutation",
-            param: doc! { "ns": format!("{DATABASE}.{collection}"), "operation": command },
-            result: 0,
-        })
-        .collect()
+/// A collection that stores roles or users.
+struct AuthCollection {
+    name: &'static str,
+    /// The argument of `_mergeAuthzCollections` that names the temporary source collection.
+    merge_argument: &'static str,
 }
 
-fn writes(context: &AuditContext<'_>, collection: &str, field: &str) -> bool {
-    match context.operation.command.name {
-        "_mergeAuthzCollections" => {
-            let source = context.request.body().get(field).and_then(RawValue::as_str);
-            source.is_some_and(|source| !source.is_empty())
-        }
-        "applyOps" => has_operation_on(context.target(), collection),
-        name => {
-            WRITE_COMMANDS.contains(&name)
-                && named_collections(context)
-                    .iter()
-                    .any(|named| named.database() == DATABASE && named.collection() == collection)
-        }
-    }
+const AUTH_COLLECTIONS: [AuthCollection; 2] = [
+    AuthCollection { name: "system.roles", merge_argument: "tempRolesCollection" },
+    AuthCollection { name: "system.users", merge_argument: "tempUsersCollection" },
+];
+
+pub(super) fn of_writes(context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    let written = written_collections(context);
+    events(context, |collection| {
+        written
+            .iter()
+            .any(|name| name.database() == DATABASE && name.collection() == collection.name)
+    })
+}
+
+pub(super) fn of_apply_ops(context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    events(context, |collection| has_operation_on(context.target(), collection.name))
+}
+
+pub(super) fn of_merge(context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    events(context, |collection| {
+        let source = context.request.body().get(collection.merge_argument);
+        source.and_then(RawValue::as_str).is_some_and(|source| !source.is_empty())
+    })
+}
+
+fn events(
+    context: &AuditContext<'_>,
+    is_written: impl Fn(&AuthCollection) -> bool,
+) -> Vec<AuditEvent> {
+    let event = |collection: AuthCollection| {
+        let ns = format!("{DATABASE}.{}", collection.name);
+        let param = doc! { "ns": ns, "operation": context.command.name };
+        AuditEvent { kind: "directAuthMutation", param, result: 0 }
+    };
+    AUTH_COLLECTIONS.into_iter().filter(is_written).map(event).collect()
 }
 
 /// Returns whether any `applyOps` operation, including nested ones, targets this collection in
