@@ -2,6 +2,7 @@
 
 use super::conditions::filter;
 use super::expressions::{expression, of_each_field, projection};
+use super::literals::placeholder;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
 
 /// Stage options whose strings are identifiers or keywords rather than literals.
@@ -70,6 +71,7 @@ fn stage_shape(stage: RawElement<'_>) -> (String, Bson) {
         ("$match", RawValue::Document(conditions)) => filter(conditions).into(),
         ("$project", RawValue::Document(fields)) => projection(fields).into(),
         ("$sort" | "$unset", value) => value.to_bson(),
+        ("$search" | "$searchMeta" | "$vectorSearch", value) => search_options(value),
         // A stage's plain string argument is always a name rather than a literal, so keep it in the
         // shape.
         (_, RawValue::String(named)) => Bson::from(named),
@@ -82,6 +84,31 @@ fn stage_shape(stage: RawElement<'_>) -> (String, Bson) {
     (name.to_owned(), shaped)
 }
 
+/// Returns the shape of a search stage's options. They contain no expressions, so a string that
+/// starts with `$` is a literal like any other.
+fn search_options(value: RawValue<'_>) -> Bson {
+    let Some(options) = value.as_document() else { return placeholder(value) };
+    let option = |option: RawElement<'_>| {
+        let shaped = match (option.key(), option.value()) {
+            ("path", RawValue::String(path)) => path.into(),
+            (_, value) => without_literals(value),
+        };
+        (option.key().to_owned(), shaped)
+    };
+    Bson::Document(options.iter().map(option).collect())
+}
+
+/// Keeps the structure of nested documents, and replaces all other values with placeholders.
+fn without_literals(value: RawValue<'_>) -> Bson {
+    match value {
+        RawValue::Document(fields) => of_each_field(fields, without_literals).into(),
+        RawValue::Array(items) if items.iter().any(|item| item.value().as_document().is_some()) => {
+            items.iter().map(|item| without_literals(item.value())).collect()
+        }
+        literal => placeholder(literal),
+    }
+}
+
 fn within(stages: RawValue<'_>) -> Bson {
     stages.as_array().map_or_else(|| expression(stages), pipeline)
 }
@@ -91,6 +118,9 @@ fn options(stage_options: RawDoc<'_>) -> Document {
         let name = option.key();
         let shaped = match (name, option.value()) {
             ("pipeline", stages) => within(stages),
+            // The input pipelines of `$rankFusion` and `$scoreFusion`.
+            ("input", RawValue::Document(input)) => options(input).into(),
+            ("pipelines", RawValue::Document(each)) => of_each_field(each, within).into(),
             ("query" | "restrictSearchWithMatch", RawValue::Document(conditions)) => {
                 filter(conditions).into()
             }
@@ -124,6 +154,21 @@ mod tests {
     fn shape(stage: &Document) -> Bson {
         let held = DocBuf::from(&doc! { "stages": [stage] });
         pipeline(held.as_raw().get("stages").and_then(|stages| stages.as_array()).unwrap())
+    }
+
+    #[test]
+    fn dollar_strings_are_hidden_where_they_are_literals() {
+        let text = doc! {"text": {"query": ["$secret"], "path": "a"}};
+        for stage in [
+            doc! {"$search": {"compound": {"must": [&text]}}},
+            doc! {"$searchMeta": {"equals": {"value": "$secret", "path": "a"}}},
+            doc! {"$vectorSearch": {"path": "v", "filter": {"path": "$secret"}}},
+            doc! {"$rankFusion": {"input": {"pipelines": {"p": [{"$search": &text}]}}}},
+            doc! {"$scoreFusion": {"input": {"pipelines": {"p": [{"$match": {"a": "$secret"}}]}}}},
+        ] {
+            let shaped = shape(&stage).to_string();
+            assert!(shaped.contains("?string") && !shaped.contains("secret"), "{shaped}");
+        }
     }
 
     #[test]
