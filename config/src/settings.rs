@@ -80,6 +80,8 @@ pub struct Net {
 pub struct ConsoleSettings {
     /// Additional host names by which browsers may reach the console.
     pub allowed_hosts: Vec<String>,
+    /// Whether the console is served only on loopback addresses.
+    pub is_local_only: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -446,7 +448,8 @@ fn console(all: &SettingFields<'_>) -> Result<Option<ConsoleSettings>, InvalidCo
             "Bad value for {key}: '{host}': expected a name without a scheme, port or wildcard"
         )));
     }
-    Ok(all.flag("net.http.console")?.then_some(ConsoleSettings { allowed_hosts }))
+    let is_local_only = all.flag("net.http.consoleLocalOnly")?;
+    Ok(all.flag("net.http.console")?.then_some(ConsoleSettings { allowed_hosts, is_local_only }))
 }
 
 fn http_address(

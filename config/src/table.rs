@@ -127,6 +127,13 @@ pub const SETTINGS: &[Setting] = &[
         .flags(&[constant_flag("noConsole", "false")])
         .default("true"),
     Setting::new(
+        "net.http.consoleLocalOnly",
+        Bool,
+        "Serve the console only on loopback addresses, regardless of net.http.bindIp.",
+    )
+    .flags(&[constant_flag("consoleLocalOnly", "true")])
+    .default("false"),
+    Setting::new(
         "net.http.allowedHosts",
         List,
         "Additional host names, without ports, by which browsers may reach the console.",

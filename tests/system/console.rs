@@ -111,6 +111,14 @@ fn commands_require_authentication_but_files_do_not() {
 }
 
 #[test]
+fn tunnel_has_no_localhost_exception() {
+    let fresh = server(&["--auth"]);
+    let create = doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] };
+    let reply = Browser::open(&fresh, "/wire", LOCAL).run(create, 100).unwrap();
+    assert_eq!(failure(&reply).unwrap().0, 13);
+}
+
+#[test]
 fn tunnels_count_towards_connection_limit() {
     let fresh = server(&["--maxConns", "5"]);
     let mut open = Vec::new();

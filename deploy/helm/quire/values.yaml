@@ -28,6 +28,10 @@ tls:
   # A Secret with `tls-combined.pem` (certificate and private key) and `ca.crt`. Setting it makes TLS mandatory.
   secretName: ""
 
+console:
+  # By default, only `kubectl port-forward` reaches the console. Exposing it to the pod network requires TLS.
+  expose: false
+
 backup:
   url: ""
   keepDays: 7

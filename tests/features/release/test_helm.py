@@ -28,9 +28,14 @@ def helm(*arguments) -> str:
 def test_lint_and_invalid_values():
     helm("lint", "--strict", CHART)
     assert f'version = "{yaml.safe_load(helm("show", "chart", CHART))["appVersion"]}"' in (REPOSITORY / "Cargo.toml").read_text()
-    for values in ("members=2", "resources.limits.memory=4G", "resources.limits.memory=512Mi"):
+    for values in ("members=2", "console.expose=true", "resources.limits.memory=4G", "resources.limits.memory=512Mi"):
         with pytest.raises(subprocess.CalledProcessError):
             helm("template", CHART, "--set", values)
+
+
+def test_console_is_exposed_only_on_request():
+    assert "--consoleLocalOnly" in helm("template", CHART)
+    assert "--consoleLocalOnly" not in helm("template", CHART, "--set", "console.expose=true,tls.secretName=tls")
 
 
 @pytest.mark.parametrize("values", ["members=1", EVERYTHING], ids=["one", "three"])

@@ -19,6 +19,8 @@ from harness.server import Server
 from harness.waiting import until
 
 FAILED_LOGIN = '"id":5286307,'
+X509_LOGIN = {"authenticate": 1, "mechanism": "MONGODB-X509", "$db": "$external"}
+MALFORMED_LOGIN = {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"?"}
 
 
 class ServerWithHttp(Server):
@@ -44,7 +46,7 @@ def server() -> Iterator[ServerWithHttp]:
 
 
 def send(connection: socket.socket, command: dict) -> None:
-    body = b"\0\0\0\0\0" + bson.encode(command | {"$db": "admin"})
+    body = b"\0\0\0\0\0" + bson.encode(command | {"$db": command.get("$db", "admin")})
     connection.sendall(struct.pack("<iiii", 16 + len(body), 1, 0, 2013) + body)
 
 
@@ -75,7 +77,28 @@ def test_the_right_password_is_accepted_among_wrong_ones(server: ServerWithHttp)
             stack.enter_context(send_wrong_proof(server))
         assert server.get("/metrics", Authorization=basic("right")) == 200
         client.admin.command("listDatabases")
-        until(lambda: server.failed_logins() == 200, "only wrong passwords to be rejected", timeout=30.0)
+        assert server.failed_logins() < 200, "the right password waited for all wrong ones"
+        until(lambda: server.failed_logins() >= 10, "wrong passwords to be rejected")
+
+
+@pytest.mark.parametrize("command", [None, X509_LOGIN, {"hello": 1, "speculativeAuthenticate": X509_LOGIN}, MALFORMED_LOGIN], ids=["scram", "x509", "speculative", "malformed"])
+def test_disconnecting_gives_no_more_guesses_or_log_lines(server: ServerWithHttp, command: dict | None) -> None:
+    began = time.monotonic()
+    lines_before = len(server.lines)
+    for _ in range(500):
+        if command is None:
+            send_wrong_proof(server).close()
+        else:
+            with socket.create_connection(("127.0.0.1", server.port)) as connection:
+                send(connection, {"ping": 1})
+                receive(connection)
+                send(connection, command)
+    assert server.get("/metrics", Authorization=basic("right")) == 200
+
+    # A slower machine only raises these bounds.
+    until(server.failed_logins, "a failure to be logged")
+    assert server.failed_logins() <= 5 + 10 * (time.monotonic() - began)
+    assert len(server.lines) - lines_before <= 550 + 30 * (time.monotonic() - began)
 
 
 def test_repeated_failures_are_answered_late(server: ServerWithHttp) -> None:

@@ -61,6 +61,11 @@ spec:
             - --tlsCAFile=/etc/quire/tls/ca.crt
             - --tlsAllowConnectionsWithoutCertificates
             {{- end }}
+            {{- if not .Values.console.expose }}
+            - --consoleLocalOnly
+            {{- else if not .Values.tls.secretName }}
+            {{- fail "console.expose requires tls.secretName" }}
+            {{- end }}
             {{- with .Values.backup.url }}
             - --backupUrl={{ . }}
             - --backupKeepDays={{ $.Values.backup.keepDays }}

@@ -34,6 +34,8 @@ pub struct Client {
     pub local_address: Option<SocketAddr>,
     /// Whether this is the internal client of a migration, which bypasses write blocks.
     pub is_migration: bool,
+    /// Whether the client is connected through the WebSocket tunnel of the HTTP port.
+    pub is_tunnelled: bool,
     metadata: OnceLock<DocBuf>,
     compressors: Mutex<Vec<&'static str>>,
     /// The topology version last sent by a streaming `hello` on this connection.
@@ -63,6 +65,7 @@ impl Client {
             certificate: OnceLock::new(),
             local_address: None,
             is_migration: false,
+            is_tunnelled: false,
             metadata: OnceLock::new(),
             compressors: Mutex::new(Vec::new()),
             streamed: Mutex::new(None),

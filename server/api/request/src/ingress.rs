@@ -6,6 +6,8 @@
 
 mod token_bucket;
 
+pub use token_bucket::{TakenToken, TokenBucket};
+
 use crate::client::Client;
 use quire_bson::DocBuilder;
 use quire_compat::parameters::{Parameters, TokenRate};
@@ -14,7 +16,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use token_bucket::{TakenToken, TokenBucket};
 
 /// A server's ingress rate limiters and their statistics.
 #[derive(Debug, Default)]

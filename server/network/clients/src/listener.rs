@@ -18,7 +18,7 @@ use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
 use quire_request::client::{Client, RemoteEnd};
 use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
-use quire_security::access_control::pre_auth_limits;
+use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
@@ -73,6 +73,7 @@ struct TcpEnds {
     remote: SocketAddr,
     /// The local address; `None` if the client has already disconnected.
     reached: Option<SocketAddr>,
+    is_tunnelled: bool,
 }
 
 impl Listeners {
@@ -199,7 +200,8 @@ async fn accept_tcp(listener: TcpListener, acceptor: Acceptor) {
                 // Disable Nagle's algorithm, which would delay a small reply until the previous one
                 // is acknowledged.
                 let _ = stream.set_nodelay(true);
-                let ends = TcpEnds { remote, reached: stream.local_addr().ok() };
+                let ends =
+                    TcpEnds { remote, reached: stream.local_addr().ok(), is_tunnelled: false };
                 acceptor.start(SharedSocket::from(stream), Some(ends));
             }
             Err(error) => on_accept_error(&error).await,
@@ -261,7 +263,8 @@ impl Acceptor {
         remote_end: Box<dyn RemoteEnd>,
     ) {
         let acceptor = Acceptor { links: None, tls: None, ..self.clone() };
-        acceptor.start_stream(stream, Some(TcpEnds { remote, reached: Some(reached) }), remote_end);
+        let ends = TcpEnds { remote, reached: Some(reached), is_tunnelled: true };
+        acceptor.start_stream(stream, Some(ends), remote_end);
     }
 
     fn start_stream<S: Socket>(
@@ -278,12 +281,13 @@ impl Acceptor {
             return self.start_over_limit(stream, remote, open, current - 1);
         }
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
-        let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
+        let mut client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
+        client.is_tunnelled = ends.is_some_and(|ends| ends.is_tunnelled);
         let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
         if self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect) {
             client.watch_remote_end(remote_end);
         }
-        if !self.is_quiet() {
+        if !self.is_quiet() && may_log_connection(self.server.security(), &client) {
             tracing::info!(
                 target: "NETWORK",
                 id = 22943,
@@ -322,6 +326,9 @@ impl Acceptor {
         let acceptor = self.clone();
         let reject = move || {
             acceptor.traffic.rejected.fetch_add(1, Ordering::Relaxed);
+            if !may_log_connection(acceptor.server.security(), &Client::new(0, remote)) {
+                return;
+            }
             tracing::info!(
                 target: "NETWORK",
                 id = 22942,
@@ -450,6 +457,10 @@ impl Acceptor {
             () = listed.ended() => CloseReason::HungUp,
         };
         drop(listed);
+
+        if !may_log_connection(self.server.security(), &client) {
+            return;
+        }
         match ended {
             CloseReason::PeerLeft | CloseReason::HungUp => {}
             CloseReason::ReadStalled => tracing::info!(

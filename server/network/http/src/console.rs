@@ -4,7 +4,7 @@
 use quire_clients::listener::Acceptor;
 use quire_config::Net;
 use quire_transport::tls::TlsContext;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;
 
@@ -13,6 +13,7 @@ pub struct ConsoleAccess {
     names: Vec<String>,
     /// The addresses that the database port listens on.
     listening: Vec<IpAddr>,
+    is_local_only: bool,
     tls: Option<Arc<TlsContext>>,
     /// Set once the database port accepts clients.
     pub acceptor: OnceLock<Acceptor>,
@@ -27,11 +28,12 @@ impl ConsoleAccess {
         listening: Vec<IpAddr>,
         tls: Option<Arc<TlsContext>>,
     ) -> Option<Arc<Self>> {
-        let allowed = &net.console.as_ref()?.allowed_hosts;
-        let names = allowed.iter().chain(&net.addresses).cloned().collect();
+        let settings = net.console.as_ref()?;
+        let names = settings.allowed_hosts.iter().chain(&net.addresses).cloned().collect();
         Some(Arc::new(Self {
             names,
             listening,
+            is_local_only: settings.is_local_only,
             tls,
             acceptor: OnceLock::new(),
             client_runtime: Handle::current(),
@@ -44,6 +46,9 @@ impl ConsoleAccess {
 
     /// Returns an address of the console, given the HTTP listener's, or why it is unavailable.
     pub fn address(&self, mut bound: SocketAddr) -> Result<SocketAddr, String> {
+        if self.is_local_only && bound.ip().is_unspecified() {
+            bound.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
         if let Some(ip) = self.listening.first().filter(|_| bound.ip().is_unspecified()) {
             bound.set_ip(*ip);
         }
@@ -53,6 +58,13 @@ impl ConsoleAccess {
     /// Applies the database port's address and TLS requirements. The error names the remedy.
     pub(crate) fn check(&self, reached: IpAddr, is_encrypted: bool) -> Result<(), String> {
         let reached = reached.to_canonical();
+        if self.is_local_only && !reached.is_loopback() {
+            return Err(format!(
+                "The console is unavailable at {reached} because net.http.consoleLocalOnly is set; \
+                 forward the port, for example with ssh or kubectl"
+            ));
+        }
+
         let covers = |bound: &IpAddr| {
             *bound == reached || (bound.is_unspecified() && (bound.is_ipv6() || reached.is_ipv4()))
         };
@@ -75,5 +87,27 @@ impl ConsoleAccess {
             return Err("The server requires TLS; open the console with https://".to_owned());
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn local_only_console_rejects_other_addresses() {
+        for is_local_only in [false, true] {
+            let console = ConsoleAccess {
+                names: Vec::new(),
+                listening: vec![Ipv4Addr::UNSPECIFIED.into()],
+                is_local_only,
+                tls: None,
+                acceptor: OnceLock::new(),
+                client_runtime: Handle::current(),
+            };
+
+            assert!(console.check(Ipv4Addr::LOCALHOST.into(), false).is_ok());
+            assert_eq!(console.check([10, 0, 0, 1].into(), false).is_err(), is_local_only);
+        }
     }
 }

@@ -32,10 +32,11 @@ use tokio::time;
 
 use crate::console::ConsoleAccess;
 use crate::health::HealthFault;
+use quire_execution::wait::BoxedFuture;
 use quire_transport::socket::SharedSocket;
 use quire_transport::tls::TlsContext;
 use quire_transport::websocket::WebSocketTunnel;
-use respond::{ResponseDelay, is_protected_path, respond};
+use respond::{check_access, is_protected_path, respond};
 
 /// The server state that the HTTP port exposes.
 pub trait HttpSource: Send + Sync + 'static {
@@ -45,16 +46,12 @@ pub trait HttpSource: Send + Sync + 'static {
     /// Checks whether the server is ready for clients. The error gives a short reason if it is not.
     fn ready(&self) -> Result<(), String>;
 
-    /// Checks that a client may see the metrics.
-    ///
-    /// # Errors
-    ///
-    /// If the client is not allowed, the error is the time to wait before sending the rejection.
-    fn admit(
-        &self,
+    /// Returns whether a client may see the metrics. Waits while logins are throttled.
+    fn admit<'a>(
+        &'a self,
         remote: Option<SocketAddr>,
-        authorization: Option<&str>,
-    ) -> Result<(), Duration>;
+        authorization: Option<&'a str>,
+    ) -> BoxedFuture<'a, bool>;
 
     /// Returns whether a host name is this member's in the replica set.
     fn is_own_name(&self, name: &str) -> bool;
@@ -91,8 +88,7 @@ impl Default for HttpLimits {
 const REQUEST_BYTES_MAX: usize = 8192;
 const HEADERS_MAX: usize = 64;
 
-/// Maximum number of threads that verify passwords and render metrics. Health checks do not wait
-/// for them.
+/// Maximum number of threads that render metrics. Health checks do not wait for them.
 const WORKERS_MAX: usize = 2;
 
 #[derive(Clone)]
@@ -243,6 +239,10 @@ async fn serve_connection<S>(
         let Responder { source, workers } = responder.clone();
         let (upgrade, accepted) = (hyper::upgrade::on(&mut request), accepted.clone());
         async move {
+            if let Some(rejection) = check_access(&request, ends, source.as_ref()).await {
+                return Ok(rejection);
+            }
+
             let permit = match is_protected_path(request.uri().path()) {
                 true => workers.acquire_owned().await.ok(),
                 false => None,
@@ -256,9 +256,6 @@ async fn serve_connection<S>(
             .await?;
             if response.status() == StatusCode::SWITCHING_PROTOCOLS {
                 *accepted.lock() = Some(upgrade);
-            }
-            if let Some(ResponseDelay(delay)) = response.extensions().get().copied() {
-                time::sleep(delay).await;
             }
             Ok::<_, tokio::task::JoinError>(response)
         }

@@ -12,6 +12,7 @@ use crate::console::ConsoleAccess;
 use crate::health::HealthFault;
 use crate::listener::HttpSource;
 use crate::oplog_window::OplogWindow;
+use quire_execution::wait::BoxedFuture;
 use quire_logging::Logging;
 use quire_process::shutdown::Shutdown;
 use quire_replset::{MemberState, ReplicaSet};
@@ -21,7 +22,6 @@ use quire_server_state::Server;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 use text::MetricsPage;
 
 pub struct Metrics {
@@ -63,12 +63,12 @@ impl HttpSource for Metrics {
         }
     }
 
-    fn admit(
-        &self,
+    fn admit<'a>(
+        &'a self,
         remote: Option<SocketAddr>,
-        authorization: Option<&str>,
-    ) -> Result<(), Duration> {
-        authorize_http_request(self.server.security(), remote, authorization)
+        authorization: Option<&'a str>,
+    ) -> BoxedFuture<'a, bool> {
+        Box::pin(authorize_http_request(self.server.security(), remote, authorization))
     }
 
     fn is_own_name(&self, name: &str) -> bool {

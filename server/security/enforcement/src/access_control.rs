@@ -3,7 +3,6 @@
 //! `quire-privileges` defines users, roles and privileges, and `quire-sasl` the authentication
 //! protocols.
 
-mod attempts;
 mod authorization;
 mod certificate;
 mod cluster_time;
@@ -11,6 +10,8 @@ mod control;
 mod first_user;
 mod http_auth;
 mod impersonation;
+mod login_attempt;
+mod login_queue;
 mod oidc;
 mod ownership;
 mod pre_auth;
@@ -30,7 +31,7 @@ pub use http_auth::authorize_http_request;
 pub use impersonation::{IMPERSONATION_ARGUMENT, Impersonation, append_impersonation, impersonate};
 pub use oidc::{await_keys, start_key_refresh};
 pub use ownership::{adopt_session, is_owner, own_digest, owner, session_of};
-pub use pre_auth::{PreAuthLimits, is_login, pre_auth_limits};
+pub use pre_auth::{PreAuthLimits, is_login, may_log_connection, pre_auth_limits};
 pub use provider_keys::ProviderKeys;
 pub use rights::{read_role, read_user};
 pub use sasl::{SaslMessage, SaslReply, begin, mechanisms_of, proceed, salt};

@@ -16,18 +16,19 @@ pub const COMMAND: Command = Command::new(
     Authorization::Anyone,
     Audit::Login,
     DataUse::None,
-    Handler::Sync(run),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.in_api(Api::V1);
+.in_api(Api::V1)
+.always_admitted();
 
-fn run(context: &Context<'_>) -> Result<Reply> {
+async fn run(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
-    let user = log_in(context, &mut arguments, context.database(), false)?;
+    let user = log_in(context, &mut arguments, context.database(), false).await?;
     arguments.finish()?;
     Ok(Reply::with(|reply| append(reply, &user)))
 }
 
-pub fn log_in(
+pub async fn log_in(
     context: &Context<'_>,
     arguments: &mut FieldReader<'_>,
     database: &str,
@@ -42,6 +43,7 @@ pub fn log_in(
         return Err(CommandError::new(Code::ProtocolError, message));
     }
     log_in_with_certificate(context.server.security(), context.client, claimed, is_speculative)
+        .await
 }
 
 pub fn append(b: &mut DocBuilder, user: &UserName) {

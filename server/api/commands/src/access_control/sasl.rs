@@ -21,7 +21,8 @@ pub const START: Command = Command::new(
     DataUse::None,
     Handler::Async(|context| Box::pin(start(context))),
 )
-.in_api(Api::V1);
+.in_api(Api::V1)
+.always_admitted();
 
 pub const CONTINUE: Command = Command::new(
     "saslContinue",
@@ -31,7 +32,8 @@ pub const CONTINUE: Command = Command::new(
     DataUse::None,
     Handler::Async(|context| Box::pin(proceed(context))),
 )
-.in_api(Api::V1);
+.in_api(Api::V1)
+.always_admitted();
 
 async fn start(context: &Context<'_>) -> Result<Reply> {
     let field = |name| context.body().get(name);
@@ -41,12 +43,12 @@ async fn start(context: &Context<'_>) -> Result<Reply> {
         access_control::await_keys(context.server.security(), mechanism, bytes).await;
     }
     let mut arguments = context.arguments()?;
-    let begun = begin(context, &mut arguments, context.database(), false)?;
+    let begun = begin(context, &mut arguments, context.database(), false).await?;
     arguments.finish()?;
     Ok(Reply::with(|reply| append(reply, &begun)))
 }
 
-fn begin(
+async fn begin(
     context: &Context<'_>,
     arguments: &mut FieldReader<'_>,
     database: &str,
@@ -61,12 +63,12 @@ fn begin(
         options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
     let payload = payload.as_slice();
     let message = SaslMessage { database, mechanism, payload, skip_empty_exchange, is_speculative };
-    access_control::begin(context.server.security(), context.client, &message)
+    access_control::begin(context.server.security(), context.client, &message).await
 }
 
 /// Runs speculative authentication within a handshake. Returns `None` on any failure; the client
 /// then authenticates normally.
-pub fn speculate(context: &Context<'_>, command: RawDoc<'_>) -> Option<DocBuf> {
+pub async fn speculate(context: &Context<'_>, command: RawDoc<'_>) -> Option<DocBuf> {
     let names = [START.properties.name, authenticate::COMMAND.properties.name];
     let name = names.into_iter().find(|name| command.nth(0).is_some_and(|e| e.key() == *name))?;
     let mut arguments = read_arguments(name, command).ok()?;
@@ -75,10 +77,10 @@ pub fn speculate(context: &Context<'_>, command: RawDoc<'_>) -> Option<DocBuf> {
     let mut reply = DocBuilder::new();
     if name == START.properties.name {
         let database = database?;
-        append(&mut reply, &begin(context, &mut arguments, database, true).ok()?);
+        append(&mut reply, &begin(context, &mut arguments, database, true).await.ok()?);
     } else {
         let database = database.unwrap_or(EXTERNAL);
-        let user = authenticate::log_in(context, &mut arguments, database, true).ok()?;
+        let user = authenticate::log_in(context, &mut arguments, database, true).await.ok()?;
         authenticate::append(&mut reply, &user);
     }
     Some(reply.finish())

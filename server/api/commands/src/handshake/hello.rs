@@ -71,10 +71,11 @@ async fn hello(context: &Context<'_>) -> Result<Reply> {
     let hello = parse(context)?;
     if let Some(metadata) = hello.client
         && context.client.describe(metadata)?
+        && access_control::may_log_connection(context.server.security(), context.client)
     {
         log_metadata(context);
     }
-    let login = negotiate_auth(context, &hello)?;
+    let login = negotiate_auth(context, &hello).await?;
     let compressors = negotiate(context, hello.compression);
     context.client.set_compressors(compressors.clone());
     wait_for_change(context, &hello).await;
@@ -154,12 +155,16 @@ fn user_name(value: RawValue<'_>) -> Result<UserName> {
 }
 
 /// Handles `saslSupportedMechs` and speculative authentication, which save the client round trips.
-fn negotiate_auth(context: &Context<'_>, hello: &Hello<'_>) -> Result<AuthReply> {
+async fn negotiate_auth(context: &Context<'_>, hello: &Hello<'_>) -> Result<AuthReply> {
     let mechanisms = hello
         .mechanisms_of
         .as_ref()
         .map(|user| access_control::mechanisms_of(context.server.security(), user));
-    let speculative_reply = hello.login.and_then(|login| speculate(context, login));
+    let speculative_reply = match hello.login {
+        // Boxed, so that it does not enlarge every awaitable `hello`.
+        Some(login) => Box::pin(speculate(context, login)).await,
+        None => None,
+    };
     Ok(AuthReply { mechanisms: mechanisms.transpose()?, speculative_reply })
 }
 

@@ -47,6 +47,13 @@ impl TokenBucket {
         taken
     }
 
+    /// Returns a token that was taken earlier.
+    pub fn refund(&self) {
+        if let Some(state) = self.0.lock().as_mut() {
+            state.tokens += 1.0;
+        }
+    }
+
     pub fn available(&self, rate: TokenRate, now: Instant) -> f64 {
         refilled(*self.0.lock(), rate, now).tokens.max(0.0)
     }

@@ -14,7 +14,6 @@ use super::{HttpEnds, HttpSource};
 use crate::console::ConsoleAccess;
 use quire_transport::websocket::accept_key;
 use std::fmt::Display;
-use std::time::Duration;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -23,17 +22,42 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'u
     img-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; \
     form-action 'none'";
 
-/// A response extension that delays sending the response.
-#[derive(Clone, Copy)]
-pub(super) struct ResponseDelay(pub(super) Duration);
-
 /// Returns whether a path requires authentication and is expensive to render, unlike the health
 /// checks.
 pub(super) fn is_protected_path(path: &str) -> bool {
     path == "/metrics"
 }
 
-/// Builds the response to a request, ignoring its body.
+/// Authenticates a request for a protected path. Returns the rejection if access is denied.
+pub(super) async fn check_access<B>(
+    request: &Request<B>,
+    ends: HttpEnds,
+    source: &dyn HttpSource,
+) -> Option<Response<Full<Bytes>>> {
+    if !is_protected_path(request.uri().path()) {
+        return None;
+    }
+
+    let headers = request.headers();
+    if is_browser(headers)
+        && let Err(why) = check_host(headers, source)
+    {
+        return Some(forbidden(&why));
+    }
+    let authorization = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+    if source.admit(Some(ends.remote), authorization).await {
+        return None;
+    }
+
+    let message = "Authentication required: log in as a user of the admin database with the \
+        serverStatus privilege\n";
+    let mut response = text(StatusCode::UNAUTHORIZED, TEXT, message);
+    let challenge = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
+    response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+    Some(response)
+}
+
+/// Builds the response to a request that has passed [`check_access`], ignoring its body.
 pub(super) fn respond<B>(
     request: &Request<B>,
     ends: HttpEnds,
@@ -50,32 +74,15 @@ pub(super) fn respond<B>(
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
-    let checks_host =
-        console.is_some() || (is_protected_path(path) && is_browser(request.headers()));
-    if checks_host && let Err(why) = check_host(request.headers(), source) {
-        return forbidden(&why);
-    }
     if let Some(console) = console {
+        if let Err(why) = check_host(request.headers(), source) {
+            return forbidden(&why);
+        }
         return match (console.check(ends.reached.ip(), ends.is_encrypted), asset) {
             (Err(why), _) => forbidden(&why),
             (Ok(()), Some((kind, content))) => text(StatusCode::OK, kind, content),
             (Ok(()), None) => upgrade(request, ends, console),
         };
-    }
-    // Health checks need no authentication.
-    let authorization =
-        request.headers().get(AUTHORIZATION).and_then(|authorization| authorization.to_str().ok());
-    if is_protected_path(path)
-        && let Err(delay) = source.admit(Some(ends.remote), authorization)
-    {
-        let message = "Authentication required: log in as a user of the admin database with the \
-             serverStatus privilege\n"
-            .to_owned();
-        let mut response = text(StatusCode::UNAUTHORIZED, TEXT, message);
-        let challenge = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
-        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
-        response.extensions_mut().insert(ResponseDelay(delay));
-        return response;
     }
     match path {
         "/healthz" => check_result(source.fault()),

@@ -33,15 +33,15 @@ impl HttpSource for Source {
         }
     }
 
-    fn admit(
-        &self,
+    fn admit<'a>(
+        &'a self,
         remote: Option<SocketAddr>,
-        authorization: Option<&str>,
-    ) -> Result<(), Duration> {
+        authorization: Option<&'a str>,
+    ) -> BoxedFuture<'a, bool> {
         assert!(remote.is_some_and(|remote| remote.ip().is_loopback()));
         let admits =
             !self.is_secured.load(Ordering::Relaxed) || authorization == Some("Basic YTpi");
-        admits.then_some(()).ok_or(Duration::ZERO)
+        Box::pin(std::future::ready(admits))
     }
 
     fn is_own_name(&self, _: &str) -> bool {

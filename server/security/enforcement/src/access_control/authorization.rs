@@ -1,7 +1,7 @@
 //! Authorisation of requests against their client's privileges.
 
 use super::first_user::{current_rights, needs_first_user};
-use super::sasl::peer_addresses;
+use super::login_attempt::peer_addresses;
 use crate::SecurityState;
 use quire_bson::{DocBuf, shell_text};
 use quire_errors::{Code, CommandError, Result};
@@ -126,7 +126,8 @@ pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc
 }
 
 /// Localhost exception: while no user exists, a local client may create the first user and initiate
-/// the replica set. It is disabled during initial sync, when the users are not yet known.
+/// the replica set. It is disabled during initial sync, when the users are not yet known. It
+/// excludes the HTTP port, where a local address is often that of a reverse proxy.
 fn unauthenticated_rights(
     security: &SecurityState,
     client: &Client,
@@ -137,6 +138,7 @@ fn unauthenticated_rights(
     };
     let is_local = client.remote.is_none_or(|remote| remote.ip().to_canonical().is_loopback());
     let is_first = is_local
+        && !client.is_tunnelled
         && security.parameters.allows_localhost_exception()
         && security.groups.metadata().documents.completeness() == Completeness::Complete
         && security.access.awaits_first_user(&security.groups.metadata().documents)?;

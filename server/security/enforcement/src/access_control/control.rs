@@ -1,6 +1,7 @@
 //! The server-wide access control state.
 
-use super::attempts::LoginAttempts;
+use super::login_queue::LoginQueue;
+use super::pre_auth::ConnectionLogLimiter;
 use super::provider_keys::ProviderKeys;
 use super::rights::{RightsCache, any_exist};
 use parking_lot::Mutex;
@@ -18,7 +19,8 @@ pub struct AccessControl {
     pub(super) members: MemberKeys,
     pub(super) expected: ExpectedUser,
     pub(super) rights: RightsCache,
-    pub(super) attempts: LoginAttempts,
+    pub(super) logins: Mutex<LoginQueue>,
+    pub(super) connection_log: ConnectionLogLimiter,
     /// The signing keys of the OIDC identity providers, which are fixed at startup.
     provider_keys: OnceLock<ProviderKeys>,
     /// True once any user or role has existed since startup.

@@ -1,44 +1,59 @@
 //! HTTP Basic authentication (RFC 7617) for the metrics endpoint.
 //!
 //! Access requires the `serverStatus` privilege. Credentials are sent with each request, and
-//! failures are delayed and logged like any other failed login.
+//! failures are throttled and logged like any other failed login.
 
-use super::sasl::{credentials, mechanisms_of, reject_login, resolve_rights};
+use super::login_attempt::LoginAttempt;
+use super::sasl::{credentials, mechanisms_of};
 use crate::SecurityState;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_errors::Result;
-use quire_privileges::{AccessTarget, ActionSet, PrivilegeAction, UserName};
+use quire_privileges::{AccessRights, AccessTarget, ActionSet, PrivilegeAction, UserName};
 use quire_request::client::Client;
+use quire_request::host::BlockingWork;
 use quire_sasl::{ScramMechanism, Zeroizing};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 const BASIC_SCHEME: &str = "Basic";
 
-/// Checks the `Authorization` header of a status or metrics request. Deriving the key from the
-/// password blocks for milliseconds. The error value is how long the caller must delay the
-/// rejection.
-pub fn authorize_http_request(
-    security: &SecurityState,
+/// Returns whether the `Authorization` header of a request permits reading the metrics.
+pub async fn authorize_http_request(
+    security: &Arc<SecurityState>,
     remote: Option<SocketAddr>,
     authorization: Option<&str>,
-) -> std::result::Result<(), Duration> {
+) -> bool {
     if !security.access.is_enforced() {
-        return Ok(());
+        return true;
     }
-    let (user, password) = authorization.and_then(parse_basic_auth).ok_or(Duration::ZERO)?;
-    let client = Client::new(0, remote);
-    if !is_password_of(security, &user, &password).map_err(|_| Duration::ZERO)? {
-        reject_login((security, &client), &user, BASIC_SCHEME, "wrong password");
-        let address = remote.map(|remote| remote.ip());
-        return Err(security.access.attempts.failed(address, &user, Instant::now()));
-    }
+    let Some((user, password)) = authorization.and_then(parse_basic_auth) else { return false };
+
+    let rights = authenticate(security, &Client::new(0, remote), user, password).await;
     let status = ActionSet::of(&[PrivilegeAction::ServerStatus]);
-    match resolve_rights(security, &client, (&user, None), BASIC_SCHEME) {
-        Ok((_, rights)) if rights.privileges.allow(&AccessTarget::Cluster, status) => Ok(()),
-        _ => Err(Duration::ZERO),
+    rights.is_ok_and(|rights| rights.privileges.allow(&AccessTarget::Cluster, status))
+}
+
+async fn authenticate(
+    security: &Arc<SecurityState>,
+    client: &Client,
+    user: UserName,
+    password: Zeroizing<String>,
+) -> Result<Arc<AccessRights>> {
+    let attempt = LoginAttempt::begin(security, client, user.clone(), BASIC_SCHEME).await?;
+
+    // Reading the user and deriving the key must not block the thread of the health checks.
+    let verify = {
+        let security = security.clone();
+        let user = user.clone();
+        move || is_password_of(&security, &user, &password)
+    };
+    if !security.host.run_blocking(BlockingWork::Short, verify).await?? {
+        return Err(attempt.reject("wrong password"));
     }
+
+    let (_, rights) = attempt.accept(&user, None)?;
+    Ok(rights)
 }
 
 /// Parses a Basic `Authorization` header into a user of `admin` and a password.

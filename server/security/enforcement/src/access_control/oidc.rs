@@ -3,9 +3,8 @@
 //! In the human flow the client first requests the provider's details and then returns with a
 //! token. In the machine flow it sends the token at once.
 
-use super::sasl::{
-    CONVERSATION_ID, SaslMessage, SaslReply, log_in_with_info, reject_login, resolve_rights,
-};
+use super::login_attempt::{LoginAttempt, reject_login};
+use super::sasl::{CONVERSATION_ID, SaslMessage, SaslReply, log_in_with_info};
 use crate::SecurityState;
 use quire_bson::{DocBuilder, Document, DocumentLimits, RawDoc, RawValue, doc, validate};
 use quire_compat::json;
@@ -64,25 +63,25 @@ pub fn start_key_refresh(security: &SecurityState, tasks: &TaskSupervisor) {
 
 /// Handles `saslStart` for OIDC: authenticates a client that sends a token, or replies with the
 /// identity provider's details.
-pub(super) fn begin(
+pub(super) async fn begin(
     security: &SecurityState,
     client: &Client,
     message: &SaslMessage<'_>,
 ) -> Result<SaslReply> {
-    let reject = |why| reject_login((security, client), &UserName::new("", EXTERNAL), OIDC, why);
+    let reject = |why| reject_login(security, client, UserName::new("", EXTERNAL), OIDC, why);
     if message.database != EXTERNAL {
-        return Err(reject("OIDC users must authenticate against the $external database"));
+        return reject("OIDC users must authenticate against the $external database").await;
     }
     let name = match TokenMessage::read(message.payload) {
         Some(TokenMessage::ProviderRequest(name)) => name,
         Some(TokenMessage::Token(token)) => {
-            return log_in_with_token(security, client, token, message.is_speculative);
+            return log_in_with_token(security, client, token, message.is_speculative).await;
         }
-        None => return Err(reject("malformed OIDC payload")),
+        None => return reject("malformed OIDC payload").await,
     };
     let providers = &security.provider_keys().providers;
     let Some(provider) = providers.for_principal(name) else {
-        return Err(reject("no identity provider matches the principal name"));
+        return reject("no identity provider matches the principal name").await;
     };
     let mut info = DocBuilder::new();
     provider.append_idp_info(&mut info);
@@ -98,7 +97,7 @@ pub(super) fn begin(
 }
 
 /// Handles `saslContinue` for OIDC, which must carry the token.
-pub(super) fn finish(
+pub(super) async fn finish(
     security: &SecurityState,
     client: &Client,
     payload: &[u8],
@@ -106,28 +105,25 @@ pub(super) fn finish(
 ) -> Result<SaslReply> {
     match TokenMessage::read(payload) {
         Some(TokenMessage::Token(token)) => {
-            log_in_with_token(security, client, token, is_speculative)
+            log_in_with_token(security, client, token, is_speculative).await
         }
         _ => {
             let user = UserName::new("", EXTERNAL);
-            Err(reject_login(
-                (security, client),
-                &user,
-                OIDC,
-                "saslContinue payload contains no JWT",
-            ))
+            let reason = "saslContinue payload contains no JWT";
+            reject_login(security, client, user, OIDC, reason).await
         }
     }
 }
 
-fn log_in_with_token(
+async fn log_in_with_token(
     security: &SecurityState,
     client: &Client,
     token: &str,
     is_speculative: bool,
 ) -> Result<SaslReply> {
-    let reject =
-        |why: &str| reject_login((security, client), &UserName::new("", EXTERNAL), OIDC, why);
+    let attempt = LoginAttempt::begin(security, client, UserName::new("", EXTERNAL), OIDC).await?;
+    let reject = |reason: &str| attempt.reject(reason);
+
     let known = security.provider_keys();
     let provider = TokenOrigin::read(token).and_then(|origin| known.providers.of(&origin));
     let provider =
@@ -138,7 +134,7 @@ fn log_in_with_token(
     let (name, roles) = provider
         .user_of(&claims)
         .ok_or_else(|| reject("JWT lacks the principal name claim or the authorization claim"))?;
-    let rights = resolve_rights(security, client, (&name, roles.as_deref()), OIDC)?;
+    let rights = attempt.accept(&name, roles.as_deref())?;
     let user =
         LoggedIn::new(name, OIDC, roles, rights).with_expiry(claims.expires.saturating_mul(1000));
     let info = claims_to_log(provider, &claims);

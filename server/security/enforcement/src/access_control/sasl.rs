@@ -4,7 +4,8 @@
 //! A failed attempt reveals nothing to the client: an unknown user name behaves like an existing
 //! one until the last step.
 
-use super::first_user::{current_rights, expected_record};
+use super::first_user::expected_record;
+use super::login_attempt::{LoginAttempt, reject_login};
 use super::oidc;
 use super::rights::read_user;
 use crate::SecurityState;
@@ -14,15 +15,11 @@ use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Document, doc};
 use quire_compat::json;
 use quire_errors::{Code, CommandError, Result};
-use quire_privileges::{
-    AccessRights, EXTERNAL, LoggedIn, MemberKeys, PeerAddresses, RoleName, SaslConversation,
-    SaslStep, UserName,
-};
+use quire_privileges::{EXTERNAL, LoggedIn, MemberKeys, SaslConversation, SaslStep, UserName};
 use quire_request::client::Client;
 use quire_sasl::{OIDC, ScramCredentials, ScramMechanism, ScramServerStart};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
-use std::time::Instant;
 
 pub(super) const CONVERSATION_ID: i32 = 1;
 
@@ -43,11 +40,6 @@ pub struct SaslReply {
     pub conversation: i32,
     pub done: bool,
     pub payload: Vec<u8>,
-}
-
-/// Returns the generic error that a client receives for any failed authentication.
-fn failed() -> CommandError {
-    CommandError::new(Code::AuthenticationFailed, "Authentication failed.")
 }
 
 /// Returns the SCRAM mechanism with this name, or an error if it is unknown or disabled.
@@ -76,21 +68,24 @@ pub fn mechanisms_of(security: &SecurityState, name: &UserName) -> Result<Vec<&'
 }
 
 /// Handles `saslStart`, discarding any conversation in progress.
-pub fn begin(
+pub async fn begin(
     security: &SecurityState,
     client: &Client,
     message: &SaslMessage<'_>,
 ) -> Result<SaslReply> {
     *client.login.conversation.lock() = None;
     if message.mechanism == OIDC && security.parameters.offers_mechanism(OIDC) {
-        return oidc::begin(security, client, message);
+        return oidc::begin(security, client, message).await;
     }
     let mechanism = enabled_mechanism(security, message.mechanism)?;
-    let opening = ScramServerStart::read(message.payload);
-    let opening = opening.map_err(|fault| {
-        let user = UserName::new("", message.database);
-        reject_login((security, client), &user, mechanism.name(), &fault.to_string())
-    })?;
+    let opening = match ScramServerStart::read(message.payload) {
+        Ok(opening) => opening,
+        Err(fault) => {
+            let user = UserName::new("", message.database);
+            return reject_login(security, client, user, mechanism.name(), &fault.to_string())
+                .await;
+        }
+    };
     let user = UserName::new(opening.user(), message.database);
     // Reject speculative authentication with a mechanism for which the user has no credentials.
     // Drivers assume that a speculative reply uses the same mechanism that they then negotiate.
@@ -99,9 +94,13 @@ pub fn begin(
         return Err(CommandError::new(Code::MechanismUnavailable, reason));
     }
     let credentials = credentials(security, mechanism, &user)?;
-    let (answered, payload) = opening.answer(credentials, &nonce(security)).map_err(|fault| {
-        reject_login((security, client), &user, mechanism.name(), &fault.to_string())
-    })?;
+    let (answered, payload) = match opening.answer(credentials, &nonce(security)) {
+        Ok(challenge) => challenge,
+        Err(fault) => {
+            return reject_login(security, client, user, mechanism.name(), &fault.to_string())
+                .await;
+        }
+    };
     *client.login.conversation.lock() = Some(Box::new(SaslConversation {
         user,
         mechanism: mechanism.name(),
@@ -134,24 +133,14 @@ pub async fn proceed(
         }
         SaslStep::Token => {
             oidc::await_keys(security, mechanism, payload).await;
-            return oidc::finish(security, client, payload, is_speculative);
+            return oidc::finish(security, client, payload, is_speculative).await;
         }
     };
-    let signature = match answered.verify(payload) {
-        Ok(signature) => signature,
-        Err(fault) => {
-            // Log the failed login before delaying the reply, because the client may disconnect
-            // during the delay.
-            let error = reject_login((security, client), &user, mechanism, &fault.to_string());
-            let address = client.remote.map(|remote| remote.ip());
-            let delay = security.access.attempts.failed(address, &user, Instant::now());
-            if !delay.is_zero() {
-                security.host.sleep(delay).await;
-            }
-            return Err(error);
-        }
-    };
-    let rights = resolve_rights(security, client, (&user, None), mechanism)?;
+
+    let attempt = LoginAttempt::begin(security, client, user.clone(), mechanism).await?;
+    let signature = answered.verify(payload).map_err(|fault| attempt.reject(&fault.to_string()))?;
+    let rights = attempt.accept(&user, None)?;
+
     let logged_in = Arc::new(LoggedIn::new(user.clone(), mechanism, None, rights));
     if skip_empty_exchange {
         log_in(security, client, logged_in, is_speculative)?;
@@ -221,30 +210,6 @@ fn nonce(security: &SecurityState) -> String {
     STANDARD.encode([(); 3].map(|()| security.host.random().to_le_bytes()).concat())
 }
 
-/// Returns the version of the user data and the authenticated user's privileges. Fails if the user
-/// no longer exists or the `authenticationRestrictions` are not met.
-pub(super) fn resolve_rights(
-    security: &SecurityState,
-    client: &Client,
-    (user, granted): (&UserName, Option<&[RoleName]>),
-    mechanism: &str,
-) -> Result<(u64, Arc<AccessRights>)> {
-    if security.access.is_member(user) {
-        return Ok((u64::MAX, MemberKeys::rights()));
-    }
-    let (version, rights) = current_rights(security, user, granted)?;
-    let rights = rights.filter(|rights| rights.admit(peer_addresses(client)));
-    let reason = "user not found, or authenticationRestrictions not met";
-    Ok((version, rights.ok_or_else(|| reject_login((security, client), user, mechanism, reason))?))
-}
-
-pub(super) fn peer_addresses(client: &Client) -> PeerAddresses {
-    PeerAddresses {
-        client: client.remote.map(|remote| remote.ip()),
-        server: client.local_address.map(|reached| reached.ip()),
-    }
-}
-
 /// Marks the connection as authenticated by `user`. No other user can authenticate on it before a
 /// logout.
 pub(super) fn log_in(
@@ -295,43 +260,10 @@ pub(super) fn log_in_with_info(
         client.note_internal();
     }
     client.login.log_in(user.clone());
-    audit_login((security, client), &user.name, user.mechanism, more, 0);
-    Ok(())
-}
 
-fn audit_login(
-    (security, client): (&SecurityState, &Client),
-    user: &UserName,
-    mechanism: &str,
-    more: Document,
-    result: i32,
-) {
-    let mut param = doc! { "user": &*user.user, "db": &*user.database, "mechanism": mechanism };
+    let name = &user.name;
+    let mut param = doc! { "user": &name.user, "db": &name.database, "mechanism": user.mechanism };
     param.extend(more);
-    security.audit(Some(client), AuditEvent { kind: "authenticate", param, result });
-}
-
-/// Logs and audits the reason for a failed authentication, and returns a generic error that does
-/// not reveal it.
-pub(super) fn reject_login(
-    (security, client): (&SecurityState, &Client),
-    user: &UserName,
-    mechanism: &str,
-    reason: &str,
-) -> CommandError {
-    tracing::info!(
-        target: "ACCESS",
-        id = 5_286_307,
-        ctx = client.name(),
-        client = client.remote_text(),
-        mechanism,
-        user = user.user,
-        db = user.database,
-        error = reason,
-        result = Code::AuthenticationFailed.number(),
-        "Failed to authenticate"
-    );
-    let result = Code::AuthenticationFailed.number();
-    audit_login((security, client), user, mechanism, Document::new(), result);
-    failed()
+    security.audit(Some(client), AuditEvent { kind: "authenticate", param, result: 0 });
+    Ok(())
 }

@@ -4,7 +4,7 @@ use super::secured;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::doc;
-use quire_in_process::Rig;
+use quire_in_process::{Rig, block_on};
 use quire_security::access_control::authorize_http_request;
 
 #[test]
@@ -14,7 +14,7 @@ fn metrics_require_server_status_privilege() {
         root.ok("admin", doc! {"createUser": user, "pwd": "p:q", "roles": roles});
     }
     let admits = |rig: &Rig, header: Option<&str>| {
-        authorize_http_request(rig.server.security(), None, header).is_ok()
+        block_on(authorize_http_request(rig.server.security(), None, header))
     };
     for (credentials, expected) in [
         ("collector:p:q", true),

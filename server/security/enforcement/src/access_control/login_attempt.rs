@@ -1,0 +1,159 @@
+//! The permission to verify one credential.
+//!
+//! An authentication mechanism can obtain a user's rights, or report a failure, only through a
+//! [`LoginAttempt`]. Every mechanism is therefore throttled by the login queue, logged and audited.
+
+use super::first_user::current_rights;
+use super::login_queue::{LoginQueue, LoginSource, LoginTurn, WaiterId};
+use crate::SecurityState;
+use crate::audit::AuditEvent;
+use parking_lot::Mutex;
+use quire_bson::doc;
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::wait::{Signal, race};
+use quire_privileges::{AccessRights, MemberKeys, PeerAddresses, RoleName, UserName};
+use quire_request::client::Client;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// The length at which the client's text is truncated in the records of a failed login.
+const LOGGED_CHARS_MAX: usize = 512;
+
+/// A login whose credential may be verified. It counts as failed unless it is accepted.
+pub(super) struct LoginAttempt<'a> {
+    security: &'a SecurityState,
+    client: &'a Client,
+    /// The user that the client claims to be. The name is empty if it is not known yet.
+    user: UserName,
+    mechanism: &'static str,
+    source: LoginSource,
+    is_accepted: bool,
+}
+
+impl<'a> LoginAttempt<'a> {
+    /// Waits for the client's turn. Fails if the client has disconnected meanwhile.
+    pub(super) async fn begin(
+        security: &'a SecurityState,
+        client: &'a Client,
+        user: UserName,
+        mechanism: &'static str,
+    ) -> Result<LoginAttempt<'a>> {
+        let queue = &security.access.logins;
+        let source = LoginSource::new(client, &user, mechanism);
+        let signal = Arc::new(Signal::default());
+        let entry = QueueEntry { queue, id: queue.lock().join(source, signal.clone()) };
+
+        loop {
+            let notified = signal.changed_since(signal.generation());
+            let turn = queue.lock().poll(entry.id, Instant::now());
+            match turn {
+                LoginTurn::Granted => break,
+                LoginTurn::Queued => notified.await,
+                LoginTurn::After(delay) => {
+                    race(notified, security.host.sleep(delay)).await;
+                }
+            }
+
+            // A connection with pipelined requests does not notice a disconnect by itself. Such
+            // abandoned logins must not use up the turns of the others.
+            if client.has_hung_up() {
+                return Err(CommandError::new(Code::ClientDisconnect, "client disconnected"));
+            }
+        }
+
+        Ok(LoginAttempt { security, client, user, mechanism, source, is_accepted: false })
+    }
+
+    /// Accepts a verified credential, and returns the version of the user data with the user's
+    /// rights. Fails if the user does not exist or its `authenticationRestrictions` are not met.
+    pub(super) fn accept(
+        mut self,
+        user: &UserName,
+        granted: Option<&[RoleName]>,
+    ) -> Result<(u64, Arc<AccessRights>)> {
+        if self.security.access.is_member(user) {
+            return Ok(self.accept_member());
+        }
+
+        self.user = user.clone();
+        let (version, rights) = current_rights(self.security, user, granted)?;
+        let rights = rights
+            .filter(|rights| rights.admit(peer_addresses(self.client)))
+            .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;
+
+        self.is_accepted = true;
+        Ok((version, rights))
+    }
+
+    /// Accepts the verified credential of a replica set member, whose rights never change.
+    pub(super) fn accept_member(mut self) -> (u64, Arc<AccessRights>) {
+        self.is_accepted = true;
+        (u64::MAX, MemberKeys::rights())
+    }
+
+    /// Logs and audits a failure, and returns a generic error that does not reveal the reason.
+    pub(super) fn reject(&self, reason: &str) -> CommandError {
+        let user = format!("{:.LOGGED_CHARS_MAX$}", self.user.user);
+        let db = format!("{:.LOGGED_CHARS_MAX$}", self.user.database);
+        let result = Code::AuthenticationFailed.number();
+        tracing::info!(
+            target: "ACCESS",
+            id = 5_286_307,
+            ctx = self.client.name(),
+            client = self.client.remote_text(),
+            mechanism = self.mechanism,
+            user,
+            db,
+            error = format!("{reason:.LOGGED_CHARS_MAX$}"),
+            result,
+            "Failed to authenticate"
+        );
+
+        let param = doc! { "user": user, "db": db, "mechanism": self.mechanism };
+        self.security.audit(Some(self.client), AuditEvent { kind: "authenticate", param, result });
+        CommandError::new(Code::AuthenticationFailed, "Authentication failed.")
+    }
+}
+
+impl Drop for LoginAttempt<'_> {
+    fn drop(&mut self) {
+        let mut queue = self.security.access.logins.lock();
+        if self.is_accepted {
+            queue.record_success(self.source);
+        } else {
+            queue.record_failure(self.source);
+        }
+    }
+}
+
+/// Removes a login from the queue if its request is cancelled.
+struct QueueEntry<'a> {
+    queue: &'a Mutex<LoginQueue>,
+    id: WaiterId,
+}
+
+impl Drop for QueueEntry<'_> {
+    fn drop(&mut self) {
+        self.queue.lock().leave(self.id);
+    }
+}
+
+/// Rejects a login that has no credential to verify, such as a malformed one. It waits for its
+/// turn like any other failure, so that it cannot flood the logs.
+pub(super) async fn reject_login<T>(
+    security: &SecurityState,
+    client: &Client,
+    user: UserName,
+    mechanism: &'static str,
+    reason: &str,
+) -> Result<T> {
+    let attempt = LoginAttempt::begin(security, client, user, mechanism).await?;
+    Err(attempt.reject(reason))
+}
+
+pub(super) fn peer_addresses(client: &Client) -> PeerAddresses {
+    PeerAddresses {
+        client: client.remote.map(|remote| remote.ip()),
+        server: client.local_address.map(|reached| reached.ip()),
+    }
+}

@@ -1,0 +1,197 @@
+//! Limits the rate of failed logins, without rejecting any client. See design record 0025.
+//!
+//! A login takes a token before its credential is verified, and the token is refunded on success.
+//! The bucket therefore limits only failures. While it is empty, logins wait in this order:
+//!
+//! 1. Familiar clients, whose previous login succeeded.
+//! 2. The others, in hierarchical round robin. A failure moves its address behind the other
+//!    addresses, its user behind the other users at that address, and its client behind the other
+//!    clients of that user. More connections therefore give an attacker no more turns.
+//!
+//! **Invariant:** the first waiter is notified after every change, and only it takes tokens. The
+//! queue has at most one entry per connection.
+
+#[cfg(test)]
+mod tests;
+
+use lru::LruCache;
+use quire_compat::parameters::TokenRate;
+use quire_execution::wait::Signal;
+use quire_privileges::{UserName, digest_of};
+use quire_request::client::Client;
+use quire_request::ingress::{TakenToken, TokenBucket};
+use sha2::{Digest, Sha256};
+use std::collections::{BTreeSet, HashMap};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The rate of failed logins, for the whole server.
+const FAILURE_RATE: TokenRate = TokenRate { per_second: 10.0, burst_seconds: 0.5 };
+
+const FAMILIAR_CLIENTS_MAX: usize = 10_000;
+
+/// The origin of a login. It holds digests, because the client controls the lengths of the values.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct LoginSource {
+    address: Option<IpAddr>,
+    user: [u8; 32],
+    /// A digest of the mechanism and the handshake metadata, which distinguishes the programs
+    /// behind one address.
+    client: [u8; 32],
+}
+
+impl LoginSource {
+    pub(super) fn new(client: &Client, user: &UserName, mechanism: &str) -> LoginSource {
+        let metadata = client.metadata().map(|metadata| metadata.as_bytes()).unwrap_or_default();
+        LoginSource {
+            address: client.remote.map(|remote| network(remote.ip())),
+            user: digest_of(&user.user, &user.database),
+            client: Sha256::new().chain_update(metadata).chain_update(mechanism).finalize().into(),
+        }
+    }
+}
+
+/// Maps the addresses that one host usually controls, loopback or an IPv6 /64, to a single one.
+fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        address if address.is_loopback() => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(address) => {
+            Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into()
+        }
+        address => address,
+    }
+}
+
+/// Identifies a waiting login by its logical time of arrival.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct WaiterId(u64);
+
+/// A waiter's position in the queue. Each turn is the logical time of the waiter's arrival, or of
+/// the last failure since then at that level of its source.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_unfamiliar: bool,
+    address_turn: u64,
+    user_turn: u64,
+    client_turn: u64,
+    id: WaiterId,
+}
+
+struct Waiter {
+    source: LoginSource,
+    rank: Rank,
+    signal: Arc<Signal>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum LoginTurn {
+    /// The login has a token, and has left the queue.
+    Granted,
+    /// The login is first in the queue. A token accrues after this time.
+    After(Duration),
+    /// Another login is ahead.
+    Queued,
+}
+
+pub(super) struct LoginQueue {
+    tokens: TokenBucket,
+    /// A logical clock, which advances with each arrival and each failure.
+    clock: u64,
+    waiters: HashMap<WaiterId, Waiter>,
+    order: BTreeSet<Rank>,
+    familiar: LruCache<LoginSource, ()>,
+}
+
+impl Default for LoginQueue {
+    fn default() -> LoginQueue {
+        LoginQueue {
+            tokens: TokenBucket::default(),
+            clock: 0,
+            waiters: HashMap::new(),
+            order: BTreeSet::new(),
+            familiar: LruCache::unbounded(),
+        }
+    }
+}
+
+impl LoginQueue {
+    /// Adds a login. The caller must poll it now, and whenever `signal` is notified.
+    pub(super) fn join(&mut self, source: LoginSource, signal: Arc<Signal>) -> WaiterId {
+        self.clock += 1;
+        let rank = Rank {
+            is_unfamiliar: !self.familiar.contains(&source),
+            address_turn: self.clock,
+            user_turn: self.clock,
+            client_turn: self.clock,
+            id: WaiterId(self.clock),
+        };
+
+        self.order.insert(rank);
+        self.waiters.insert(rank.id, Waiter { source, rank, signal });
+        rank.id
+    }
+
+    /// Grants a token to the login if it is first in the queue and one is available.
+    pub(super) fn poll(&mut self, id: WaiterId, now: Instant) -> LoginTurn {
+        if self.order.first().is_none_or(|first| first.id != id) {
+            return LoginTurn::Queued;
+        }
+        if self.tokens.take(FAILURE_RATE, now, false) == TakenToken::Now {
+            self.leave(id);
+            return LoginTurn::Granted;
+        }
+
+        let missing = 1.0 - self.tokens.available(FAILURE_RATE, now);
+        LoginTurn::After(Duration::from_secs_f64(missing / FAILURE_RATE.per_second))
+    }
+
+    /// Removes a login, if it is still waiting.
+    pub(super) fn leave(&mut self, id: WaiterId) {
+        if let Some(waiter) = self.waiters.remove(&id) {
+            self.order.remove(&waiter.rank);
+            self.notify_first();
+        }
+    }
+
+    /// Refunds the token of a successful login, and makes its source familiar.
+    pub(super) fn record_success(&mut self, source: LoginSource) {
+        self.familiar.put(source, ());
+        if self.familiar.len() > FAMILIAR_CLIENTS_MAX {
+            self.familiar.pop_lru();
+        }
+
+        self.tokens.refund();
+        self.notify_first();
+    }
+
+    /// Moves the logins that resemble a failed one backwards. This visits all waiters, but runs at
+    /// most at [`FAILURE_RATE`].
+    pub(super) fn record_failure(&mut self, failed: LoginSource) {
+        self.familiar.pop(&failed);
+        self.clock += 1;
+
+        for Waiter { source, rank, .. } in self.waiters.values_mut() {
+            if source.address != failed.address {
+                continue;
+            }
+            rank.address_turn = self.clock;
+            if source.user == failed.user {
+                rank.user_turn = self.clock;
+            }
+            if *source == failed {
+                rank.client_turn = self.clock;
+                rank.is_unfamiliar = true;
+            }
+        }
+
+        self.order = self.waiters.values().map(|waiter| waiter.rank).collect();
+        self.notify_first();
+    }
+
+    fn notify_first(&self) {
+        if let Some(first) = self.order.first().and_then(|rank| self.waiters.get(&rank.id)) {
+            first.signal.notify();
+        }
+    }
+}
