@@ -133,7 +133,7 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tokio", &["quire-object-store", "quire-backup", "quire-migration", "quire-tiering"]),
     ("hyper", &["quire-transport", "quire-http"]),
     ("hyper-util", &["quire-transport", "quire-http"]),
-    ("http-body-util", &["quire-transport", "quire-http"]),
+    ("http-body-util", &["quire-transport", "quire-http", "quire-object-store"]),
     ("rustls", &["quire-transport", "quire-object-store"]),
     ("tokio-rustls", &["quire-transport"]),
     ("tokio-websockets", &["quire-transport"]),

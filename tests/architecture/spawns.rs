@@ -32,6 +32,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/network/transport/src/http_client.rs", 1, "loads the trusted certificates"),
     ("server/operations/backup/src/tasks/seeder.rs", 1, "one attempt to seed, which Raft requests"),
     ("server/operations/migration/src/remote/background_request.rs", 1, "a request that the job awaits"),
+    ("server/operations/migration/src/remote/pool.rs", 1, "frees a cursor or a transaction in MongoDB"),
     ("server/operations/tiering/src/engine.rs", 1, "closes a replaced store"),
     ("server/operations/tiering/src/membership.rs", 1, "one attempt to seed, which Raft requests"),
     ("server/runtime/threads/src/blocking_work.rs", 2, "the blocking work of a command"),

@@ -17,9 +17,11 @@ use quire_request::host::{
     BlockingWork, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
     MemoryUse, NetworkCounts, ShutdownRequest,
 };
+use quire_request::outbound::Connector;
 use quire_request::tls::TlsHost;
 use quire_transport::http_client;
 use quire_transport::tls::TlsContext;
+use quire_transport::wire_client::NetworkConnector;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -100,6 +102,10 @@ impl Host for ProcessHost {
         command: DocBuf,
     ) -> BoxedFuture<'static, Result<DocBuf, String>> {
         Box::pin(member_client::send_command((self.tls.clone(), self.login.clone()), host, command))
+    }
+
+    fn connector(&self) -> &'static dyn Connector {
+        &NetworkConnector
     }
 
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>> {

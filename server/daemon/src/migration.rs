@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 /// Starts the task that runs migrations. `data` is the data directory, if there is one.
 pub(crate) fn start(server: &Arc<Server>, data: Option<&Path>) {
+    quire_migration::start_key_maintenance(server);
+
     let restore_marker = data.map(|data| data.join(RESTORED_MIGRATION));
     quire_migration::start_task(server, execute, restore_marker);
 }

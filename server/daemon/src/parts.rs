@@ -25,6 +25,7 @@ use quire_query::scripts::ScriptEngine;
 use quire_query::{DiskUse, Workspace};
 use quire_replset::ReplicaSet;
 use quire_security::access_control::AccessControl;
+use quire_security::secrets::Keyring;
 use quire_server_state::ServerParts;
 use quire_telemetry::profiling::{Profiling, ProfilingLevel};
 use quire_threads::compute_threads::ComputeThreads;
@@ -177,6 +178,14 @@ pub(crate) fn access(settings: &Settings, keys: Option<&KeyFile>) -> AccessContr
     let is_enforced = settings.security.access == AccessMode::Enforced;
     let keys = keys.filter(|_| settings.security.cluster_auth != ClusterAuth::X509);
     AccessControl::new(is_enforced, MemberKeys::new(keys.map_or(&[], KeyFile::keys)))
+}
+
+pub(crate) fn keyring(stores: &Stores) -> Result<Keyring, FatalError> {
+    let Some(directory) = &stores.directory else { return Ok(Keyring::default()) };
+    Keyring::open(directory.path()).map_err(|error| {
+        let path = directory.path().display();
+        FatalError::new(UNCAUGHT, format!("cannot read the keyring in {path}: {error}"))
+    })
 }
 
 pub(crate) fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalError> {

@@ -166,6 +166,7 @@ async fn run(
         tasks,
         access,
         audit_log,
+        keyring: parts::keyring(&stores)?,
         own_group,
         backup,
         search_directory: stores.directory.as_ref().map(|data| data.path().join(SEARCH_INDEXES)),

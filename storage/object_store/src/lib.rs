@@ -8,6 +8,7 @@ mod directory;
 mod durable_file;
 mod error;
 mod memory;
+mod response_limit;
 mod s3;
 mod store;
 #[cfg(test)]

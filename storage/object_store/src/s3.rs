@@ -1,6 +1,7 @@
 //! Configures the S3 client in AWS's order of precedence: environment variables, then the shared
 //! credentials and configuration files, then the IAM role of the container or instance.
 
+use crate::response_limit::LimitedConnector;
 use crate::{BucketError, BucketResult};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::{ClientConfigKey, RetryConfig};
@@ -35,7 +36,7 @@ pub(crate) fn client(bucket: &str) -> BucketResult<AmazonS3> {
         retry_timeout: RETRY_TIMEOUT,
         ..RetryConfig::default()
     };
-    Ok(builder.with_retry(retry).build()?)
+    Ok(builder.with_retry(retry).with_http_connector(LimitedConnector).build()?)
 }
 
 /// Takes the region, endpoint and credentials from the AWS profile, unless environment variables

@@ -15,6 +15,9 @@ use tokio::runtime::{Builder, Runtime};
 /// The time limit for reading a byte range of an object, including retries.
 const RANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The memory limit for a listing, which is enough for about ten million objects.
+const LISTING_BYTES_MAX: usize = 1 << 30;
+
 /// The Tokio runtime for bucket requests. It is separate from the server's runtime, so that
 /// transfers do not compete with client connections.
 static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
@@ -254,8 +257,19 @@ impl Bucket for Client {
 
     fn list(&self, directory: &str) -> BucketResult<Vec<String>> {
         self.request(async |store| {
-            let objects = store.list(Some(&directory.into()));
-            objects.map_ok(|object| String::from(object.location)).try_collect().await
+            let mut objects = store.list(Some(&directory.into()));
+            let mut names = Vec::new();
+            let mut bytes = 0;
+            while let Some(object) = objects.try_next().await? {
+                let name = String::from(object.location);
+                bytes += size_of::<String>() + name.len();
+                if bytes > LISTING_BYTES_MAX {
+                    let message = format!("the listing exceeds {LISTING_BYTES_MAX} bytes");
+                    return Err(Error::Generic { store: "bucket", source: message.into() });
+                }
+                names.push(name);
+            }
+            Ok(names)
         })
     }
 

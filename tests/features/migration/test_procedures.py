@@ -216,7 +216,8 @@ def test_restored_backup_does_not_continue_by_itself(migration: Migration, tmp_p
     member.start()
     source.client.shop.load.delete_many({"host.b": 1})
     assert "restored" in eventually(lambda: migration.status().get("error"), "the migration to stop")
-    migration.run("resume")
+    assert "lacks the key" in migration.run("resume", code=1)
+    migration.run("resume", "--from", source.uri)
     migration.run("cutover", "--force")
     migration.assert_equal()
 

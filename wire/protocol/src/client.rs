@@ -1,18 +1,20 @@
 //! The client side of the wire protocol: encodes requests and decodes replies.
 //!
-//! Used by replica set members, tests and benchmarks. Replies are validated as strictly as
-//! requests.
+//! Used by replica set members, migrations, tests and benchmarks. Replies are validated as strictly
+//! as requests.
 
 use crate::compressed;
 use crate::compressor::Compressor;
 use crate::cursor::MessageCursor;
-use crate::header::{HEADER_BYTES, Header, OpCode, i32_at, set_length};
+use crate::header::{HEADER_BYTES, Header, MESSAGE_BYTES_MAX, OpCode, i32_at, set_length};
 use crate::limits::DecodeLimits;
 use crate::op_msg::{self, MessageFlags, SectionError};
 use crate::violation::Violation;
-use quire_bson::RawDoc;
+use quire_bson::{DocBuilder, DocumentLimits, RawDoc, shell_value, validate};
 use quire_errors::CommandError;
 use std::ops::Range;
+
+const QUOTED_ID_BYTES_MAX: usize = 1024;
 
 /// An OP_MSG request to encode.
 #[derive(Clone, Copy, Debug)]
@@ -82,11 +84,12 @@ fn header(request_id: i32, op_code: OpCode) -> Header {
     Header { message_bytes: 0, request_id, response_to: 0, op_code: op_code.number() }
 }
 
-/// Compresses the message at `out[start..]` in place, if that makes it shorter.
+/// Compresses the message at `out[start..]` in place. It may grow, but a server compresses its
+/// reply only if the request was compressed.
 pub fn compress(out: &mut Vec<u8>, start: usize, compressor: Compressor) {
     let message = out.get(start..).unwrap_or_default();
     if let Ok(Some(header)) = Header::parse(message, usize::MAX) {
-        compressed::compress_message(out, start, header, compressor);
+        compressed::compress_message(out, start, header, compressor, MESSAGE_BYTES_MAX);
     }
 }
 
@@ -96,15 +99,39 @@ pub enum ReplyDecodeError {
     Violation(#[from] Violation),
     #[error("invalid reply: {0}")]
     Invalid(#[from] CommandError),
+    #[error("invalid document with _id {id}: {error}")]
+    Document { id: String, error: CommandError },
 }
 
-impl From<SectionError> for ReplyDecodeError {
-    fn from(fault: SectionError) -> ReplyDecodeError {
-        match fault {
-            SectionError::Invalid(error) => ReplyDecodeError::Invalid(error),
-            SectionError::Fatal(violation) => ReplyDecodeError::Violation(violation),
+impl ReplyDecodeError {
+    fn in_sections(fault: SectionError, message: &[u8]) -> ReplyDecodeError {
+        match (fault, invalid_document_id(message)) {
+            (SectionError::Fatal(violation), _) => ReplyDecodeError::Violation(violation),
+            (SectionError::Invalid(error), None) => ReplyDecodeError::Invalid(error),
+            (SectionError::Invalid(error), Some(id)) => ReplyDecodeError::Document { id, error },
         }
     }
+}
+
+/// Returns the `_id` of the first invalid document in the cursor batch of an invalid OP_MSG. This
+/// only looks up fields, which does not recurse and tolerates malformed bytes.
+fn invalid_document_id(message: &[u8]) -> Option<String> {
+    // The body follows the flags and the section kind.
+    let body = message.get(HEADER_BYTES + 5..)?;
+    let body = body.get(..usize::try_from(i32_at(body, 0)?).ok()?)?;
+    let cursor = RawDoc::from_validated(body).get("cursor")?.as_document()?;
+    let batch = cursor.get("firstBatch").or_else(|| cursor.get("nextBatch"))?.as_array()?;
+
+    let limits = DocumentLimits::default();
+    let invalid = batch.iter().find(|item| validate(item.value_bytes(), limits).is_err())?;
+    let id = invalid.value().as_document()?.iter().find(|field| field.key_bytes() == b"_id")?;
+
+    // Validate the `_id` by itself before formatting it.
+    let mut only_id = DocBuilder::new();
+    only_id.append_element(id);
+    let only_id = only_id.finish();
+    let limits = DocumentLimits { bytes_max: QUOTED_ID_BYTES_MAX, ..limits };
+    validate(only_id.as_bytes(), limits).ok()?.get("_id").map(shell_value)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,7 +157,9 @@ impl ClientReply {
         let (flags, body) = match OpCode::from_number(header.op_code) {
             Some(OpCode::Msg) => {
                 let flags = op_msg::flags(&message)?;
-                (flags.bits(), op_msg::sections(&message, flags, true)?.body)
+                let sections = op_msg::sections(&message, flags, true)
+                    .map_err(|fault| ReplyDecodeError::in_sections(fault, &message))?;
+                (flags.bits(), sections.body)
             }
             Some(OpCode::Reply) => op_reply(&message)?,
             _ => return Err(Violation::OpCode(header.op_code).into()),

@@ -71,20 +71,21 @@ pub(crate) fn decompress_message(
     Ok((out, Compression { compressor, plain_bytes: length, compressed_bytes: payload.len() }))
 }
 
-/// Compresses the message at `out[start..]` in place. Returns `None` and leaves it unchanged if it
-/// would not shrink.
+/// Compresses the message at `out[start..]` in place. Returns `None` and leaves it unchanged unless
+/// the result is shorter than `bytes_limit`.
 pub(crate) fn compress_message(
     out: &mut Vec<u8>,
     start: usize,
     header: Header,
     compressor: Compressor,
+    bytes_limit: usize,
 ) -> Option<Compression> {
     let payload = out.get(start.saturating_add(HEADER_BYTES)..).unwrap_or_default();
     let plain_bytes = payload.len();
     let announced = i32::try_from(plain_bytes).ok()?;
     let compressed = compressor.compress(payload)?;
     let message_bytes = PAYLOAD_OFFSET + compressed.len();
-    if message_bytes >= header.message_bytes {
+    if message_bytes >= bytes_limit {
         return None;
     }
     out.truncate(start);

@@ -196,8 +196,9 @@ impl OpenReply {
         if flags.contains(MessageFlags::CHECKSUM_PRESENT) {
             op_msg::append_checksum(out, start);
         }
-        Ok(compressor
-            .and_then(|compressor| compressed::compress_message(out, start, header, compressor)))
+        Ok(compressor.and_then(|compressor| {
+            compressed::compress_message(out, start, header, compressor, header.message_bytes)
+        }))
     }
 }
 

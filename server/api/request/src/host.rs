@@ -5,6 +5,7 @@
 
 use crate::adjustable_clock::ClockSetting;
 use crate::client::Client;
+use crate::outbound::{Connector, NoNetwork};
 use crate::tls::TlsHost;
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document};
@@ -134,6 +135,10 @@ pub trait Host: Send + Sync {
         host: String,
         command: DocBuf,
     ) -> BoxedFuture<'static, Result<DocBuf, String>>;
+
+    fn connector(&self) -> &'static dyn Connector {
+        &NoNetwork
+    }
 
     /// Fetches a URL. HTTPS servers are verified against the system's trusted CAs.
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>>;

@@ -14,6 +14,7 @@ pub mod last_outcome;
 pub mod lsid;
 pub mod namespaces;
 pub mod operations;
+pub mod outbound;
 pub mod query_randomness;
 pub mod query_settings;
 pub mod redaction;

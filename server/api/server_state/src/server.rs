@@ -26,6 +26,7 @@ use quire_search::SearchService;
 use quire_security::SecurityState;
 use quire_security::access_control::AccessControl;
 use quire_security::audit::AuditLog;
+use quire_security::secrets::{Keyring, Secrets};
 use quire_tasks::TaskSupervisor;
 use quire_telemetry::counters::Counters;
 use quire_telemetry::profiling::Profiling;
@@ -58,6 +59,7 @@ pub struct ServerParts {
     pub script_engine: Option<Arc<dyn ScriptEngine>>,
     pub access: AccessControl,
     pub audit_log: Option<AuditLog>,
+    pub keyring: Keyring,
     pub profiling: Profiling,
     pub backup: Option<Arc<BackupService>>,
     /// `None` keeps search indexes in memory.
@@ -88,6 +90,7 @@ impl ServerParts {
             script_engine: None,
             access: AccessControl::default(),
             audit_log: None,
+            keyring: Keyring::default(),
             profiling: Profiling::new(SLOW_MILLIS),
             backup: None,
             search_directory: None,
@@ -107,6 +110,7 @@ pub struct Server {
     workspace: Workspace,
     script_engine: Option<Arc<dyn ScriptEngine>>,
     security: Arc<SecurityState>,
+    secrets: Secrets,
     ingress: Ingress,
     operations: Arc<Operations>,
     cursors: Cursors,
@@ -145,6 +149,7 @@ impl Server {
             host.clone(),
             info.process,
         );
+        let secrets = Secrets::new(parts.keyring, groups.clone(), host.clone());
         let transactions = TransactionManager::new(
             groups.clone(),
             parameters.clone(),
@@ -168,6 +173,7 @@ impl Server {
             workspace,
             script_engine: parts.script_engine,
             security: Arc::new(security),
+            secrets,
             ingress: Ingress::default(),
             operations: Arc::default(),
             cursors: Cursors::default(),
@@ -226,6 +232,10 @@ impl Server {
 
     pub fn security(&self) -> &Arc<SecurityState> {
         &self.security
+    }
+
+    pub fn secrets(&self) -> &Secrets {
+        &self.secrets
     }
 
     pub fn ingress(&self) -> &Ingress {
@@ -361,6 +371,8 @@ impl Server {
                     .merge_remote(&SessionChanges::from(uses), self.parameters.sessions_max());
             }
             PeerNotice::Sessions(_) => {}
+            PeerNotice::SecretKey(key) => self.secrets.on_key_received(key),
+            PeerNotice::SecretKeyRequest(id) => self.secrets.on_key_requested(&id),
         }
     }
 

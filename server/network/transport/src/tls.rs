@@ -10,6 +10,7 @@ mod handshake_limiter;
 mod handshake_socket;
 mod https_client;
 mod membership;
+pub(crate) mod outbound;
 mod pem_files;
 mod server_certificate;
 mod stapling;

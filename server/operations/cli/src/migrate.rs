@@ -10,6 +10,7 @@ use quire_config::exit::FAILURE;
 use quire_errors::{CommandError, Result};
 use quire_migration::{QuerySample, Remote, is_transient};
 use quire_process::exit::{FatalError, print};
+use quire_transport::wire_client::NetworkConnector;
 use report::{is_set, number, text};
 use std::io::{BufRead, BufReader, IsTerminal, Write, stderr};
 use std::path::Path;
@@ -39,7 +40,7 @@ fn failed(message: impl Into<String>) -> CommandError {
 
 /// Sends the action, waits for its outcome, and prints a report.
 async fn migrate(setting: &MigrateSetting) -> Result<()> {
-    let quire = Remote::connect(setting.to.reveal()).await?;
+    let quire = Remote::connect(&NetworkConnector, setting.to.reveal()).await?;
     let status = quire.run("admin", doc! { "quireMigrationStatus": 1 }).await;
     let status = status.map_err(|error| {
         failed(format!("cannot use --to as a Quire server: {}", error.message()))

@@ -53,7 +53,7 @@ pub(crate) async fn check_source(
     filter: &NamespaceFilter,
     validator: &dyn Validator,
 ) -> Result<CheckedSource> {
-    let source = Remote::connect(uri).await?;
+    let source = local.connect(uri).await?;
     let deployment = source.deployment().await?;
 
     let report = SourceReport::default();

@@ -13,7 +13,6 @@ use crate::cutover;
 use crate::error::transient;
 use crate::filter::NamespaceFilter;
 use crate::local_primary::{LocalPrimary, parse_namespace};
-use crate::remote::Remote;
 use crate::state::{
     CutoverOptions, MigrationProgress, MigrationState, Phase, RECOPY_ALL, records_namespace,
 };
@@ -49,8 +48,9 @@ pub async fn start(
 ) -> Result<Document> {
     let local = LocalPrimary::new(server);
     if let Some(state) = MigrationState::read(server)? {
-        let is_retry =
-            state.source_uri == uri && state.filter == filter && state.phase == Phase::Following;
+        let is_retry = state.source_uri(server).is_ok_and(|stored| *stored == uri)
+            && state.filter == filter
+            && state.phase == Phase::Following;
         return if is_retry { Ok(doc! { "passed": true }) } else { Err(already_migrating()) };
     }
 
@@ -60,14 +60,14 @@ pub async fn start(
         return Ok(report.into_reply());
     }
 
-    let state = MigrationState {
+    let mut state = MigrationState {
         id: ObjectId::new(),
-        source_uri: uri.to_owned(),
-        source_hosts: hosts,
         is_one_time_copy: deployment.is_standalone(),
         filter,
         ..MigrationState::default()
     };
+    state.set_source(server, uri, hosts).await?;
+
     let progress = MigrationProgress::new(report.bytes, server.now_millis());
     local.find_or_create(&records_namespace()?).await?;
     state.commit_with_progress(&local, &progress).await?;
@@ -175,8 +175,10 @@ pub async fn resume(server: &Arc<Server>, options: MigrationResumeOptions<'_>) -
     let mut state = existing_state(server)?;
 
     if let Some(uri) = options.source_uri {
-        state.source_hosts = Remote::connect(uri).await?.hosts;
-        state.source_uri = uri.to_owned();
+        let hosts = local.connect(uri).await?.hosts;
+        state.set_source(server, uri, hosts).await?;
+    } else if let Err(error) = state.source_uri(server) {
+        return Err(rejected(error.message()));
     }
     state.filter = state.filter.excluding(options.exclude)?;
 

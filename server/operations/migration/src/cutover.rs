@@ -51,7 +51,7 @@ pub(crate) async fn prepare(
     state: &MigrationState,
     requested: CutoverOptions,
 ) -> Result<CutoverOptions> {
-    let source = Remote::connect(&state.source_uri).await?;
+    let source = local.connect(&state.source_uri(&local.server)?).await?;
     let deployment = source.deployment().await?;
     let lock = requested.lock || !deployment.has_write_block();
     let options = CutoverOptions { lock, ..requested };

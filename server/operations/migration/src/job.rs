@@ -39,6 +39,7 @@ use crate::state::{
 use crate::{check, cutover, time_series, verify};
 use quire_bson::doc;
 use quire_errors::{CommandError, Result};
+use quire_security::secrets::SealedSecret;
 use quire_server_state::{Server, write_block};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -96,7 +97,7 @@ struct JobRunner {
 }
 
 struct CachedConnection {
-    uri: String,
+    uri: SealedSecret,
     remote: Remote,
 }
 
@@ -273,14 +274,14 @@ impl JobRunner {
     /// Connects to MongoDB, or reuses the last connection if the connection string is unchanged.
     async fn connect(&mut self, state: &MigrationState) -> Result<Remote> {
         if let Some(cached) = &self.connection
-            && cached.uri == state.source_uri
+            && cached.uri == state.sealed_uri
         {
             return Ok(cached.remote.clone());
         }
 
-        let remote = Remote::connect(&state.source_uri).await?;
+        let remote = self.local.connect(&state.source_uri(&self.local.server)?).await?;
         self.connection =
-            Some(CachedConnection { uri: state.source_uri.clone(), remote: remote.clone() });
+            Some(CachedConnection { uri: state.sealed_uri.clone(), remote: remote.clone() });
         Ok(remote)
     }
 

@@ -1,7 +1,7 @@
 //! Reads and writes this server's data on behalf of a migration.
 
 use crate::error::transient;
-use crate::remote::check_reply;
+use crate::remote::{Remote, check_reply};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
 use quire_documents::{Catalog, Collection, Effect, Layout, Namespace, ReadView};
 use quire_errors::{CommandError, Result};
@@ -65,6 +65,11 @@ impl LocalPrimary {
         Ok(())
     }
 
+    /// Creates a client for a remote deployment, which connects from this server.
+    pub(crate) async fn connect(&self, uri: &str) -> Result<Remote> {
+        Remote::connect(self.server.host().connector(), uri).await
+    }
+
     /// Runs a command on this server. An error in the reply is returned as `Err`.
     pub(crate) async fn run(
         &self,
@@ -77,10 +82,7 @@ impl LocalPrimary {
             .await
             .ok_or_else(|| transient("a fail point closed the connection"))?;
 
-        // A reply with a cursor is a success. It may be large, so avoid decoding it.
-        if reply.as_raw().get("cursor").is_none() {
-            check_reply(&reply.as_raw().to_document())?;
-        }
+        check_reply(reply.as_raw())?;
         Ok(reply)
     }
 

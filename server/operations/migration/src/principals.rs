@@ -3,13 +3,14 @@
 //! They are polled and compared, because the change stream of a sharded cluster omits them.
 
 use crate::error::malformed;
-use crate::local_primary::{LocalPrimary, RowChanges, namespace};
+use crate::local_primary::{LocalPrimary, RowChanges, StoredRow, namespace};
 use crate::remote::Remote;
 use crate::state::MigrationState;
 use quire_bson::{DocBuf, RawDoc, RawValue, doc};
 use quire_documents::{Namespace, Range};
 use quire_errors::Result;
 use quire_execution::local_failure;
+use quire_security::audit::AuditEvent;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -59,6 +60,35 @@ impl PrincipalType {
             PrincipalType::Role => format!("role {id}"),
             PrincipalType::User => format!("user {id}"),
         }
+    }
+
+    /// Describes a copied change like the equivalent user management command, without credentials.
+    fn audit_event(
+        self,
+        old: Option<RawDoc<'_>>,
+        new: Option<RawDoc<'_>>,
+        source_hosts: &str,
+    ) -> AuditEvent {
+        let kind = match (self, old, new) {
+            (PrincipalType::Role, _, None) => "dropRole",
+            (PrincipalType::Role, None, _) => "createRole",
+            (PrincipalType::Role, _, _) => "updateRole",
+            (PrincipalType::User, _, None) => "dropUser",
+            (PrincipalType::User, None, _) => "createUser",
+            (PrincipalType::User, _, _) => "updateUser",
+        };
+
+        let mut param = doc! { "source": source_hosts };
+        for name in ["user", "role", "db", "roles", "privileges", "authenticationRestrictions"] {
+            if let Some(value) = new.or(old).and_then(|principal| principal.get(name)) {
+                param.insert(name, value.to_bson());
+            }
+        }
+        if let (PrincipalType::User, Some(old), Some(new)) = (self, old, new) {
+            let credentials = |user: RawDoc<'_>| user.get("credentials").map(RawValue::to_bson);
+            param.insert("passwordChanged", credentials(old) != credentials(new));
+        }
+        AuditEvent { kind, param, result: 0 }
     }
 
     /// Reads all users, or all roles, from Quire.
@@ -129,13 +159,21 @@ pub(crate) async fn synchronise(
     state: &MigrationState,
 ) -> Result<()> {
     let mut writes = Vec::new();
+    let mut events = Vec::new();
     for kind in PrincipalType::ALL {
         for difference in kind.differences(local, source, state).await? {
             let collection = local.find_or_create(&kind.namespace()?).await?;
             let before = local.row(&collection, RawValue::String(&difference.id))?;
+            let old = before.as_ref().map(StoredRow::doc);
+            let new = difference.in_source.as_ref().map(DocBuf::as_raw);
+            events.push(kind.audit_event(old, new, &source.hosts));
             writes.push(RowChanges::single(collection, before, difference.in_source)?);
         }
     }
 
+    // Audit first: the job can be cancelled while it waits for a commit that then succeeds.
+    for event in events {
+        local.server.security().audit(None, event);
+    }
     local.commit(writes).await
 }

@@ -1,41 +1,48 @@
-//! A client for a remote deployment, built on MongoDB's Rust driver.
+//! A client for a remote MongoDB or Quire deployment.
 //!
-//! All driver calls are in this module, and use raw BSON commands. The main entry points return
-//! boxed futures: an `async fn` is compiled again in every crate that awaits it, together with the
-//! driver's large generic futures.
+//! It does not use the connections of MongoDB's driver, which decodes replies without Quire's
+//! limits; see design record 0025. The main entry points return boxed futures, because an
+//! `async fn` is compiled again in every crate that awaits it.
 
 mod background_request;
 mod cursor;
 mod deployment;
+mod discovery;
+mod options;
+mod pool;
+mod transaction;
 
 pub(crate) use background_request::BackgroundRequest;
 pub(crate) use cursor::{CursorBatch, RemoteCursor};
 pub(crate) use deployment::{Deployment, DeploymentKind, SourceVersion};
+pub(crate) use transaction::RemoteTransaction;
 
 use crate::document::documents_in;
-use crate::error::{fatal, malformed, transient};
-use mongodb::bson::RawDocumentBuf;
-use mongodb::error::{Error, ErrorKind, TRANSIENT_TRANSACTION_ERROR};
-use mongodb::options::{ClientOptions, ConnectionString, WriteConcern};
-use mongodb::{Client, ClientSession};
-use quire_bson::{DocBuf, Document, Timestamp, doc};
+use crate::error::{malformed, transient};
+use discovery::Discovery;
+use options::RemoteOptions;
+use parking_lot::Mutex;
+use pool::ConnectionPool;
+use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, as_exact_i64, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
-use std::time::Duration;
+use quire_request::outbound::Connector;
+use std::sync::Arc;
+use transaction::RemoteSession;
 
 /// The `appName` of the migration's connections, which identifies its own operations in MongoDB.
 pub(crate) const APP_NAME: &str = "quired migrate";
 
-const SERVER_SELECTION_TIMEOUT: Duration = Duration::from_secs(10);
-
-const UNKNOWN_ERROR_CODE: i32 = 8;
+const ERROR_CHARS_MAX: usize = 2000;
 
 /// A connection pool for a MongoDB or Quire deployment, which sends all commands to the primary.
 ///
 /// Its errors never quote the connection string, which may contain a password.
 #[derive(Clone)]
 pub struct Remote {
-    client: Client,
+    pool: Arc<ConnectionPool>,
+    /// The session for the next transaction. It is reused, because MongoDB stores each session.
+    idle_session: Arc<Mutex<Option<RemoteSession>>>,
     /// The hosts of the connection string, separated by commas.
     pub(crate) hosts: String,
 }
@@ -43,13 +50,16 @@ pub struct Remote {
 impl Remote {
     /// Creates a client for a connection string. An unreachable server is not detected until the
     /// first command.
-    pub fn connect(uri: &str) -> BoxedFuture<'_, Result<Remote>> {
+    pub fn connect<'a>(
+        connector: &'static dyn Connector,
+        uri: &'a str,
+    ) -> BoxedFuture<'a, Result<Remote>> {
         Box::pin(async move {
-            let options = client_options(uri).await?;
-            let hosts: Vec<_> = options.hosts.iter().map(ToString::to_string).collect();
-            let client = Client::with_options(options).map_err(from_driver_error)?;
+            let options = RemoteOptions::parse(uri).await?;
+            let hosts = options.seeds.join(",");
+            let pool = Arc::new(ConnectionPool::new(Discovery::new(connector, options)));
 
-            Ok(Remote { client, hosts: hosts.join(",") })
+            Ok(Remote { pool, idle_session: Arc::default(), hosts })
         })
     }
 
@@ -66,22 +76,12 @@ impl Remote {
         transaction: Option<&'a mut RemoteTransaction>,
     ) -> BoxedFuture<'a, Result<Document>> {
         Box::pin(async move {
-            let database = self.client.database(database);
-            let mut request = database.run_raw_command(to_driver_document(command)?);
-            if let Some(transaction) = transaction {
-                request = request.session(&mut transaction.session);
-            }
-
-            let reply = request.await.map_err(from_driver_error)?;
-            check_reply(&reply)?;
-            Ok(reply)
+            let reply = match transaction {
+                Some(transaction) => transaction.run(database, command.as_raw()).await?,
+                None => self.pool.check_out().await?.run(database, command.as_raw()).await?,
+            };
+            Ok(reply.body().to_document())
         })
-    }
-
-    pub(crate) async fn start_transaction(&self) -> Result<RemoteTransaction> {
-        let mut session = self.client.start_session().await.map_err(from_driver_error)?;
-        session.start_transaction().await.map_err(from_driver_error)?;
-        Ok(RemoteTransaction { session })
     }
 
     /// Runs the `hello` command under its old name, `isMaster`, which all MongoDB versions accept.
@@ -116,74 +116,30 @@ impl Remote {
     }
 }
 
-/// An open transaction in MongoDB. Dropping it without a commit aborts it.
-pub(crate) struct RemoteTransaction {
-    session: ClientSession,
-}
-
-impl RemoteTransaction {
-    pub(crate) async fn commit(mut self) -> Result<()> {
-        self.session.commit_transaction().await.map_err(from_driver_error)
-    }
-}
-
-async fn client_options(uri: &str) -> Result<ClientOptions> {
-    let parsed = ConnectionString::parse(uri).map_err(|_| {
-        CommandError::failed_to_parse(
-            "invalid connection string: expected mongodb://[user:password@]host/?options, with \
-             special characters percent-encoded",
-        )
-    })?;
-    let mut options = ClientOptions::parse(parsed).await.map_err(from_driver_error)?;
-    options.server_selection_timeout.get_or_insert(SERVER_SELECTION_TIMEOUT);
-
-    // The connection string may be an application's. Override its preferences, because a migration
-    // must read from the primary and write to a majority.
-    options.app_name = Some(APP_NAME.to_owned());
-    options.selection_criteria = None;
-    options.read_concern = None;
-    options.min_pool_size = None;
-    options.write_concern = Some(WriteConcern::majority());
-    Ok(options)
-}
-
 fn operation_time(reply: &Document) -> Result<Timestamp> {
     reply.get_timestamp("operationTime").map_err(|_| transient("MongoDB reported no cluster time"))
 }
 
 /// Fails if a reply contains a command error, a write error or a write concern error.
-pub(crate) fn check_reply(reply: &Document) -> Result<()> {
-    let command_error = reply.contains_key("errmsg").then_some(reply);
-    let write_error = documents_in(reply, "writeErrors").next();
-    let write_concern_error = reply.get_document("writeConcernError").ok();
+pub(crate) fn check_reply(reply: RawDoc<'_>) -> Result<()> {
+    let array = |name| reply.get(name).and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
+
+    let is_ok = reply.get("ok").and_then(as_exact_i64) == Some(1) && reply.get("errmsg").is_none();
+    let command_error = (!is_ok).then_some(reply);
+    let write_error = array("writeErrors").nth(0).and_then(|first| first.value().as_document());
+    let write_concern_error = reply.get("writeConcernError").and_then(RawValue::as_document);
     let Some(error) = command_error.or(write_error).or(write_concern_error) else { return Ok(()) };
 
-    let code = Code::from_number(error.get_i32("code").unwrap_or(UNKNOWN_ERROR_CODE));
-    Err(CommandError::new(code, error.get_str("errmsg").unwrap_or_default()))
-}
-
-fn to_driver_document(command: DocBuf) -> Result<RawDocumentBuf> {
-    RawDocumentBuf::from_bytes(command.into_bytes()).map_err(|error| fatal(error.to_string()))
-}
-
-/// Converts a driver error. Server errors keep their code, configuration errors become fatal, and
-/// the rest, such as network failures and transaction conflicts, become transient.
-fn from_driver_error(error: Error) -> CommandError {
-    if error.contains_label(TRANSIENT_TRANSACTION_ERROR) {
-        return transient(error.kind.to_string());
+    let message = error.get("errmsg").and_then(RawValue::as_str).unwrap_or_default();
+    let message = format!("{message:.ERROR_CHARS_MAX$}");
+    let mut labels = array("errorLabels").iter().filter_map(|label| label.value().as_str());
+    if labels.any(|label| matches!(label, "TransientTransactionError" | "RetryableWriteError")) {
+        return Err(transient(message));
     }
 
-    match &*error.kind {
-        ErrorKind::Command(failure) => {
-            CommandError::new(Code::from_number(failure.code), failure.message.clone())
-        }
-        ErrorKind::Authentication { message, .. } => {
-            CommandError::new(Code::AuthenticationFailed, message.clone())
-        }
-        ErrorKind::InvalidArgument { .. }
-        | ErrorKind::InvalidTlsConfig { .. }
-        | ErrorKind::IncompatibleServer { .. }
-        | ErrorKind::Bson(_) => fatal(error.kind.to_string()),
-        _ => transient(error.kind.to_string()),
-    }
+    let code = match error.get("code") {
+        Some(RawValue::Int32(number)) => Code::from_number(number),
+        _ => Code::UnknownError,
+    };
+    Err(CommandError::new(code, message))
 }

@@ -22,6 +22,7 @@ use quire_bson::{
 use quire_documents::{CollectionId, Namespace};
 use quire_errors::{CommandError, Result};
 use quire_groups::shared_settings::{DATABASE, MIGRATION, SharedSetting};
+use quire_security::secrets::SealedSecret;
 use quire_server_state::Server;
 use quire_server_state::write_block::MIGRATION_BLOCK;
 use serde::de::DeserializeOwned;
@@ -85,8 +86,8 @@ pub(crate) struct MigrationState {
     pub(crate) id: ObjectId,
     /// A counter that every commit of the state increments, for compare-and-swap.
     pub(crate) version: i64,
-    /// MongoDB's connection string. It may contain a password, and must never be reported.
-    pub(crate) source_uri: String,
+    /// MongoDB's connection string, encrypted.
+    pub(crate) sealed_uri: SealedSecret,
     /// MongoDB's host names without credentials, for status reports.
     pub(crate) source_hosts: String,
     /// Whether the source is a standalone server, which has no oplog and is copied only once.
@@ -326,7 +327,7 @@ pub(crate) fn records_namespace() -> Result<Namespace> {
     namespace(DATABASE, MIGRATION)
 }
 
-/// Deserialises a stored record. The error omits the details, which could contain a password.
+/// Deserialises a stored record. The error omits the details, which could quote user data.
 pub(crate) fn decode<T: DeserializeOwned>(record: RawDoc<'_>) -> Result<T> {
     mongodb::bson::deserialize_from_slice(record.as_bytes())
         .map_err(|_| CommandError::internal("a record of the migration is corrupt"))

@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 
 pub const DATABASE: &str = "config";
 
-/// The collection that stores the state of a migration, including the source's credentials. Its
-/// name is also the prefix of the migration's other collections.
+/// The collection that stores the state of a migration. Its name is also the prefix of the
+/// migration's other collections.
 pub const MIGRATION: &str = "system.migration";
 
 /// A cluster-wide setting, identified by the collection and `_id` of its document.

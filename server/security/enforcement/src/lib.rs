@@ -5,6 +5,7 @@
 
 pub mod access_control;
 pub mod audit;
+pub mod secrets;
 mod state;
 
 pub use state::SecurityState;

@@ -6,7 +6,7 @@
 use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_errors::{CommandError, Result};
-use quire_request::command::DataUse;
+use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::hint::black_box;
@@ -15,6 +15,7 @@ pub const COMMAND: Command = Command::new(
     "quireDefect",
     "Allocates without accounting, or computes without yielding until it is killed",
     OVER_ALL_DATABASES,
+    Audit::None,
     DataUse::Inspects,
     Handler::Sync(run),
 )

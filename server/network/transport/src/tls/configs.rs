@@ -6,7 +6,7 @@
 use super::membership::ClusterSubject;
 use super::pem_files::{self, CertifiedParts, unusable};
 use super::server_certificate::ServerCertificate;
-use super::verifiers::{Authorities, ClientVerifier, MemberVerifier};
+use super::verifiers::{Authorities, ClientVerifier, ServerVerifier};
 use super::{is_valid_at, validity_period};
 use quire_config::{ClusterAuth, TlsProtocol, TlsSettings};
 use quire_request::tls::ClientCertificate;
@@ -179,14 +179,14 @@ fn member_verifier(
     provider: &Arc<CryptoProvider>,
     authorities: Authorities,
     revocations: Vec<CertificateRevocationListDer<'static>>,
-) -> Result<MemberVerifier, String> {
+) -> Result<ServerVerifier, String> {
     let strict = WebPkiServerVerifier::builder_with_provider(roots(&authorities), provider.clone())
         .with_crls(revocations)
         .only_check_end_entity_revocation()
         .enforce_revocation_expiration()
         .build()
         .map_err(|error| format!("cannot use the CA certificates: {error}"))?;
-    Ok(MemberVerifier {
+    Ok(ServerVerifier {
         strict,
         authorities,
         allow_invalid_hostnames: settings.allow_invalid_hostnames,
@@ -227,7 +227,7 @@ fn server_config(
 fn client_config(
     provider: &Arc<CryptoProvider>,
     versions: &[&'static SupportedProtocolVersion],
-    verifier: MemberVerifier,
+    verifier: ServerVerifier,
     (certificates, key): CertifiedParts,
 ) -> Result<Arc<ClientConfig>, String> {
     let config = ClientConfig::builder_with_provider(provider.clone())

@@ -82,16 +82,16 @@ impl ClientCertVerifier for ClientVerifier {
     }
 }
 
-/// Verifies the certificates of members that this server connects to.
+/// Verifies the certificates of the servers that this server connects to.
 #[derive(Debug)]
-pub(super) struct MemberVerifier {
+pub(super) struct ServerVerifier {
     pub(super) strict: Arc<WebPkiServerVerifier>,
     pub(super) authorities: Authorities,
     pub(super) allow_invalid_hostnames: bool,
     pub(super) allow_invalid: bool,
 }
 
-impl ServerCertVerifier for MemberVerifier {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -1,17 +1,18 @@
 //! Reads MongoDB cursors batch by batch, keeping the documents as raw BSON.
 
-use super::{Remote, from_driver_error, to_driver_document};
+use super::Remote;
+use super::pool::{PooledConnection, timestamp_in};
 use crate::error::{fatal, malformed};
-use futures_util::StreamExt;
-use mongodb::bson::RawDocument;
-use mongodb::raw_batch_cursor::{RawBatch, RawBatchCursor};
-use quire_bson::{Bson, DocBuf, Document, DocumentLimits, RawDoc, RawValue, Timestamp, validate};
+use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, as_exact_i64, doc};
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
-use std::time::Duration;
+use quire_protocol::ClientReply;
 
 /// How long a tailable cursor waits for new documents before it returns an empty batch.
-const AWAIT_TIME: Duration = Duration::from_millis(50);
+const AWAIT_MILLIS: i32 = 50;
+
+/// The memory limit for a result that is read completely, such as a list of collections.
+const RESULT_BYTES_MAX: usize = 256 << 20;
 
 impl Remote {
     /// Runs a command that returns a cursor. The command's `batchSize` also applies to `getMore`.
@@ -21,21 +22,26 @@ impl Remote {
         command: DocBuf,
     ) -> BoxedFuture<'a, Result<RemoteCursor>> {
         Box::pin(async move {
-            let body = command.as_raw();
-            let batch_size = body.get("batchSize").and_then(quire_bson::as_exact_i64);
-            let awaits_data = is_change_stream(body) || body.get("awaitData").is_some();
+            let command = command.as_raw();
+            let mut connection = self.pool.check_out().await?;
+            let first = CursorBatch::parse(connection.run(database, command).await?)?;
 
-            let database = self.client.database(database);
-            let mut request = database.run_raw_cursor_command(to_driver_document(command)?);
-            if let Some(size) = batch_size.and_then(|size| u32::try_from(size).ok()) {
-                request = request.batch_size(size);
-            }
-            if awaits_data {
-                request = request.max_time(AWAIT_TIME);
-            }
-
-            let batches = Box::pin(request.batch()).await.map_err(from_driver_error)?;
-            Ok(RemoteCursor { batches })
+            let namespace = first.cursor_field("ns").and_then(RawValue::as_str);
+            let (database, collection) = namespace
+                .and_then(|name| name.split_once('.'))
+                .ok_or_else(|| malformed("cursor"))?;
+            Ok(RemoteCursor {
+                connection,
+                id: first.cursor_id,
+                database: database.to_owned(),
+                collection: collection.to_owned(),
+                batch_size: command
+                    .get("batchSize")
+                    .and_then(as_exact_i64)
+                    .filter(|size| *size > 0),
+                awaits_data: is_change_stream(command) || command.get("awaitData").is_some(),
+                first: Some(first),
+            })
         })
     }
 
@@ -44,8 +50,16 @@ impl Remote {
         let mut cursor = self.open_cursor(database, DocBuf::from(&command)).await?;
 
         let mut documents = Vec::new();
+        let mut bytes = 0;
         while let Some(batch) = cursor.next_batch().await? {
-            documents.extend(batch.documents()?.into_iter().map(DocBuf::from));
+            for document in batch.documents()? {
+                bytes += size_of::<DocBuf>() + document.as_bytes().len();
+                if bytes > RESULT_BYTES_MAX {
+                    let megabytes = RESULT_BYTES_MAX >> 20;
+                    return Err(fatal(format!("a result from {database} exceeds {megabytes} MB")));
+                }
+                documents.push(document.into());
+            }
         }
         Ok(documents)
     }
@@ -60,62 +74,99 @@ fn is_change_stream(command: RawDoc<'_>) -> bool {
         && first_stage.is_some_and(|stage| stage.get("$changeStream").is_some())
 }
 
-/// An open cursor in MongoDB.
+/// An open cursor in MongoDB. Dropping it kills it.
 pub(crate) struct RemoteCursor {
-    batches: RawBatchCursor,
+    connection: PooledConnection,
+    /// Zero once the cursor is exhausted.
+    id: i64,
+    database: String,
+    collection: String,
+    batch_size: Option<i64>,
+    awaits_data: bool,
+    /// The first batch, until the caller takes it.
+    first: Option<CursorBatch>,
 }
 
 impl RemoteCursor {
     /// Fetches the next batch of documents. Returns `None` once the cursor is exhausted.
     pub(crate) async fn next_batch(&mut self) -> Result<Option<CursorBatch>> {
-        let reply = self.batches.next().await.transpose().map_err(from_driver_error)?;
-        Ok(reply.map(|reply| CursorBatch { reply }))
+        if self.first.is_some() || self.id == 0 {
+            return Ok(self.first.take());
+        }
+
+        let mut command = doc! { "getMore": self.id, "collection": &self.collection };
+        if let Some(size) = self.batch_size {
+            command.insert("batchSize", size);
+        }
+        if self.awaits_data {
+            command.insert("maxTimeMS", AWAIT_MILLIS);
+        }
+        let reply = self.connection.run(&self.database, DocBuf::from(&command).as_raw()).await?;
+        let batch = CursorBatch::parse(reply)?;
+
+        // Callers that collect batches rely on each one making progress.
+        if batch.count_up_to(1) == 0 && !batch.is_last() && !self.awaits_data {
+            return Err(malformed("batch"));
+        }
+        self.id = batch.cursor_id;
+        Ok(Some(batch))
+    }
+}
+
+impl Drop for RemoteCursor {
+    fn drop(&mut self) {
+        if self.id != 0 {
+            let kill = doc! { "killCursors": &self.collection, "cursors": [self.id] };
+            self.connection.release_with_cleanup(self.database.clone(), kill);
+        }
     }
 }
 
 /// One reply from a MongoDB cursor: a batch of documents and the cursor's metadata.
 pub(crate) struct CursorBatch {
-    reply: RawBatch,
+    reply: ClientReply,
+    cursor_id: i64,
 }
 
 impl CursorBatch {
-    /// Returns the batch's documents. Fails if one is invalid BSON or exceeds Quire's limits.
-    pub(crate) fn documents(&self) -> Result<Vec<RawDoc<'_>>> {
-        let mut documents = Vec::new();
-        for element in self.reply.doc_slices().map_err(from_driver_error)? {
-            let doc = element.ok().and_then(|value| value.as_document());
-            documents.push(validate_document(doc.ok_or_else(|| malformed("batch"))?)?);
-        }
-        Ok(documents)
+    fn parse(reply: ClientReply) -> Result<CursorBatch> {
+        let cursor = reply.body().get("cursor").and_then(RawValue::as_document);
+        let id = cursor.and_then(|cursor| as_exact_i64(cursor.get("id")?));
+        Ok(CursorBatch { cursor_id: id.ok_or_else(|| malformed("cursor"))?, reply })
     }
 
-    /// Counts the batch's documents without validating them, and stops counting at `limit`.
+    pub(crate) fn documents(&self) -> Result<Vec<RawDoc<'_>>> {
+        let documents = self
+            .items()
+            .and_then(|items| items.iter().map(|item| item.value().as_document()).collect());
+        documents.ok_or_else(|| malformed("batch"))
+    }
+
+    /// Counts the batch's documents, and stops counting at `limit`.
     pub(crate) fn count_up_to(&self, limit: usize) -> usize {
-        self.reply.doc_slices().map_or(0, |documents| documents.into_iter().take(limit).count())
+        self.items().into_iter().flatten().take(limit).count()
     }
 
     /// Returns whether the cursor is exhausted after this batch.
     pub(crate) fn is_last(&self) -> bool {
-        let cursor = self.reply.as_raw_document().get_document("cursor");
-        cursor.and_then(|cursor| cursor.get_i64("id")).is_ok_and(|id| id == 0)
+        self.cursor_id == 0
     }
 
     /// Returns the reply's `operationTime`. The batch reflects no write after that timestamp.
     pub(crate) fn operation_time(&self) -> Option<Timestamp> {
-        self.reply.as_raw_document().get_timestamp("operationTime").ok()
+        timestamp_in(self.reply.body(), "operationTime")
     }
 
     /// Returns a change stream's resume token for the end of this batch, in hexadecimal.
     pub(crate) fn resume_token(&self) -> Option<&str> {
-        let cursor = self.reply.as_raw_document().get_document("cursor").ok()?;
-        cursor.get_document("postBatchResumeToken").ok()?.get_str("_data").ok()
+        self.cursor_field("postBatchResumeToken")?.as_document()?.get("_data")?.as_str()
     }
-}
 
-fn validate_document(doc: &RawDocument) -> Result<RawDoc<'_>> {
-    validate(doc.as_bytes(), DocumentLimits::default()).map_err(|error| {
-        let id = doc.get("_id").ok().flatten().and_then(|id| Bson::try_from(id).ok());
-        let with_id = id.map(|id| format!(" with _id {id}")).unwrap_or_default();
-        fatal(format!("Quire cannot store the document{with_id}: {error}"))
-    })
+    fn items(&self) -> Option<RawDoc<'_>> {
+        self.cursor_field("firstBatch").or_else(|| self.cursor_field("nextBatch"))?.as_array()
+    }
+
+    fn cursor_field(&self, name: &str) -> Option<RawValue<'_>> {
+        self.reply.body().get("cursor")?.as_document()?.get(name)
+    }
 }

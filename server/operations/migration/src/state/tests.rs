@@ -18,7 +18,7 @@ fn state_keeps_its_stored_format() {
         "_id": "state",
         "id": ObjectId::from_bytes([7; 12]),
         "version": 4_i64,
-        "source_uri": "mongodb://user:secret@host",
+        "sealed_uri": { "key_id": "AQID", "ciphertext": "BAUG" },
         "source_hosts": "host:27017",
         "is_one_time_copy": false,
         "filter": { "include": ["shop"], "exclude": ["shop.tmp*"] },

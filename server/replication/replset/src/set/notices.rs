@@ -1,4 +1,4 @@
-//! Best-effort notices between members about snapshot reads and session activity.
+//! Best-effort notices between members about snapshot reads, session activity and secrets.
 //!
 //! Correctness never depends on a notice; each only spares clients an error or a wait.
 
@@ -27,6 +27,10 @@ pub enum PeerNotice {
     SnapshotPinned(Timestamp),
     /// Session activity, sent to the primary, which persists it for all members.
     Sessions(SessionUses),
+    /// The encryption key of a stored secret. It bypasses the log, so that no backup contains it.
+    SecretKey([u8; 32]),
+    /// The sender lacks the encryption key with this id. It repeats the request until it has it.
+    SecretKeyRequest([u8; 32]),
 }
 
 /// Sessions used or ended since the previous report.
@@ -48,6 +52,8 @@ const SESSIONS_MAX: usize = 1000;
 const SNAPSHOT_READS: &str = "readsOfMoments";
 const SNAPSHOT_PINNED: &str = "snapshotPinned";
 const SESSIONS: &str = "sessions";
+const SECRET_KEY: &str = "secretKey";
+const SECRET_KEY_REQUEST: &str = "secretKeyRequest";
 
 /// A session is encoded as its id and its user digest. In the list of used sessions, the time of
 /// last use follows.
@@ -66,27 +72,33 @@ impl SessionUses {
         for session in &self.ended {
             append_key(&mut ended, session);
         }
-        let binary = |bytes| Binary { subtype: BinarySubtype::Generic, bytes };
         doc! {
             "set": set_name, "notice": SESSIONS, "used": binary(used), "ended": binary(ended),
         }
     }
 
     fn decode(doc: RawDoc<'_>) -> Option<SessionUses> {
-        let bytes = |name: &str| match doc.get(name) {
-            Some(RawValue::Binary { bytes, .. }) => Some(bytes),
-            _ => None,
-        };
-        let used = bytes("used")?.chunks(USE_BYTES).map(|bytes| {
+        let used = bytes_in(doc, "used")?.chunks(USE_BYTES).map(|bytes| {
             let (session, at) = bytes.split_at_checked(KEY_BYTES)?;
             let at_millis = i64::from_le_bytes(at.try_into().ok()?);
             Some(SessionUse { session: key_of(session)?, at_millis })
         });
-        let ended = bytes("ended")?.chunks(KEY_BYTES).map(key_of);
+        let ended = bytes_in(doc, "ended")?.chunks(KEY_BYTES).map(key_of);
         Some(SessionUses {
             used: used.collect::<Option<_>>()?,
             ended: ended.collect::<Option<_>>()?,
         })
+    }
+}
+
+fn binary(bytes: Vec<u8>) -> Binary {
+    Binary { subtype: BinarySubtype::Generic, bytes }
+}
+
+fn bytes_in<'a>(doc: RawDoc<'a>, name: &str) -> Option<&'a [u8]> {
+    match doc.get(name)? {
+        RawValue::Binary { bytes, .. } => Some(bytes),
+        _ => None,
     }
 }
 
@@ -108,6 +120,12 @@ impl PeerNotice {
                 doc! { "set": set_name, "notice": SNAPSHOT_PINNED, "at": *at }
             }
             PeerNotice::Sessions(uses) => uses.encode(set_name),
+            PeerNotice::SecretKey(key) => {
+                doc! { "set": set_name, "notice": SECRET_KEY, "key": binary(key.to_vec()) }
+            }
+            PeerNotice::SecretKeyRequest(id) => {
+                doc! { "set": set_name, "notice": SECRET_KEY_REQUEST, "id": binary(id.to_vec()) }
+            }
         };
         DocBuf::from(&body).into_bytes()
     }
@@ -127,6 +145,10 @@ impl PeerNotice {
                 _ => None,
             },
             SESSIONS => SessionUses::decode(doc).map(PeerNotice::Sessions),
+            SECRET_KEY => bytes_in(doc, "key")?.try_into().ok().map(PeerNotice::SecretKey),
+            SECRET_KEY_REQUEST => {
+                bytes_in(doc, "id")?.try_into().ok().map(PeerNotice::SecretKeyRequest)
+            }
             _ => None,
         }
     }
@@ -203,7 +225,13 @@ mod tests {
             ended: vec![key(3)],
         };
         let pinned = PeerNotice::SnapshotPinned(quire_bson::Timestamp { time: 3, increment: 4 });
-        for notice in [PeerNotice::SnapshotReads, pinned, PeerNotice::Sessions(uses)] {
+        for notice in [
+            PeerNotice::SnapshotReads,
+            pinned,
+            PeerNotice::Sessions(uses),
+            PeerNotice::SecretKey([1; 32]),
+            PeerNotice::SecretKeyRequest([2; 32]),
+        ] {
             let bytes = notice.encode("rs");
             assert_eq!(PeerNotice::decode(&bytes, "rs"), Some(notice));
             assert_eq!(PeerNotice::decode(&bytes, "other"), None);
