@@ -23,8 +23,10 @@ mod document;
 mod encode;
 mod fork;
 mod index_entries;
+mod layer_contents;
 mod names;
 mod part;
+mod prior_version;
 mod row_update;
 #[cfg(test)]
 mod tests;
@@ -38,10 +40,13 @@ use std::sync::Arc;
 pub use document::SharedDoc;
 pub use fork::ForkedCollection;
 pub use index_entries::IndexEntryBatch;
+pub use layer_contents::LayerContents;
+pub(crate) use layer_contents::LayerEntries;
 pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
+pub use prior_version::{PriorVersion, indexed_fields};
 pub use quire_records::codec::MalformedRecord;
-pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, has_same_id, id_document};
+pub use row_update::{RowDifference, RowLogging, UpdatedRow, has_same_id, id_document};
 
 /// The payload of a log entry that changes documents or the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,7 +96,8 @@ impl Effects {
     /// by earlier entries.
     pub fn changes_snapshots(&self) -> bool {
         let writes_no_rows = |effect: &Effect| {
-            effect.changes_catalog() || matches!(effect, Effect::DropDatabase { .. })
+            effect.changes_catalog()
+                || matches!(effect, Effect::DropDatabase { .. } | Effect::LayerContents(_))
         };
         self.effects.last().is_some_and(Effect::changes_snapshots)
             && self.effects.iter().all(writes_no_rows)
@@ -155,6 +161,9 @@ pub enum Effect {
         id: Option<DocBuf>,
         before: Option<PriorRow>,
     },
+    /// The old version of the row that the entry's next row change replaces or deletes, so that the
+    /// row need not be read. Changes no data.
+    PriorVersion(PriorVersion),
     /// The next change's pre-image, or a `collMod` request and the old options. Used only by change
     /// streams; changes no data.
     PreImage {
@@ -246,6 +255,9 @@ pub enum Effect {
         session: SessionKey,
         revision: Timestamp,
     },
+    /// Makes the entry's changes to named snapshots use these contents instead of the stored ones. A
+    /// layer that is not listed counts as large. Must be the first change in its entry.
+    LayerContents(LayerContents),
     /// Creates a named snapshot; the name must be unused. Freezes the collections' data, so later
     /// writes go to new key ranges with ids starting at `free`.
     CreateSnapshot {
@@ -292,6 +304,8 @@ impl Effect {
             | Effect::RemoveSession { .. }
             | Effect::CreateSnapshot { .. }
             | Effect::DropSnapshot { .. }
+            | Effect::PriorVersion(_)
+            | Effect::LayerContents(_)
             | Effect::RaiseFormat(_)
             | Effect::Noop { .. } => None,
         }
@@ -356,6 +370,8 @@ impl Effect {
                 | Effect::RecordStatements { .. }
                 | Effect::RemoveSession { .. }
                 | Effect::DropSnapshot { .. }
+                | Effect::PriorVersion(_)
+                | Effect::LayerContents(_)
         )
     }
 
@@ -385,6 +401,8 @@ impl Effect {
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::RemoveSession { .. }
+            | Effect::PriorVersion(_)
+            | Effect::LayerContents(_)
             | Effect::RaiseFormat(_)
             | Effect::Noop { .. } => false,
         }

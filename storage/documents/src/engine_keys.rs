@@ -3,7 +3,7 @@
 use quire_engine::{KeyRange, Space};
 use quire_keys::{KeySpace, Range};
 
-pub(crate) fn space(key_space: KeySpace) -> Space {
+pub(crate) const fn space(key_space: KeySpace) -> Space {
     Space(key_space.number())
 }
 

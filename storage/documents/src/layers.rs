@@ -22,6 +22,7 @@ mod reader;
 mod tests;
 mod writer;
 
+pub(crate) use merge_scan::LayerCursor;
 pub(crate) use reader::LayeredReader;
 pub(crate) use writer::route_to_layers;
 

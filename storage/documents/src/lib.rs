@@ -31,13 +31,15 @@ pub use catalog::{
 };
 pub use counts::CollectionCounts;
 pub use effect::{
-    CollectionName, DiffOnlyThreshold, Effect, Effects, EntryNames, ForkedCollection,
-    IndexEntryBatch, MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow,
-    has_same_id, id_document,
+    CollectionName, Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch, LayerContents,
+    MalformedRecord, PriorRow, PriorVersion, RowDifference, RowLogging, TransactionPart,
+    UpdatedRow, has_same_id, id_document, indexed_fields,
 };
 pub use format_version::FormatVersion;
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
-pub use machine::{Documents, JournalContent, RowJournal, StoredBytes, UncommittedState};
+pub use machine::{
+    Documents, JournalContent, RESIDENT_SPACES, RowJournal, StoredBytes, UncommittedState,
+};
 pub use open::{FORMAT_VERSION, OpenError};
 pub use read::{ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped};
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};

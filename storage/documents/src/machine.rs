@@ -10,8 +10,13 @@
 //! atomic. On every member, applying it needs about three times its size in memory, and takes about
 //! a second per few hundred megabytes. Reads and heartbeats continue during that time, up to a time
 //! limit derived from [`StateMachine::weight`].
+//!
+//! Applying never waits for object storage (design record 0023). It reads [`RESIDENT_SPACES`], and other
+//! data only if it is cached. A debug assertion checks every read.
 
+mod block_merge;
 mod journal;
+mod layer_source;
 mod prefetch;
 mod proposed;
 mod sizes;
@@ -32,12 +37,17 @@ use crate::layers::{KeyLayer, LayeredReader, route_to_layers};
 use crate::open::{OpenError, StoreMetadata, StoreState, check_format, decode_applied};
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use crate::snapshot::SnapshotInstallState;
-use crate::time_series::{ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch};
+use crate::time_series::{
+    BlockLayers, ColumnBlockReader, DecodedBlockCache, StoredBlocks, StoredKeys, compress_batch,
+    deferred,
+};
 use crate::{CollectionId, EngineStats, FormatVersion, ReadView, SessionHeader, SessionKey};
+use block_merge::SweepPosition;
 use journal::{ChangedKeys, RowJournals};
+use layer_source::LayerSource;
 use parking_lot::{Mutex, RwLock};
 use proposed::ProposedEffects;
-use quire_engine::{Batch, Durability, Engine, EngineError, Read};
+use quire_engine::{Batch, Durability, Engine, EngineError, Read, Space, forbid_remote_reads};
 use quire_keys::{Key, KeySpace};
 use quire_log::{
     AppliedPosition, Bytes, Completeness, Entry, EntryKind, Fatal, FatalKind, LogIndex,
@@ -54,9 +64,13 @@ use step::{EntryOrigin, Step, StepOutcome};
 /// it, because a small diff rewrites a whole document.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
+/// The key spaces that applying a log entry depends on. They must stay on the local disk.
+pub const RESIDENT_SPACES: &[Space] = &[space(KeySpace::Meta), space(KeySpace::Sessions)];
+
 /// The replicated document store.
 pub struct Documents {
     engine: Arc<dyn Engine>,
+    uses_object_storage: bool,
     visible: RwLock<VisibleState>,
     store_state: RwLock<StoreState>,
     /// The document counts of each collection, as stored. The lock is held while log entries are
@@ -77,19 +91,28 @@ pub struct Documents {
     recent_blocks: Arc<DecodedBlockCache>,
     recent_sessions: SessionHeaderCache,
     journals: RowJournals,
+    merge_sweep: Mutex<Option<SweepPosition>>,
 }
 
 /// The state that readers see.
+#[derive(Clone)]
 struct VisibleState {
     catalog: Arc<Catalog>,
+    /// The layers that may have deferred time series changes. A layer is added before its first such
+    /// change is written, and removed after its last one is merged.
+    deferred_layers: Arc<BlockLayers>,
     /// A snapshot that matches `catalog`, served to readers while a large batch of catalog changes
     /// is being written. If `None`, readers use the engine directly.
     before: Option<Arc<dyn Read>>,
 }
 
 impl VisibleState {
-    fn of(catalog: Arc<Catalog>) -> VisibleState {
-        VisibleState { catalog, before: None }
+    fn of(catalog: Catalog, deferred_layers: BlockLayers) -> VisibleState {
+        VisibleState {
+            catalog: Arc::new(catalog),
+            deferred_layers: Arc::new(deferred_layers),
+            before: None,
+        }
     }
 }
 
@@ -110,8 +133,9 @@ impl Documents {
 
     pub(crate) fn from_stored(engine: Arc<dyn Engine>, stored: StoreMetadata) -> Documents {
         Documents {
+            uses_object_storage: engine.stats().bucket.is_some(),
             engine,
-            visible: RwLock::new(VisibleState::of(Arc::new(stored.catalog))),
+            visible: RwLock::new(VisibleState::of(stored.catalog, stored.deferred_layers)),
             store_state: RwLock::new(stored.store_state),
             counts: Mutex::new(stored.counts),
             installation: Mutex::new(None),
@@ -124,6 +148,7 @@ impl Documents {
             recent_blocks: Arc::default(),
             recent_sessions: SessionHeaderCache::default(),
             journals: RowJournals::default(),
+            merge_sweep: Mutex::default(),
         }
     }
 
@@ -145,8 +170,11 @@ impl Documents {
         // matches the catalog.
         let reader = visible.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
         let has_blocks = !visible.catalog.column_block_layers().is_empty();
-        let stored = has_blocks.then(|| Arc::clone(&reader));
-        let logical = self.logical_reader(StoredKeys::Snapshot(reader.clone()), &visible.catalog);
+        let stored = has_blocks.then(|| StoredBlocks {
+            reader: Arc::clone(&reader),
+            deferred_layers: Arc::clone(&visible.deferred_layers),
+        });
+        let logical = self.logical_reader(StoredKeys::Snapshot(reader.clone()), &visible);
         (ReadView::new(logical, Arc::clone(&visible.catalog)).with_stored(stored), reader)
     }
 
@@ -154,8 +182,8 @@ impl Documents {
     /// cheaper than a snapshot for a single lookup, such as a unique constraint check, but two
     /// reads may see different states.
     pub fn live(&self) -> ReadView {
-        let catalog = self.catalog();
-        ReadView::new(self.logical_reader(self.live_keys(), &catalog), catalog)
+        let visible = self.visible.read();
+        ReadView::new(self.logical_reader(self.live_keys(), &visible), Arc::clone(&visible.catalog))
     }
 
     fn live_keys(&self) -> StoredKeys {
@@ -164,9 +192,9 @@ impl Documents {
 
     /// Wraps the engine in a reader that merges copy-on-write layers and expands time series column
     /// blocks into rows.
-    fn logical_reader(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
-        let reader = self.block_reader(stored, catalog);
-        match catalog.layers() {
+    fn logical_reader(&self, stored: StoredKeys, visible: &VisibleState) -> Arc<dyn Read> {
+        let reader = self.block_reader(stored, visible);
+        match visible.catalog.layers() {
             Some(layers) => Arc::new(LayeredReader::new(reader, Arc::clone(layers))),
             None => reader,
         }
@@ -174,13 +202,14 @@ impl Documents {
 
     /// Wraps the engine in a reader that expands time series column blocks into rows, but does not
     /// merge copy-on-write layers.
-    fn block_reader(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
-        let packed = catalog.column_block_layers();
+    fn block_reader(&self, stored: StoredKeys, visible: &VisibleState) -> Arc<dyn Read> {
+        let packed = visible.catalog.column_block_layers();
         match packed.is_empty() {
             true => stored.into_reader(),
             false => {
                 let recent = Arc::clone(&self.recent_blocks);
-                Arc::new(ColumnBlockReader::new(stored, Arc::clone(packed), recent))
+                let deferred = Arc::clone(&visible.deferred_layers);
+                Arc::new(ColumnBlockReader::new(stored, Arc::clone(packed), deferred, recent))
             }
         }
     }
@@ -249,6 +278,12 @@ impl Documents {
     /// Limits the engine's read caches to `bytes`, and evicts the excess.
     pub fn limit_caches(&self, bytes: usize) {
         self.engine.limit_caches(bytes);
+    }
+
+    /// Returns whether rows may be evicted to object storage. The leader must then log
+    /// [`crate::RowLogging::SelfContained`] rows, and [`Documents::layer_contents`].
+    pub fn uses_object_storage(&self) -> bool {
+        self.uses_object_storage
     }
 
     pub fn engine_stats(&self) -> EngineStats {
@@ -325,7 +360,7 @@ impl Documents {
     ) {
         self.recent_sessions.clear();
         *counts = stored.counts;
-        *visible = VisibleState::of(Arc::new(stored.catalog));
+        *visible = VisibleState::of(stored.catalog, stored.deferred_layers);
         self.journals.invalidate();
         *self.store_state.write() = stored.store_state;
         self.bump_server_data_version();
@@ -353,7 +388,8 @@ impl Documents {
                 self.visible.write().before = Some(before);
                 self.write(&outcome.batch, outcome.sessions)?;
                 let mut visible = self.visible.write();
-                *visible = VisibleState::of(changed);
+                visible.catalog = changed;
+                visible.before = None;
                 advance();
             }
             Some(changed) => {
@@ -455,11 +491,12 @@ impl Documents {
         let mut after = self.store_state();
         let (known, had_no_data) = (after.configuration.clone(), after.no_data);
         let bytes = payload_bytes(entries).saturating_add(after.published_by(payloads.first()));
-        let catalog = self.catalog();
-        let visible = self.logical_reader(self.live_keys(), &catalog);
-        let step = Step::new(visible.as_ref(), Arc::clone(&catalog), counts, bytes);
-        let mut step =
-            step.with_physical_reader(&*self.engine).with_session_cache(&self.recent_sessions);
+        let visible = self.visible.read().clone();
+        let catalog = &visible.catalog;
+        let logical = self.logical_reader(self.live_keys(), &visible);
+        let unmerged_layers = self.block_reader(self.live_keys(), &visible);
+        let mut step = Step::new(logical.as_ref(), Arc::clone(catalog), counts, bytes)
+            .with_session_cache(&self.recent_sessions);
         let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
             // Committing a multi-entry transaction reads its earlier entries from storage, so the
@@ -472,7 +509,9 @@ impl Documents {
                 break;
             }
             is_isolated = content.changes_snapshots();
-            step.set_isolated(is_isolated);
+            if is_isolated {
+                step.isolate(LayerSource::of(content, &*unmerged_layers));
+            }
             after.advance_to(entry, mode);
             if let Some(raised) = FormatVersion::of_entry(entry).filter(|it| *it > after.format) {
                 after.format = raised;
@@ -491,27 +530,19 @@ impl Documents {
         if after.no_data && !had_no_data {
             step.mark_effects_skipped();
         }
-        let merged =
-            is_isolated.then(|| step.merge_layers(&*self.block_reader(self.live_keys(), &catalog)));
-        let merged = merged.transpose().map_err(fatal)?;
+        let merged = step.merge_layers().map_err(fatal)?;
         let mut outcome = step.finish(after.applied);
         let rows = self.journals.changed_by(&outcome.batch);
         let layers_before = catalog.layers();
-        let layers_after = outcome.catalog.as_ref().unwrap_or(&catalog).layers();
+        let layers_after = outcome.catalog.as_ref().unwrap_or(catalog).layers();
         if layers_before.is_some() || layers_after.is_some() {
             let layers = (layers_before, layers_after);
             let batch = std::mem::take(&mut outcome.batch);
             let routed = route_to_layers(batch, layers, (&*self.engine, is_isolated));
             outcome.batch = routed.map_err(fatal)?;
         }
-        if let Some(merged) = merged {
-            outcome.batch.append(&merged);
-        }
-        let packed = outcome.catalog.as_ref().unwrap_or(&catalog).column_block_layers();
-        if !packed.is_empty() {
-            let batch = std::mem::take(&mut outcome.batch);
-            outcome.batch = compress_batch(batch, packed, &*self.engine).map_err(fatal)?;
-        }
+        outcome.batch.append(&merged);
+        self.compress_time_series(&mut outcome, &visible).map_err(fatal)?;
         let changed_counts = std::mem::take(&mut outcome.counts);
         let changes_server_data = outcome.changes_server_data;
         self.publish(outcome, after, rows)?;
@@ -525,6 +556,33 @@ impl Documents {
             };
         }
         Ok(written)
+    }
+
+    /// Converts a batch's time series changes into writes of column blocks or deferred changes, and
+    /// makes readers look for the latter.
+    fn compress_time_series(
+        &self,
+        outcome: &mut StepOutcome,
+        before: &VisibleState,
+    ) -> Result<(), EngineError> {
+        let block_layers =
+            outcome.catalog.as_ref().unwrap_or(&before.catalog).column_block_layers();
+        for dropped in before.deferred_layers.difference(block_layers) {
+            if before.catalog.column_block_layers().contains(dropped) {
+                deferred::remove_all(&mut outcome.batch, *dropped);
+            }
+        }
+        if block_layers.is_empty() {
+            return Ok(());
+        }
+
+        let mut deferred_layers = BlockLayers::clone(&before.deferred_layers);
+        let batch = std::mem::take(&mut outcome.batch);
+        outcome.batch = compress_batch(batch, block_layers, &mut deferred_layers, &*self.engine)?;
+        if deferred_layers.len() > before.deferred_layers.len() {
+            self.visible.write().deferred_layers = Arc::new(deferred_layers);
+        }
+        Ok(())
     }
 
     /// Reloads the catalog and counts from the storage engine after a failed write, which may still
@@ -618,7 +676,8 @@ impl StateMachine for Documents {
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
         let started = Instant::now();
-        let applied = self.advance(entries, ApplyMode::Apply);
+        let applied =
+            forbid_remote_reads(RESIDENT_SPACES, || self.advance(entries, ApplyMode::Apply));
         let mut total = self.apply_time.lock();
         *total = total.saturating_add(started.elapsed());
         applied
@@ -681,9 +740,10 @@ pub(crate) fn fatal(error: EngineError) -> Fatal {
     let kind = match error {
         EngineError::NoSpace(_) => FatalKind::NoSpace,
         EngineError::Corruption(_) => FatalKind::Corruption,
-        EngineError::InUse(_) | EngineError::Unavailable(_) | EngineError::Io(_) => {
-            FatalKind::Retryable
-        }
+        EngineError::InUse(_)
+        | EngineError::Unavailable(_)
+        | EngineError::NotCached
+        | EngineError::Io(_) => FatalKind::Retryable,
     };
     Fatal { reason: error.to_string(), kind }
 }

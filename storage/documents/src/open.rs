@@ -6,6 +6,7 @@ use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::snapshot_mark::read_mark;
 use crate::staged::StagedEntries;
+use crate::time_series::{BlockLayers, deferred};
 use crate::{CollectionId, FormatVersion};
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace, Range};
@@ -45,6 +46,7 @@ pub enum OpenError {
 #[derive(Default)]
 pub(crate) struct StoreMetadata {
     pub(crate) catalog: Catalog,
+    pub(crate) deferred_layers: BlockLayers,
     pub(crate) counts: BTreeMap<CollectionId, CollectionCounts>,
     pub(crate) store_state: StoreState,
 }
@@ -99,8 +101,10 @@ impl StoreMetadata {
         };
         let configuration = reader.get(space(KeySpace::Meta), &Key::Configuration.encode())?;
         let no_data = reader.get(space(KeySpace::Meta), &Key::NoData.encode())?.is_some();
+        let catalog = load_catalog(reader)?;
         Ok(StoreMetadata {
-            catalog: load_catalog(reader)?,
+            deferred_layers: deferred::find_layers(reader, catalog.column_block_layers())?,
+            catalog,
             counts: load_counts(reader)?,
             store_state: StoreState {
                 format,

@@ -15,6 +15,7 @@ use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
 use crate::open::read_applied;
+use crate::time_series::StoredBlocks;
 use quire_engine::{
     Direction, EngineError, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor,
 };
@@ -32,7 +33,7 @@ pub struct ReadView {
     catalog: Arc<Catalog>,
     /// The engine snapshot below `reader`, which does not expand column blocks. Set only if the
     /// store has time series and the view adds no uncommitted changes.
-    pub(crate) stored: Option<Arc<dyn Read>>,
+    pub(crate) stored: Option<StoredBlocks>,
 }
 
 pub type VisitRow<'v> = dyn FnMut(&[u8], Row<'_>) -> ControlFlow<()> + 'v;
@@ -48,7 +49,7 @@ impl ReadView {
         ReadView { reader, catalog, stored: None }
     }
 
-    pub(crate) fn with_stored(self, stored: Option<Arc<dyn Read>>) -> ReadView {
+    pub(crate) fn with_stored(self, stored: Option<StoredBlocks>) -> ReadView {
         ReadView { stored, ..self }
     }
 

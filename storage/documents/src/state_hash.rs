@@ -40,9 +40,13 @@ impl ReadView {
             let (all, mut checked) = (key_range(&Range::ALL), Ok(()));
             self.reader().scan(space(key_space), all, Direction::Forward, &mut |key, value| {
                 // The format version and the snapshot installation marker describe the local store,
-                // not the replicated state, so they are not hashed.
+                // not the replicated state, so they are not hashed. Deferred changes are hashed as the
+                // rows and index entries that they produce.
                 let own = Key::decode(key_space, key);
-                if !matches!(own, Some(Key::FormatVersion | Key::InstallProgress)) {
+                if !matches!(
+                    own,
+                    Some(Key::FormatVersion | Key::InstallProgress | Key::DeferredChange { .. })
+                ) {
                     hash.update([key_space.number()]);
                     for part in [key, value] {
                         hash.update((part.len() as u64).to_le_bytes());

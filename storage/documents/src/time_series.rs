@@ -14,7 +14,8 @@
 //! series interleave. A block of rows also has a summary ([`crate::BlockSummary`]).
 //!
 //! No other key is stored within a block's key range. A write into that range rewrites the block,
-//! and a read finds an entry by seeking to the next stored key.
+//! and a read finds an entry by seeking to the next stored key. A write whose block is not cached, or
+//! would take too long to rewrite, is stored apart and merged later (see [`deferred`]).
 //!
 //! Write batches are compressed just before they reach the storage engine, and reads are expanded
 //! as they leave it, so only time series scans see blocks. That includes the copy-on-write code
@@ -22,6 +23,7 @@
 //! may differ between members; the logical contents do not.
 
 mod block_cache;
+pub(crate) mod deferred;
 mod reader;
 mod scan;
 #[cfg(test)]
@@ -31,7 +33,8 @@ mod writer;
 pub(crate) use block_cache::DecodedBlockCache;
 pub(crate) use reader::{ColumnBlockReader, StoredKeys};
 pub use scan::Measurements;
-pub(crate) use writer::compress_batch;
+pub(crate) use scan::StoredBlocks;
+pub(crate) use writer::{compress_batch, merge_deferred};
 
 use crate::layers::KeyLayer;
 use quire_engine::{EngineError, Space};

@@ -87,13 +87,17 @@ pub fn cache_only<T>(reads: impl FnOnce() -> T) -> (T, Vec<CacheMiss>) {
     (result, MISSES.take().unwrap_or_default())
 }
 
+pub(crate) fn is_cache_only() -> bool {
+    MISSES.with_borrow(Option::is_some)
+}
+
 /// Called by an engine before it waits for `misses`. Inside [`cache_only`], records them and fails
 /// if there are any.
 pub fn check_may_wait(misses: &[CacheMiss]) -> EngineResult<()> {
     MISSES.with_borrow_mut(|scope| match scope {
         Some(recorded) if !misses.is_empty() => {
             recorded.extend_from_slice(misses);
-            Err(EngineError::Io("a cache-only read missed the cache".to_owned()))
+            Err(EngineError::NotCached)
         }
         _ => Ok(()),
     })
@@ -103,7 +107,7 @@ pub fn check_may_wait(misses: &[CacheMiss]) -> EngineResult<()> {
 /// run several times or not at all, and must continue after a failed read.
 pub fn prefetch(reader: &dyn Read, reads: impl Fn()) {
     let Some(prefetcher) = reader.prefetcher() else { return };
-    if MISSES.with_borrow(Option::is_some) {
+    if is_cache_only() {
         return;
     }
     for _ in 0..PREFETCH_ROUNDS {

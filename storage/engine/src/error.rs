@@ -16,6 +16,9 @@ pub enum EngineError {
     /// The data is only in object storage, which does not respond.
     #[error("the data is not cached, and object storage is unavailable: {0}")]
     Unavailable(String),
+    /// A read inside [`crate::cache_only`] would have waited for a slow disk or for object storage.
+    #[error("a cache-only read missed the cache")]
+    NotCached,
     #[error("storage engine I/O error: {0}")]
     Io(String),
 }

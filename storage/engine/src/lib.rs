@@ -15,6 +15,7 @@ mod memory;
 mod overlay;
 #[cfg(feature = "rocks")]
 mod power_cut;
+mod read_restriction;
 #[cfg(feature = "rocks")]
 mod rocks;
 
@@ -36,5 +37,6 @@ pub use overlay::Overlay;
 pub use power_cut::copy_power_cut;
 #[cfg(feature = "rocks")]
 pub use quire_file_hook::{TableFiles, TableRead, TableReader};
+pub use read_restriction::{allow_remote_reads, forbid_remote_reads};
 #[cfg(feature = "rocks")]
 pub use rocks::{MemoryFileSystem, RocksEngine, RocksOptions};

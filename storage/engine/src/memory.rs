@@ -4,6 +4,7 @@
 //! a simulated power failure. A flush or synced write makes all earlier batches durable, so a crash
 //! always leaves a prefix of the batches, as with RocksDB.
 
+use crate::read_restriction::assert_readable;
 use crate::{
     Batch, BatchOperation, Direction, Durability, Engine, EngineError, EngineResult, EngineStats,
     EntryVisitor, KeyRange, Read, Space,
@@ -113,6 +114,7 @@ impl Read for Image {
         key: &[u8],
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
+        assert_readable(space);
         let value = self.keys(space)?.get(key);
         if let Some(value) = value {
             visit(value);
@@ -126,6 +128,7 @@ impl Read for Image {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
+        assert_readable(space);
         let stored = self.keys(space)?;
         for (position, key) in keys.iter().enumerate() {
             visit(position, stored.get(*key).map(|value| &**value));
@@ -140,6 +143,7 @@ impl Read for Image {
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
+        assert_readable(space);
         let mut entries = in_range(self.keys(space)?, range);
         loop {
             let entry = match direction {

@@ -13,6 +13,7 @@
 //! | 0 meta | `05` | empty; present only if log entries were skipped, so that data is missing |
 //! | 0 meta | `06` entry u64 | payload of a log entry staged until its transaction ends |
 //! | 0 meta | `07` name | a named snapshot and its collections |
+//! | 0 meta | `09` space u8, key | a time series change that is not yet merged into its column block |
 //! | 0 meta | `10` collection u32 | catalog record of the collection |
 //! | 0 meta | `11` collection u32 | document and byte counts of the collection |
 //! | 1 rows | collection u32, row key | row |
@@ -72,6 +73,7 @@ const NO_DATA: u8 = 0x05;
 const STAGED_ENTRY: u8 = 0x06;
 const NAMED_SNAPSHOT: u8 = 0x07;
 const FINALISED_FORMAT: u8 = 0x08;
+const DEFERRED_CHANGE: u8 = 0x09;
 const COLLECTION: u8 = 0x10;
 const COUNTS: u8 = 0x11;
 
@@ -96,6 +98,11 @@ pub enum Key<'a> {
     /// A named snapshot. `name` is not empty.
     NamedSnapshot {
         name: &'a [u8],
+    },
+    /// A change to `key` in the key space with the number `space`, which overrides a column block.
+    DeferredChange {
+        space: u8,
+        key: &'a [u8],
     },
     Collection {
         collection: u32,
@@ -133,6 +140,7 @@ impl<'a> Key<'a> {
             | Key::FinalisedFormat
             | Key::StagedEntry { .. }
             | Key::NamedSnapshot { .. }
+            | Key::DeferredChange { .. }
             | Key::Collection { .. }
             | Key::Counts { .. } => KeySpace::Meta,
             Key::Row { .. } => KeySpace::Rows,
@@ -163,6 +171,10 @@ impl<'a> Key<'a> {
             Key::NamedSnapshot { name } => {
                 out.push(NAMED_SNAPSHOT);
                 out.extend_from_slice(name);
+            }
+            Key::DeferredChange { space, key } => {
+                out.extend_from_slice(&[DEFERRED_CHANGE, space]);
+                out.extend_from_slice(key);
             }
             Key::Collection { collection } => tagged(out, COLLECTION, collection),
             Key::Counts { collection } => tagged(out, COUNTS, collection),
@@ -257,6 +269,10 @@ fn decode_meta(bytes: &[u8]) -> Option<Key<'_>> {
             Some(Key::StagedEntry { index })
         }
         NAMED_SNAPSHOT if !rest.is_empty() => Some(Key::NamedSnapshot { name: rest }),
+        DEFERRED_CHANGE => {
+            let (&space, key) = rest.split_first()?;
+            Some(Key::DeferredChange { space, key })
+        }
         COLLECTION => Some(Key::Collection { collection: id()? }),
         COUNTS => Some(Key::Counts { collection: id()? }),
         _ => None,
@@ -278,6 +294,7 @@ mod tests {
             (Key::InstallProgress, 0, &[0x04]),
             (Key::NoData, 0, &[0x05]),
             (Key::FinalisedFormat, 0, &[0x08]),
+            (Key::DeferredChange { space: 1, key: &[7, 8] }, 0, &[0x09, 1, 7, 8]),
             (Key::StagedEntry { index: 0x0102 }, 0, &[0x06, 0, 0, 0, 0, 0, 0, 1, 2]),
             (Key::NamedSnapshot { name: b"new" }, 0, b"\x07new"),
             (Key::Collection { collection: 0x0102 }, 0, &[0x10, 0, 0, 1, 2]),

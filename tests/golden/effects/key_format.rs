@@ -82,6 +82,9 @@ impl KeyFormatter<'_> {
             Key::SessionPart { session, part } => {
                 (format!("session {} part {part}", session[0]), " = more statements".to_owned())
             }
+            Key::DeferredChange { key, .. } => {
+                (format!("deferred change {key:02x?}"), String::new())
+            }
             Key::StagedEntry { index } => (format!("staged entry {index}"), String::new()),
             other => (format!("{other:?}"), String::new()),
         }

@@ -16,7 +16,7 @@ use crate::lists::{
 use crate::planted::Planted;
 use quire_bson::{DocBuf, RawDoc};
 use quire_consensus::{Member, Membership, ProposalLost, Ticket};
-use quire_documents::{Collection, DiffOnlyThreshold, Documents, Effect};
+use quire_documents::{Collection, Documents, Effect, RowLogging};
 use quire_errors::{Code, CommandError};
 use quire_execution::concurrency::{
     BatchMode, ConcurrencyControl, EntrySizes, IdLocation, Lookup, PlannedEntry, PreparedWrites,
@@ -41,10 +41,14 @@ pub struct Primary {
     sizes: EntrySizes,
 }
 
-/// Returns the size above which an update is logged only as a diff. It is zero for every second
-/// session, so that diff-only logging gets tested with small documents.
-fn left_out_from(session: u32) -> DiffOnlyThreshold {
-    if session.is_multiple_of(2) { DiffOnlyThreshold(0) } else { DiffOnlyThreshold::REPLICATED }
+/// Returns how a session's changes are logged. The threshold of zero tests diff-only logging with
+/// small documents.
+fn row_logging(session: u32) -> RowLogging {
+    match session % 3 {
+        0 => RowLogging::DiffOnlyFrom(0),
+        1 => RowLogging::REPLICATED,
+        _ => RowLogging::SelfContained,
+    }
 }
 
 /// A statement whose writes have been computed but not yet checked for conflicts and proposed.
@@ -194,7 +198,7 @@ impl Primary {
         }
         let (live, as_of) = (self.documents.live(), self.control.progress().applied);
         let prepare = |collection, changes| {
-            PreparedWrites::new(&live, as_of, collection, changes, left_out_from(session))
+            PreparedWrites::new(&live, as_of, collection, changes, row_logging(session))
         };
         let mut writes = [prepare(&into.lists, vec![list])?, prepare(&into.notes, notes)?];
         let batch =

@@ -154,27 +154,46 @@ impl TableCache {
         if_exists(fs::read(self.directory.join(name.trim_end())))
     }
 
+    /// Downloads the evicted parts of the given files.
+    pub(crate) fn download(&self, paths: &[PathBuf]) -> io::Result<()> {
+        for path in paths {
+            let table = self.tables.read().get(path).cloned();
+            if let Some(table) = table.filter(|table| table.evicted_bytes() > 0) {
+                table.download_all()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Evicts chunks with the CLOCK algorithm until the table files use at most `capacity` bytes.
     ///
-    /// Files that are not uploaded yet cannot be evicted. They count for at most half of the
-    /// capacity, so an upload backlog exceeds the limit instead of emptying the cache.
-    pub fn evict(&self, capacity: usize) -> io::Result<()> {
-        let (uploaded, pending): (Vec<_>, Vec<_>) =
-            self.tables().into_iter().partition(|table| table.is_uploaded());
-        let budget = capacity - local_bytes(&pending).min(capacity / 2);
-        let mut excess = local_bytes(&uploaded).saturating_sub(budget);
+    /// The `resident` files, and those that are not uploaded yet, are never evicted. They count for
+    /// at most half of the capacity, so an upload backlog exceeds the limit instead of emptying the
+    /// cache.
+    pub fn evict(&self, capacity: usize, resident: &[PathBuf]) -> io::Result<()> {
+        let mut evictable = Vec::new();
+        let mut kept_bytes = 0;
+        for (path, table) in self.tables.read().iter() {
+            if table.is_uploaded() && !resident.contains(path) {
+                evictable.push(table.clone());
+            } else {
+                kept_bytes += table.local_bytes();
+            }
+        }
+        let budget = capacity - kept_bytes.min(capacity / 2);
+        let mut excess = local_bytes(&evictable).saturating_sub(budget);
 
         // First evict only data blocks. If that is not enough, evict indexes and filters too.
         let mut hand = self.clock_hand.lock();
         for includes_metadata in [false, true] {
-            for _ in 0..ROTATIONS_TO_EVICT * uploaded.len() {
+            for _ in 0..ROTATIONS_TO_EVICT * evictable.len() {
                 if excess == 0 {
                     return Ok(());
                 }
 
                 self.has_remote_data.store(true, SeqCst);
-                *hand = (*hand + 1) % uploaded.len();
-                let freed = uploaded[*hand].sweep(includes_metadata)?;
+                *hand = (*hand + 1) % evictable.len();
+                let freed = evictable[*hand].sweep(includes_metadata)?;
                 excess = excess.saturating_sub(freed);
             }
         }

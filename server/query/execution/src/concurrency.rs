@@ -221,7 +221,7 @@ impl ConcurrencyControl {
         draft: &mut Draft,
     ) -> Result<bool, BatchRejection> {
         let mut failed = false;
-        for PreparedWrites { collection, changes, deferred } in batch {
+        for PreparedWrites { collection, changes, deferred, row_logging } in batch {
             if *deferred > 0 && mode == BatchMode::Atomic {
                 return Err(key_error(&KeyError::TooLarge).into());
             }
@@ -242,7 +242,7 @@ impl ConcurrencyControl {
             let verdict = if is_stopped { ChangeVerdict::Skipped } else { ChangeVerdict::Deferred };
             draft.verdicts.extend(std::iter::repeat_n(verdict, *deferred));
             if collection.capped().is_some() {
-                self.evict(read, collection, first, draft)?;
+                self.evict(read, collection, *row_logging, first, draft)?;
             }
         }
         Ok(true)
@@ -271,7 +271,7 @@ impl ConcurrencyControl {
             return Ok(ChangeVerdict::Duplicate(error));
         }
         draft.key_cost += change.key_cost;
-        draft.effects.extend(change.pre_image(collection));
+        draft.effects.extend(change.old_row_effects(collection));
         let revision = self.next_timestamp(draft.now_millis);
         let (accepted, effect) = change.into_effect(collection, revision);
         self.pending.add(accepted);

@@ -55,7 +55,7 @@ pub struct DatabaseFork<'a> {
 pub async fn save_snapshot(sequencer: &Sequencer, name: &str) -> Result<NamedSnapshotSize> {
     let name: Arc<str> = name.into();
     sequencer
-        .change_catalog(|catalog| {
+        .change_snapshots(|catalog| {
             let mut effects = Vec::new();
             if catalog.named_snapshot(&name).is_some() {
                 effects.push(Effect::DropSnapshot { name: name.clone() });
@@ -75,7 +75,7 @@ pub async fn save_snapshot(sequencer: &Sequencer, name: &str) -> Result<NamedSna
 /// Drops a named snapshot. Databases forked from it are unaffected.
 pub async fn drop_snapshot(sequencer: &Sequencer, name: &str) -> Result<()> {
     sequencer
-        .change_catalog(|catalog| {
+        .change_snapshots(|catalog| {
             find_snapshot(catalog, name)?;
             Ok((vec![Effect::DropSnapshot { name: name.into() }], ()))
         })
@@ -94,7 +94,7 @@ pub async fn restore_snapshot(
         !is_internal(database) && databases.is_none_or(|named| named.contains(&database))
     };
     sequencer
-        .change_catalog(|catalog| {
+        .change_snapshots(|catalog| {
             let saved = find_snapshot(catalog, name)?.collections.iter();
             let saved = saved.filter(|saved| is_selected(saved.collection.namespace.database()));
             let saved: Vec<&SnapshotCollection> = saved.collect();
@@ -138,7 +138,7 @@ pub async fn fork_database(
         return Err(CommandError::illegal_operation(message));
     }
     sequencer
-        .change_catalog(|catalog| {
+        .change_snapshots(|catalog| {
             check_case(catalog, to)?;
             if catalog.has_database(to) && !fork.drop_target {
                 let message =

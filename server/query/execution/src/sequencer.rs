@@ -39,7 +39,7 @@ use long_hold::LongHolds;
 use parking_lot::Mutex;
 use quire_bson::RawValue;
 use quire_consensus::{Payload, Replica, Submitted};
-use quire_documents::{Collection, CollectionId, DiffOnlyThreshold, Documents, Effect, Effects};
+use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, RowLogging};
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
 use rejection::disk_full;
@@ -227,7 +227,7 @@ impl Sequencer {
         let read_at = self.documents.applied().timestamp;
         let live = self.documents.live();
         let mut writes =
-            [PreparedWrites::new(&live, read_at, collection, changes, self.left_out_from())?];
+            [PreparedWrites::new(&live, read_at, collection, changes, self.row_logging())?];
         let (record, gate) = recording.map(|r| (r.record, r.gate)).unzip();
         let mode = if options.ordered { BatchMode::Ordered } else { BatchMode::Unordered };
         let batch = WriteBatch { writes: &mut writes, mode, record };
@@ -346,11 +346,13 @@ impl Sequencer {
         self.long_holds.wait().await;
     }
 
-    fn left_out_from(&self) -> DiffOnlyThreshold {
-        if self.replica.is_alone() {
-            DiffOnlyThreshold::SINGLE_NODE
+    fn row_logging(&self) -> RowLogging {
+        if self.documents.uses_object_storage() {
+            RowLogging::SelfContained
+        } else if self.replica.is_alone() {
+            RowLogging::SINGLE_NODE
         } else {
-            DiffOnlyThreshold::REPLICATED
+            RowLogging::REPLICATED
         }
     }
 

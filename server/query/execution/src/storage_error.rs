@@ -9,7 +9,7 @@ pub fn local_failure(error: EngineError) -> CommandError {
         EngineError::NoSpace(_) => Code::OutOfDiskSpace,
         // Drivers retry this code.
         EngineError::Unavailable(_) => Code::HostUnreachable,
-        EngineError::InUse(_) | EngineError::Io(_) => Code::InternalError,
+        EngineError::InUse(_) | EngineError::NotCached | EngineError::Io(_) => Code::InternalError,
     };
     CommandError::new(code, error.to_string())
 }

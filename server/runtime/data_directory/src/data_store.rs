@@ -30,6 +30,7 @@ pub fn options(
     options.hot_key_spaces = &["meta", "sessions"];
     options.short_key_spaces = &["rows"];
     options.large_value_spaces = &["rows"];
+    options.resident_spaces = quire_documents::RESIDENT_SPACES;
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
     } else {

@@ -139,6 +139,8 @@ Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collec
             | Effect::ReplaceRow { .. }
             | Effect::UpdateRow { .. }
             | Effect::DeleteRow { .. }
+            | Effect::PriorVersion(_)
+            | Effect::LayerContents(_)
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
             // The state machine handles named snapshots, because they depend on stored data.

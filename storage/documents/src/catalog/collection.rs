@@ -87,6 +87,11 @@ impl Collection {
         self.layout == Layout::View
     }
 
+    /// Returns whether the collection has index entries that depend on more than a row's `_id`.
+    pub fn has_secondary_entries(&self) -> bool {
+        self.indexes.iter().any(|index| index.is_maintained() && !index.is_on_id())
+    }
+
     pub fn option(&self, name: &str) -> Option<RawValue<'_>> {
         self.options.as_raw().get(name)
     }

@@ -3,8 +3,8 @@
 
 use super::encode::tag;
 use super::{
-    Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch, MalformedRecord, PriorRow,
-    SharedDoc, TransactionPart, UpdatedRow,
+    Effect, Effects, EntryNames, ForkedCollection, IndexEntryBatch, LayerContents, MalformedRecord,
+    PriorRow, PriorVersion, SharedDoc, TransactionPart, UpdatedRow,
 };
 use crate::session::{SessionKey, read_statements};
 use crate::{FormatVersion, IndexId, IndexSpec, Layout, NextIds, check_database};
@@ -27,9 +27,8 @@ impl Effects {
         input.u8()?;
         let wall_millis = input.i64()?;
         let names = EntryNames::read(&mut input)?;
-        // The smallest encoded change takes three bytes: dropping a database with a one-letter
-        // name.
-        let count = input.count(3)?;
+        // The smallest encoded change takes two bytes: the contents of no layers.
+        let count = input.count(2)?;
         let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
         Ok(Effects { wall_millis, names, effects })
@@ -49,6 +48,11 @@ fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, Malform
         tag::INSERT_ROW | tag::REPLACE_ROW | tag::UPDATE_ROW | tag::DELETE_ROW => {
             read_row_effect(tag, input, payload)
         }
+        tag::PRIOR_VERSION => Ok(Effect::PriorVersion(PriorVersion {
+            row: PriorRow { bytes: input.len()?, inserted_at: input.revision()? },
+            indexed: read_shared(input, payload)?,
+        })),
+        tag::LAYER_CONTENTS => LayerContents::read(input).map(Effect::LayerContents),
         tag::PRE_IMAGE => Ok(Effect::PreImage {
             collection: input.collection()?,
             doc: read_shared(input, payload)?,

@@ -55,6 +55,8 @@ pub(super) mod tag {
     pub(in crate::effect) const INDEX_ENTRIES: u8 = 26;
     pub(in crate::effect) const SET_SEARCH_INDEXES: u8 = 27;
     pub(in crate::effect) const RAISE_FORMAT: u8 = 28;
+    pub(in crate::effect) const PRIOR_VERSION: u8 = 29;
+    pub(in crate::effect) const LAYER_CONTENTS: u8 = 30;
 }
 
 impl Effects {
@@ -110,6 +112,8 @@ impl Effect {
             Effect::DeleteRow { row_key, id, .. } => {
                 row_key.len() + id.as_ref().map_or(0, |id| id.as_bytes().len())
             }
+            Effect::PriorVersion(prior) => prior.indexed.as_bytes().len(),
+            Effect::LayerContents(contents) => contents.encoded_bytes(),
             Effect::PreImage { doc, .. } => doc.as_bytes().len(),
             Effect::DropDatabase { name } => name.len(),
             Effect::CreateCollection { options, .. } => 256 + options.as_bytes().len(),
@@ -162,6 +166,15 @@ fn write(out: &mut BinaryWriter, effect: &Effect) {
             out.revision(*revision);
             write_optional(out, id.as_ref(), BinaryWriter::doc);
             write_optional(out, *before, write_prior);
+        }
+        Effect::PriorVersion(prior) => {
+            out.u8(tag::PRIOR_VERSION);
+            write_prior(out, prior.row);
+            out.raw(prior.indexed.as_bytes());
+        }
+        Effect::LayerContents(contents) => {
+            out.u8(tag::LAYER_CONTENTS);
+            contents.write(out);
         }
         Effect::PreImage { collection, doc } => {
             head(out, tag::PRE_IMAGE, *collection);

@@ -8,19 +8,26 @@ use quire_bson::difference::{self, ReplacedPaths};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_log::Timestamp;
 
-/// Updated documents of at least this many bytes are logged only as a diff.
+/// How much of a changed row a log entry contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiffOnlyThreshold(pub usize);
+pub enum RowLogging {
+    /// Updated documents of at least this many bytes are logged only as a diff. Members read the old
+    /// row to apply the diff, and to find its index entries.
+    DiffOnlyFrom(usize),
+    /// The entry can be applied without reading the row. It has the whole new document and, if
+    /// needed, a [`super::PriorVersion`].
+    SelfContained,
+}
 
-impl DiffOnlyThreshold {
+impl RowLogging {
     /// On a replica set, an updated document of 4 KiB (one disk block) or more is logged only as a
     /// diff. For a 4,200-byte document, each member then writes 0.4 KiB instead of 4.5 KiB
     /// (measured with `tests/bench`).
-    pub const REPLICATED: DiffOnlyThreshold = DiffOnlyThreshold(4 << 10);
+    pub const REPLICATED: RowLogging = RowLogging::DiffOnlyFrom(4 << 10);
 
     /// On a single node, updates of documents of 512 bytes or more are logged only as diffs. This
     /// is cheap, because only crash recovery applies them.
-    pub const SINGLE_NODE: DiffOnlyThreshold = DiffOnlyThreshold(512);
+    pub const SINGLE_NODE: RowLogging = RowLogging::DiffOnlyFrom(512);
 }
 
 /// How a log entry provides an updated document: in full, or as a diff to apply to the old version.
@@ -52,13 +59,14 @@ impl RowDifference {
         before: RawDoc<'_>,
         after: RawDoc<'_>,
         replaced_paths: Option<&ReplacedPaths>,
-        threshold: DiffOnlyThreshold,
+        logging: RowLogging,
     ) -> RowDifference {
         let document = match replaced_paths {
             Some(replaced_paths) => difference::by_operators(before, after, replaced_paths),
             None => difference::between(before, after),
         };
-        let may_omit = after.as_bytes().len() >= threshold.0;
+        let may_omit =
+            matches!(logging, RowLogging::DiffOnlyFrom(bytes) if after.as_bytes().len() >= bytes);
         let id = if may_omit { id_document(after) } else { None };
         let diff_only_id = id.filter(|_| {
             let result = difference::apply(before, document.as_raw());
@@ -81,7 +89,7 @@ pub fn has_same_id<'d>(first: RawDoc<'d>, second: RawDoc<'d>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{DiffOnlyThreshold, RowDifference, has_same_id};
+    use super::{RowDifference, RowLogging, has_same_id};
     use quire_bson::{DocBuf, DocBuilder, RawValue, doc};
 
     #[test]
@@ -119,7 +127,7 @@ mod tests {
                 before.as_raw(),
                 after.as_raw(),
                 None,
-                DiffOnlyThreshold::REPLICATED,
+                RowLogging::REPLICATED,
             );
             assert_eq!(difference.diff_only_id.is_some(), is_omitted, "{difference:?}");
         }

@@ -21,26 +21,38 @@ const PREFETCH_BYTES_MAX: usize = 1 << 20;
 const TOMBSTONES_PER_YIELD: u32 = 1024;
 
 /// A prefetching cursor over a key range in one copy-on-write layer.
-pub(super) struct LayerCursor<'r> {
+pub(crate) struct LayerCursor<'r> {
     reader: &'r dyn Read,
     space: Space,
     remaining: (Bound<Vec<u8>>, Bound<Vec<u8>>),
     direction: Direction,
-    /// Prefetched entries: each key without its leading collection or index id, and its value.
+    /// The length of the key prefix that identifies the layer.
+    prefix_bytes: usize,
+    /// Prefetched entries: each key without its prefix, and its value.
     prefetched: VecDeque<(Vec<u8>, Vec<u8>)>,
     wanted: usize,
     is_exhausted: bool,
 }
 
 impl<'r> LayerCursor<'r> {
-    pub(super) fn new(
+    pub(crate) fn new(
         reader: &'r dyn Read,
         space: Space,
         remaining: (Bound<Vec<u8>>, Bound<Vec<u8>>),
         direction: Direction,
+        prefix_bytes: usize,
     ) -> LayerCursor<'r> {
         let (prefetched, wanted) = (VecDeque::new(), PREFETCH_INITIAL);
-        LayerCursor { reader, space, remaining, direction, prefetched, wanted, is_exhausted: false }
+        LayerCursor {
+            reader,
+            space,
+            remaining,
+            direction,
+            prefix_bytes,
+            prefetched,
+            wanted,
+            is_exhausted: false,
+        }
     }
 
     fn prefetch(&mut self) -> EngineResult<()> {
@@ -52,7 +64,10 @@ impl<'r> LayerCursor<'r> {
         let (mut bytes, mut last, mut is_full) = (0_usize, None, false);
         let (prefetched, wanted) = (&mut self.prefetched, self.wanted);
         self.reader.scan(self.space, range, self.direction, &mut |key, value| {
-            prefetched.push_back((key.get(4..).unwrap_or_default().to_vec(), value.to_vec()));
+            prefetched.push_back((
+                key.get(self.prefix_bytes..).unwrap_or_default().to_vec(),
+                value.to_vec(),
+            ));
             bytes = bytes.saturating_add(key.len()).saturating_add(value.len());
             is_full = prefetched.len() >= wanted || bytes >= PREFETCH_BYTES_MAX;
             if !is_full {
@@ -69,6 +84,15 @@ impl<'r> LayerCursor<'r> {
             (None, _) => {}
         }
         Ok(())
+    }
+
+    /// Returns the next key, without its prefix, and its value, if `is_wanted` accepts the key.
+    pub(crate) fn next_if(
+        &mut self,
+        is_wanted: impl FnOnce(&[u8]) -> bool,
+    ) -> EngineResult<Option<(Vec<u8>, Vec<u8>)>> {
+        self.prefetch()?;
+        Ok(self.prefetched.pop_front_if(|(key, _)| is_wanted(key)))
     }
 
     fn next_key(&self) -> Option<&[u8]> {

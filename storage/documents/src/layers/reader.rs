@@ -97,7 +97,7 @@ impl Read for LayeredReader {
             let all = layer.range();
             let lower = translate_bound(*layer, own, range.lower, all.lower);
             let upper = translate_bound(*layer, own, range.upper, all.upper);
-            LayerCursor::new(self.below.as_ref(), space, (lower, upper), direction)
+            LayerCursor::new(self.below.as_ref(), space, (lower, upper), direction, own.len())
         };
         merge(layers.iter().map(walk).collect(), *own, direction, visit, pass)
     }

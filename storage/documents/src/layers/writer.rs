@@ -3,7 +3,7 @@
 
 use super::{KeyLayer, LayerMap, TOMBSTONE};
 use crate::engine_keys::key_range;
-use quire_engine::{Batch, BatchOperation, Direction, EngineError, Read};
+use quire_engine::{Batch, BatchOperation, Direction, EngineError, Read, cache_only};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -82,20 +82,31 @@ fn drop_layer(
     routed: &mut Batch,
 ) -> Result<(), EngineError> {
     let (space, range) = (layer.space(), layer.range());
-    let mut keys = Vec::new();
-    if is_isolated {
-        stored.scan(space, key_range(&range), Direction::Forward, &mut |key, _| {
-            keys.push(key.to_vec());
-            match keys.len() > DELETED_SINGLY_MAX {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
-            }
-        })?;
-    }
-    if is_isolated && keys.len() <= DELETED_SINGLY_MAX {
+    let keys = if is_isolated { keys_if_few(layer, stored)? } else { None };
+    if let Some(keys) = keys {
         keys.iter().for_each(|key| routed.delete(space, key));
     } else if let (Bound::Included(from), Bound::Excluded(to)) = (&range.lower, &range.upper) {
         routed.delete_range(space, from, to);
     }
     Ok(())
+}
+
+/// Returns the stored keys of a layer, if they are few and cached.
+fn keys_if_few(layer: KeyLayer, stored: &dyn Read) -> Result<Option<Vec<Vec<u8>>>, EngineError> {
+    let mut keys = Vec::new();
+    let (scanned, _) = cache_only(|| {
+        stored.scan(layer.space(), key_range(&layer.range()), Direction::Forward, &mut |key, _| {
+            keys.push(key.to_vec());
+            match keys.len() > DELETED_SINGLY_MAX {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        })
+    });
+
+    match scanned {
+        Ok(()) => Ok((keys.len() <= DELETED_SINGLY_MAX).then_some(keys)),
+        Err(EngineError::NotCached) => Ok(None),
+        Err(error) => Err(error),
+    }
 }

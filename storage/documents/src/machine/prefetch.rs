@@ -31,12 +31,15 @@ impl Documents {
 
 /// Reads the rows and session records that applying `effects` reads, and ignores the results.
 fn read_inputs(view: &ReadView, effects: &[Effect]) {
+    let mut is_row_logged = false;
     for effect in effects {
-        if let Effect::RecordStatements { session, .. } | Effect::RemoveSession { session, .. } =
-            effect
-        {
-            let _ = view.session_header(session);
+        match effect {
+            Effect::RecordStatements { session, .. } | Effect::RemoveSession { session, .. } => {
+                let _ = view.session_header(session);
+            }
+            Effect::PriorVersion(_) => is_row_logged = true,
+            _ if is_row_logged && effect.changed_row().is_some() => is_row_logged = false,
+            _ => read_rows(view, effect),
         }
-        read_rows(view, effect);
     }
 }

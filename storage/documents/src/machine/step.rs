@@ -12,10 +12,11 @@ mod staging;
 pub(super) use rows::read_rows;
 pub(super) use sessions::EntryOrigin;
 
+use super::layer_source::LayerSource;
 use crate::CollectionId;
 use crate::catalog::{Catalog, Collection};
 use crate::counts::CollectionCounts;
-use crate::effect::{Effect, SharedDoc, UpdatedRow};
+use crate::effect::{Effect, PriorVersion, SharedDoc, UpdatedRow};
 use crate::engine_keys::space;
 use crate::open::put_applied;
 use crate::session::{SessionHeaderCache, WrittenSessions};
@@ -32,8 +33,11 @@ use std::sync::Arc;
 pub(super) struct Step<'a> {
     /// Reads the data as it was before this batch.
     below: &'a dyn Read,
-    /// Reads the data before this batch as physically stored, without merging copy-on-write layers.
-    stored: &'a dyn Read,
+    /// The copy-on-write layers before this batch. Set only for an entry that changes named
+    /// snapshots, which must be alone in its batch.
+    layers: Option<LayerSource<'a>>,
+    /// The logged old version of the row that the next row change modifies.
+    logged_version: Option<PriorVersion>,
     batch: Batch,
     before: Arc<Catalog>,
     catalog: Arc<Catalog>,
@@ -48,9 +52,6 @@ pub(super) struct Step<'a> {
     recent_sessions: Option<&'a SessionHeaderCache>,
     /// The named snapshots that this batch creates, changes or drops.
     snapshots: BTreeSet<Arc<str>>,
-    /// Whether this batch holds only one log entry. An entry that changes named snapshots must be
-    /// alone in its batch.
-    is_isolated: bool,
     origin: EntryOrigin,
     configuration: Option<Arc<[u8]>>,
     /// Whether this batch is the first to skip data changes, as an arbiter does; the store is then
@@ -81,7 +82,8 @@ impl<'a> Step<'a> {
     ) -> Step<'a> {
         Step {
             below,
-            stored: below,
+            layers: None,
+            logged_version: None,
             // Leave extra capacity for row keys and batch overhead.
             batch: Batch::with_capacity(bytes.saturating_add(bytes / 8 + 256)),
             before: Arc::clone(&catalog),
@@ -93,7 +95,6 @@ impl<'a> Step<'a> {
             sessions: WrittenSessions::new(),
             recent_sessions: None,
             snapshots: BTreeSet::new(),
-            is_isolated: false,
             origin: EntryOrigin::default(),
             configuration: None,
             skips_effects: false,
@@ -144,6 +145,10 @@ impl<'a> Step<'a> {
             Effect::DeleteRow { collection, row_key, id, before, .. } => {
                 self.delete(*collection, row_key, before.zip(id.as_ref()))
             }
+            Effect::PriorVersion(prior) => {
+                self.logged_version = Some(prior.clone());
+                Ok(())
+            }
             Effect::IndexEntries { collection, index, entries } => {
                 self.add_built_entries(*collection, *index, entries)
             }
@@ -160,6 +165,7 @@ impl<'a> Step<'a> {
             // `PublishParts`.
             Effect::StagePart(_)
             | Effect::PublishParts { .. }
+            | Effect::LayerContents(_)
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
             | Effect::Noop { .. } => Ok(()),
@@ -320,7 +326,9 @@ fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
 /// Returns whether a dropped collection has no stored keys and so needs no range tombstone, which
 /// would slow reads until compaction.
 fn has_no_keys(collection: &Collection, counts: Option<CollectionCounts>) -> bool {
-    counts.is_some_and(|counts| counts.documents == 0) && collection.layers.is_empty()
+    // Layers and column blocks can still hold deleted rows.
+    let keeps_deleted_rows = !collection.layers.is_empty() || collection.time_series().is_some();
+    counts.is_some_and(|counts| counts.documents == 0) && !keeps_deleted_rows
 }
 
 /// Returns a newly inserted row, whose insertion time equals its last-write timestamp.

@@ -1,3 +1,4 @@
+mod cold_data;
 mod named_snapshots;
 mod staging;
 mod time_series;

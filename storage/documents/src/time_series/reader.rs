@@ -1,9 +1,10 @@
 //! The read path for column blocks: presents each block as its individual entries.
 
-use super::{BlockLayers, DecodedBlockCache, block_layer, corrupt_block};
+use super::{BlockLayers, DecodedBlockCache, block_layer, corrupt_block, deferred};
 use crate::layers::KeyLayer;
 use quire_engine::{
-    Direction, Engine, EngineResult, EntryVisitor, KeyRange, Prefetcher, Read, Space, prefetch,
+    Direction, Engine, EngineResult, EntryVisitor, KeyRange, Prefetcher, Read, Space, get_each,
+    prefetch,
 };
 use quire_time_series::column_block::{ColumnBlock, KeyValue, first_key, is_block};
 use std::ops::{Bound, ControlFlow, RangeBounds};
@@ -44,6 +45,8 @@ impl StoredKeys {
 pub(crate) struct ColumnBlockReader {
     stored: StoredKeys,
     block_layers: Arc<BlockLayers>,
+    /// The layers whose deferred changes the reader includes.
+    deferred_layers: Arc<BlockLayers>,
     recent: Arc<DecodedBlockCache>,
 }
 
@@ -57,9 +60,20 @@ impl ColumnBlockReader {
     pub(crate) fn new(
         stored: StoredKeys,
         block_layers: Arc<BlockLayers>,
+        deferred_layers: Arc<BlockLayers>,
         recent: Arc<DecodedBlockCache>,
     ) -> ColumnBlockReader {
-        ColumnBlockReader { stored, block_layers, recent }
+        ColumnBlockReader { stored, block_layers, deferred_layers, recent }
+    }
+
+    /// Returns a snapshot that ignores deferred changes.
+    fn blocks_only(&self) -> ColumnBlockReader {
+        ColumnBlockReader {
+            stored: StoredKeys::Snapshot(self.stored.snapshot()),
+            block_layers: Arc::clone(&self.block_layers),
+            deferred_layers: Arc::default(),
+            recent: Arc::clone(&self.recent),
+        }
     }
 
     /// Looks up `key`. A block is stored under its last entry's key, so this seeks forward.
@@ -186,6 +200,15 @@ impl Read for ColumnBlockReader {
         let Some(layer) = block_layer(&self.block_layers, space, key) else {
             return self.stored.reader().get_with(space, key, visit);
         };
+
+        // Read the deferred change first: a concurrent merge moves it into a block.
+        if self.deferred_layers.contains(&layer)
+            && let Some(change) = deferred::get(self.stored.reader(), space, key)?
+        {
+            change.value.iter().for_each(|value| visit(value));
+            return Ok(change.value.is_some());
+        }
+
         let found = self.find(layer, key)?;
         let value = match &found {
             Some(Found::Single(value)) => Some(value.as_slice()),
@@ -206,6 +229,9 @@ impl Read for ColumnBlockReader {
     ) -> EngineResult<()> {
         if keys.iter().all(|key| block_layer(&self.block_layers, space, key).is_none()) {
             return self.stored.reader().get_many(space, keys, visit);
+        }
+        if keys.iter().any(|key| block_layer(&self.deferred_layers, space, key).is_some()) {
+            return get_each(self, space, keys, visit);
         }
         prefetch(self, || keys.iter().for_each(|key| drop(self.get_with(space, key, &mut |_| ()))));
         // Keys requested together are often in the same block.
@@ -253,6 +279,15 @@ impl Read for ColumnBlockReader {
             }
             Bound::Unbounded => return self.stored.reader().scan(space, range, direction, visit),
         };
+
+        let has_deferred = match layer {
+            Some(layer) => self.deferred_layers.contains(&layer),
+            None => !self.deferred_layers.is_empty(),
+        };
+        if has_deferred {
+            return deferred::scan_merged(&self.blocks_only(), space, range, direction, visit);
+        }
+
         let all = layer.map(KeyLayer::range);
         let end = all.as_ref().map_or(Bound::Unbounded, |all| all.bounds().1);
         match direction {

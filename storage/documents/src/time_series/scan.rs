@@ -1,12 +1,12 @@
 //! Time series scans that expose column blocks, so that a query can skip a block by its summary or
 //! decode only some of its fields.
 
-use super::corrupt_block;
+use super::{BlockLayers, corrupt_block};
 use crate::CollectionId;
 use crate::engine_keys::key_range;
 use crate::layers::{KeyLayer, TOMBSTONE};
 use crate::read::{ReadView, VisitSkipped, corrupt_row, prefixed_range, without_id};
-use quire_engine::{Direction, EngineError};
+use quire_engine::{Direction, EngineError, Read};
 use quire_keys::Range;
 use quire_records::Row;
 use quire_time_series::MeasurementKey;
@@ -14,6 +14,15 @@ use quire_time_series::column_block::{
     BlockHeader, BlockSummary, ColumnBlock, FieldTest, is_block,
 };
 use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
+
+/// An engine snapshot, which does not expand column blocks.
+#[derive(Clone)]
+pub(crate) struct StoredBlocks {
+    pub(crate) reader: Arc<dyn Read>,
+    /// The layers whose blocks may be overridden by deferred changes.
+    pub(crate) deferred_layers: Arc<BlockLayers>,
+}
 
 /// Adjacent measurements of one series: a column block, or a single uncompressed row.
 pub struct Measurements<'a> {
@@ -109,8 +118,8 @@ impl ReadView {
     /// Scans a time series from the row key `after` (exclusive) until the visitor breaks. The first
     /// block may also contain rows up to that key.
     ///
-    /// A live view, a transaction's view and a collection with several copy-on-write layers yield
-    /// single rows instead of blocks.
+    /// A live view, a transaction's view and a collection with several copy-on-write layers or with
+    /// deferred changes yield single rows instead of blocks.
     pub fn scan_measurements(
         &self,
         collection: CollectionId,
@@ -133,7 +142,11 @@ impl ReadView {
         };
         let own = KeyLayer::Rows(collection.0);
         let layers = self.catalog().layers().map_or_else(|| vec![own], |layers| layers.stack(own));
-        let (Some(stored), &[layer]) = (&self.stored, layers.as_slice()) else {
+        let is_current = |blocks: &&StoredBlocks| {
+            !layers.iter().any(|layer| blocks.deferred_layers.contains(layer))
+        };
+        let stored = self.stored.as_ref().filter(is_current).map(|blocks| &blocks.reader);
+        let (Some(stored), &[layer]) = (stored, layers.as_slice()) else {
             let mut visit_row = |key: &[u8], row: Row<'_>| {
                 offer(Measurements::new(collection, key, Content::Row(row)))
             };

@@ -82,7 +82,7 @@ fn new_series_is_not_scanned_backwards() {
     for (key, row) in measurements((0..200).map(f64::from)) {
         batch.put(ROWS, &key, &row);
     }
-    assert_eq!(compress_batch(batch, &packed(), &ForwardOnly).unwrap().len(), 1);
+    assert_eq!(compress_batch(batch, &packed(), &mut packed(), &ForwardOnly).unwrap().len(), 1);
 }
 
 /// A write to consecutive keys. `DeleteAll` ends the batch, because collection ids are never
@@ -176,7 +176,7 @@ proptest! {
         plain.write(&others, Durability::Unsynced).unwrap();
         engine.write(&others, Durability::Unsynced).unwrap();
         let recent = Arc::<DecodedBlockCache>::default();
-        let reader = |stored| ColumnBlockReader::new(stored, Arc::new(packed()), Arc::clone(&recent));
+        let reader = |stored| ColumnBlockReader::new(stored, Arc::new(packed()), Arc::new(packed()), Arc::clone(&recent));
         let bound = |(n, is_within): (u16, bool)| match is_within {
             true => Bound::Included(key(SERIES, n)),
             false => Bound::Excluded(key(SERIES, n)),
@@ -191,7 +191,7 @@ proptest! {
         for changes in &batches {
             let batch = batch(changes);
             plain.write(&batch, Durability::Unsynced).unwrap();
-            let batch = compress_batch(batch, &packed(), &*engine).unwrap();
+            let batch = compress_batch(batch, &packed(), &mut packed(), &*engine).unwrap();
             engine.write(&batch, Durability::Unsynced).unwrap();
             for stored in [StoredKeys::Snapshot(engine.snapshot()), StoredKeys::Live(engine.clone())] {
                 let reader = reader(stored);
@@ -216,7 +216,7 @@ fn sensor_data_compresses_tenfold() {
     for (key, value) in &measured {
         let mut batch = Batch::new();
         batch.put(ROWS, key, value);
-        let batch = compress_batch(batch, &packed(), &engine).unwrap();
+        let batch = compress_batch(batch, &packed(), &mut packed(), &engine).unwrap();
         engine.write(&batch, Durability::Unsynced).unwrap();
     }
     let stored = read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX);
@@ -238,7 +238,7 @@ fn series_stays_in_few_values_for_any_batch_size() {
         for rows in measured.chunks(batch_size) {
             let mut batch = Batch::new();
             rows.iter().for_each(|(key, value)| batch.put(ROWS, key, value));
-            let batch = compress_batch(batch, &packed(), &engine).unwrap();
+            let batch = compress_batch(batch, &packed(), &mut packed(), &engine).unwrap();
             engine.write(&batch, Durability::Unsynced).unwrap();
             writes += batch.len();
             values += read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX).len();

@@ -5,10 +5,16 @@
 //! are merged into a large one. A scan therefore visits few values at the end of a series, and each
 //! entry is encoded about three times. A hash of the new keys triggers both steps, so the writer
 //! keeps no state per series.
+//!
+//! The writer stops when it has read its budget of stored data, and skips series that are not cached.
+//! The remaining changes are deferred (see [`deferred`]).
 
+use super::deferred::{self, DeferredChange};
 use super::{BlockLayers, block_layer, corrupt_block, partition};
 use crate::layers::KeyLayer;
-use quire_engine::{Batch, BatchOperation, Direction, EngineResult, KeyRange, Read, Space};
+use quire_engine::{
+    Batch, BatchOperation, Direction, EngineError, EngineResult, KeyRange, Read, Space, cache_only,
+};
 use quire_keys::Range;
 use quire_records::codec::MalformedRecord;
 use quire_time_series::column_block::{BlockHeader, ColumnBlock, KeyValue, first_key, is_block};
@@ -42,16 +48,69 @@ const PACK_INTERVAL: u32 = 32;
 /// The same interval for merging small blocks.
 const MERGE_INTERVAL: u32 = 256;
 
+/// A batch may read and rewrite `BUDGET_BYTES_MIN` of stored entries, and more in proportion to its
+/// changes. That is enough for appends, and for changes to adjacent entries.
+const BUDGET_BYTES_MIN: usize = 256 << 10;
+const BUDGET_BYTES_MAX: usize = 16 << 20;
+const BUDGET_BYTES_PER_CHANGE: usize = 512;
+const BUDGET_BYTES_PER_BYTE: usize = 4;
+
+/// The budget that a cache miss uses, which limits how many misses a merge loads at once.
+const MISS_BYTES: usize = 8 << 10;
+
 /// New values by key; `None` is a delete.
 type Changes<'b> = BTreeMap<&'b [u8], Option<&'b [u8]>>;
 
 type Written<'e> = Vec<(&'e [u8], Cow<'e, [u8]>)>;
 
-/// Rewrites a batch so that time series changes go into column blocks. `stored` is the engine's
-/// current state.
+/// Changes, grouped by their layer and their [`partition`].
+#[derive(Default)]
+struct PartitionedChanges<'b>(BTreeMap<(KeyLayer, &'b [u8]), Changes<'b>>);
+
+impl<'b> PartitionedChanges<'b> {
+    fn insert(&mut self, layer: KeyLayer, key: &'b [u8], value: Option<&'b [u8]>) {
+        self.0.entry((layer, partition(layer, key))).or_default().insert(key, value);
+    }
+
+    fn contains(&self, layer: KeyLayer, key: &'b [u8]) -> bool {
+        self.0.get(&(layer, partition(layer, key))).is_some_and(|changes| changes.contains_key(key))
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (KeyLayer, &'b [u8], Option<&'b [u8]>)> {
+        self.0.iter().flat_map(|((layer, _), changes)| {
+            changes.iter().map(|(key, value)| (*layer, *key, *value))
+        })
+    }
+
+    fn budget(&self) -> usize {
+        let sizes = self.iter().map(|(_, key, value)| key.len() + value.map_or(0, <[u8]>::len));
+        let earned = sizes.map(|bytes| BUDGET_BYTES_PER_CHANGE + BUDGET_BYTES_PER_BYTE * bytes);
+        earned.fold(BUDGET_BYTES_MIN, usize::saturating_add).min(BUDGET_BYTES_MAX)
+    }
+
+    /// Moves changes into column blocks. Keeps those that exceed the budget or miss the cache.
+    fn write(&mut self, stored: &dyn Read, mut budget: usize, out: &mut Batch) -> EngineResult<()> {
+        for (&(layer, prefix), changes) in &mut self.0 {
+            let partition = Range::of_prefix(prefix);
+            let writer =
+                BlockWriter { layer, partition, stored, budget: &mut budget, done: None, out };
+            match writer.write(changes) {
+                Err(EngineError::NotCached) => budget = budget.saturating_sub(MISS_BYTES),
+                outcome => outcome?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Rewrites a batch so that time series changes go into column blocks, or are deferred. `stored` is
+/// the engine's current state, of which only cached blocks are read.
+///
+/// `deferred_layers` must include every layer with deferred changes, and is extended accordingly.
 pub(crate) fn compress_batch(
     batch: Batch,
     block_layers: &BlockLayers,
+    deferred_layers: &mut BlockLayers,
     stored: &dyn Read,
 ) -> EngineResult<Batch> {
     let layer_of = |space: Space, key: &[u8]| block_layer(block_layers, space, key);
@@ -64,40 +123,66 @@ pub(crate) fn compress_batch(
     if !batch.iter().any(is_for_blocks) {
         return Ok(batch);
     }
-    let mut changes: BTreeMap<(KeyLayer, &[u8]), Changes<'_>> = BTreeMap::new();
+    let mut changes = PartitionedChanges::default();
     let mut out = Batch::new();
     for (space, operation) in batch.iter() {
         match operation {
             BatchOperation::Put { key, value } => match layer_of(space, key) {
-                Some(layer) => {
-                    changes
-                        .entry((layer, partition(layer, key)))
-                        .or_default()
-                        .insert(key, Some(value));
-                }
+                Some(layer) => changes.insert(layer, key, Some(value)),
                 None => out.put(space, key, value),
             },
             BatchOperation::Delete { key } => match layer_of(space, key) {
-                Some(layer) => {
-                    changes.entry((layer, partition(layer, key))).or_default().insert(key, None);
-                }
+                Some(layer) => changes.insert(layer, key, None),
                 None => out.delete(space, key),
             },
             // A range delete always drops a whole collection or index, whose id is never reused.
             // Discard the batch's earlier changes to that id.
             BatchOperation::DeleteRange { from, to } => {
                 if let Some(layer) = layer_of(space, from) {
-                    changes.retain(|(changed, _), _| *changed != layer);
+                    changes.0.retain(|(changed, _), _| *changed != layer);
                 }
                 out.delete_range(space, from, to);
             }
         }
     }
-    for ((layer, prefix), changes) in changes {
-        let partition = Range::of_prefix(prefix);
-        BlockWriter { layer, partition, stored, done: None, out: &mut out }.write(changes)?;
+
+    // An older deferred change would override the new one.
+    for (layer, key, _) in changes.iter() {
+        if deferred_layers.contains(&layer) && deferred::get(stored, layer.space(), key)?.is_some()
+        {
+            deferred::remove(&mut out, layer.space(), key);
+        }
+    }
+
+    let budget = changes.budget();
+    let (written, _) = cache_only(|| changes.write(stored, budget, &mut out));
+    written?;
+
+    for (layer, key, value) in changes.iter() {
+        deferred::record(&mut out, layer.space(), key, value);
+        deferred_layers.insert(layer);
     }
     Ok(out)
+}
+
+/// Adds to `out` the writes that move some of a layer's deferred changes into column blocks. Returns
+/// the key of the first change that remains deferred.
+pub(crate) fn merge_deferred<'r>(
+    layer: KeyLayer,
+    run: &'r [DeferredChange],
+    stored: &dyn Read,
+    out: &mut Batch,
+) -> EngineResult<Option<&'r [u8]>> {
+    let mut changes = PartitionedChanges::default();
+    for change in run {
+        changes.insert(layer, &change.key, change.value.as_deref());
+    }
+    changes.write(stored, BUDGET_BYTES_MIN, out)?;
+
+    for merged in run.iter().filter(|change| !changes.contains(layer, &change.key)) {
+        deferred::remove(out, layer.space(), &merged.key);
+    }
+    Ok(changes.iter().map(|(_, key, _)| key).min())
 }
 
 struct BlockWriter<'s> {
@@ -105,6 +190,8 @@ struct BlockWriter<'s> {
     /// The keys that may share a block with the changed keys.
     partition: Range,
     stored: &'s dyn Read,
+    /// The bytes of stored entries that may still be read.
+    budget: &'s mut usize,
     /// The last key rewritten by this batch. Stored data up to this key is stale.
     done: Option<Vec<u8>>,
     out: &'s mut Batch,
@@ -126,8 +213,12 @@ struct StoredBefore {
 }
 
 impl BlockWriter<'_> {
-    fn write(mut self, mut changes: Changes<'_>) -> EngineResult<()> {
-        while let Some((&first, _)) = changes.first_key_value() {
+    /// Writes changes until the budget is spent, and removes them from `changes`. After a failed read,
+    /// `changes` also holds exactly those that were not written.
+    fn write(mut self, changes: &mut Changes<'_>) -> EngineResult<()> {
+        while *self.budget > 0
+            && let Some((&first, _)) = changes.first_key_value()
+        {
             let next = self.next(first)?;
             // Process the changes in groups: those inside one block, or those between two blocks.
             let end = match &next {
@@ -138,31 +229,42 @@ impl BlockWriter<'_> {
                 StoredNext::BlockStart(end) => Some(end.clone()),
             };
             let later = end.map(|end| changes.split_off(end.as_slice())).unwrap_or_default();
-            let together = std::mem::replace(&mut changes, later);
+            let mut together = std::mem::replace(changes, later);
             let last = together.last_key_value().map(|(last, _)| last.to_vec());
-            self.done = match next {
+            let written = match next {
                 StoredNext::Containing(key, block) => {
+                    self.spend(block.memory_bytes());
                     self.write_into(&block, &key, &together);
-                    Some(key)
+                    Ok(Some(key))
                 }
-                StoredNext::Single(key) => self.add(&together, Some(key)).map(|()| last)?,
+                StoredNext::Single(key) => self.add(&together, Some(key)).map(|()| last),
                 StoredNext::Nothing | StoredNext::BlockStart(_) => {
-                    self.add(&together, None).map(|()| last)?
+                    self.add(&together, None).map(|()| last)
                 }
             };
+            if written.is_err() {
+                changes.append(&mut together);
+            }
+            self.done = written?;
         }
         Ok(())
     }
 
-    fn next(&self, wanted: &[u8]) -> EngineResult<StoredNext> {
+    fn spend(&mut self, bytes: usize) {
+        *self.budget = self.budget.saturating_sub(bytes);
+    }
+
+    fn next(&mut self, wanted: &[u8]) -> EngineResult<StoredNext> {
         let all = &self.partition;
         let following = KeyRange { lower: Bound::Included(wanted), upper: all.bounds().1 };
         let mut next = Ok(StoredNext::Nothing);
+        let mut read_bytes = 0;
         self.stored.scan(
             self.layer.space(),
             following,
             Direction::Forward,
             &mut |key, value| {
+                read_bytes = value.len();
                 let found = match is_block(value) {
                     false => Ok(StoredNext::Single(key.to_vec())),
                     true => first_key(value).and_then(|first| match first <= wanted {
@@ -176,6 +278,7 @@ impl BlockWriter<'_> {
                 ControlFlow::Break(())
             },
         )?;
+        self.spend(read_bytes);
         next
     }
 
@@ -229,7 +332,7 @@ impl BlockWriter<'_> {
 
     /// Collects the run of uncompressed entries just before `key`. If `merges` is set, the run
     /// continues through small blocks.
-    fn before(&self, key: &[u8], merges: bool) -> EngineResult<StoredBefore> {
+    fn before(&mut self, key: &[u8], merges: bool) -> EngineResult<StoredBefore> {
         let all = &self.partition;
         let done = self.done.as_deref().map(Bound::Excluded);
         let between =
@@ -239,14 +342,17 @@ impl BlockWriter<'_> {
         // A backward seek in an empty range ignores the lower bound while it steps over the keys of
         // a recently dropped collection.
         let mut is_empty = true;
-        self.stored.scan(space, between, Direction::Forward, &mut |_, _| {
+        let mut read_bytes = 0;
+        self.stored.scan(space, between, Direction::Forward, &mut |_, value| {
             is_empty = false;
+            read_bytes = value.len();
             ControlFlow::Break(())
         })?;
         if is_empty {
             return Ok(before);
         }
-        self.stored.scan(space, between, Direction::Backward, &mut |key, value| {
+        let scanned = self.stored.scan(space, between, Direction::Backward, &mut |key, value| {
+            read_bytes += value.len();
             let mut collect = |(key, value): KeyValue<'_>| {
                 bytes += key.len() + value.len();
                 before.entries.push((key.to_vec(), value.to_vec()));
@@ -267,7 +373,10 @@ impl BlockWriter<'_> {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
             }
-        })?;
+        });
+        self.spend(read_bytes.max(bytes));
+        scanned?;
+
         before.entries.reverse();
         outcome.map(|()| before)
     }

@@ -58,7 +58,7 @@ impl TableReader for EvictingReader {
         // The read that follows a miss may use what it has downloaded.
         if kind != TableRead::Normal {
             cache.upload(&mut holder.lock(), None)?;
-            cache.evict(0)?;
+            cache.evict(0, &[])?;
         }
         self.1.read(offset, buffer, kind)
     }

@@ -91,6 +91,7 @@ mod tests {
             let (name, message) = match classify(kind, text.into()) {
                 EngineError::NoSpace(message) => ("NoSpace", message),
                 EngineError::Corruption(message) => ("Corruption", message),
+                EngineError::NotCached => ("NotCached", String::new()),
                 EngineError::InUse(message) => ("InUse", message),
                 EngineError::Io(message) | EngineError::Unavailable(message) => ("Io", message),
             };

@@ -39,6 +39,7 @@ use rocksdb::{
     Cache, ColumnFamily, ColumnFamilyDescriptor, DB, FlushOptions, ReadOptions, ReadTier,
     WriteBatch, WriteOptions,
 };
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -103,6 +104,18 @@ impl RocksEngine {
             maintenance: Mutex::new(BlobCollection::new()),
         };
         Ok(RocksEngine { store: Arc::new(store) })
+    }
+
+    /// Returns the paths of the current table files of [`RocksOptions::resident_spaces`].
+    pub fn resident_files(&self) -> EngineResult<Vec<PathBuf>> {
+        let RocksOptions { path, spaces, resident_spaces, .. } = &self.store.options;
+        let is_resident = |name: &str| {
+            resident_spaces.iter().any(|space| spaces.get(usize::from(space.0)) == Some(&name))
+        };
+
+        let files = self.store.db.live_files().map_err(to_engine_error)?;
+        let resident = files.iter().filter(|file| is_resident(&file.column_family_name));
+        Ok(resident.map(|file| path.join(file.name.trim_start_matches('/'))).collect())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Caller-configurable RocksDB options. Fixed settings are in `tuning`.
 
-use crate::{DiskScheduler, EngineError, EngineResult, TableFiles};
+use crate::{DiskScheduler, EngineError, EngineResult, Space, TableFiles};
 use rocksdb::Env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const PAGE_BYTES: usize = 64 << 10;
 pub struct RocksOptions {
     /// The store's directory. It is created if missing, but its parent must exist.
     pub path: PathBuf,
-    /// Key space names, in [`crate::Space`] order. New versions may append names but never remove
+    /// Key space names, in [`Space`] order. New versions may append names but never remove
     /// them.
     pub spaces: &'static [&'static str],
     /// Key spaces with frequent point lookups, mostly of keys that are absent or only on disk.
@@ -32,6 +32,9 @@ pub struct RocksOptions {
     pub hot_key_spaces: &'static [&'static str],
     /// Key spaces whose values of at least [`crate::LARGE_VALUE_BYTES`] are stored in blob files.
     pub large_value_spaces: &'static [&'static str],
+    /// Key spaces whose files must stay on the local disk, even with [`RocksOptions::table_files`].
+    /// They must not have blob files.
+    pub resident_spaces: &'static [Space],
     /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
@@ -59,6 +62,7 @@ impl RocksOptions {
             short_key_spaces: &[],
             hot_key_spaces: &[],
             large_value_spaces: &[],
+            resident_spaces: &[],
             cache_bytes: 256 << 20,
             memtable_bytes: MIN_MEMTABLE_BYTES,
             page_bytes: PAGE_BYTES,

@@ -11,6 +11,7 @@ use super::multi_range_scan::SingleRangeScanner;
 use super::scan_cache::{PageLookup, PageLookupResult};
 use super::{RocksEngine, Store};
 use crate::cold_reads::{CacheMiss, Prefetcher, cache_only, check_may_wait};
+use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
 use std::sync::{Arc, OnceLock};
@@ -141,6 +142,7 @@ impl Store {
         space: Space,
         key: &[u8],
     ) -> EngineResult<Option<DBPinnableSlice<'_>>> {
+        assert_readable(space);
         let family = self.family(space)?;
         let cached = self.db.get_pinned_cf_opt(family, key, &reads.cache_only);
         if !cached.as_ref().is_err_and(is_cache_miss) {

@@ -16,6 +16,7 @@ use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::multi_range_scan::remaining_range;
 use super::read::{RocksSnapshot, successor};
 use crate::cold_reads::{CacheMiss, check_may_wait};
+use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::Bound;
@@ -158,6 +159,8 @@ impl Store {
         (space, direction): (Space, Direction),
         range: KeyRange<'_>,
     ) -> EngineResult<DBRawIteratorWithThreadMode<'_, DB>> {
+        assert_readable(space);
+
         // With bounds set, RocksDB stops at the end of the range and applies adaptive readahead to
         // long forward scans.
         if let Some(from) = lower_key(range) {

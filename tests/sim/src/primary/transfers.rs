@@ -5,7 +5,7 @@
 //! Isolation and locking come from the server's concurrency control code. As in the server, a
 //! transaction aborts on any failure, on timeout, and when proposed writes are lost.
 
-use super::{Delay, Primary, edited, left_out_from, millis};
+use super::{Delay, Primary, edited, millis, row_logging};
 use crate::checks::{OperationId, SeenLists};
 use crate::lists::{
     Statement, WorkloadCollections, account_with, list_key, list_with, note_key, note_of,
@@ -104,7 +104,7 @@ impl Primary {
         }
         let state = UncommittedState::over(&view).map_err(|_| Delay::Busy)?;
         let transaction =
-            self.control.begin_transaction(state, statement.name(), left_out_from(id.0));
+            self.control.begin_transaction(state, statement.name(), row_logging(id.0));
         let seen = SeenLists::new();
         let mut open =
             OpenTransfer { id, key, started_at: seconds, into, transaction, steps: 0, seen };
@@ -243,7 +243,7 @@ impl Primary {
         self.end(open);
         let state = UncommittedState::over(&self.documents.view()).map_err(|_| Delay::Busy)?;
         let name = Statement::of_transaction(open.id).name();
-        open.transaction = self.control.begin_transaction(state, name, left_out_from(open.id.0));
+        open.transaction = self.control.begin_transaction(state, name, row_logging(open.id.0));
         Ok(seen)
     }
 }

@@ -482,14 +482,27 @@ impl CachedTable {
         if self.file_lock.lock().is_deleted { Ok(()) } else { outcome }
     }
 
-    fn detach_pinned(&self) -> io::Result<()> {
-        // Read every chunk, which downloads and caches the evicted ones.
-        let file = self.open()?;
+    /// Reads every chunk, which downloads and caches the evicted ones.
+    fn read_all(&self, file: &File) -> io::Result<()> {
         let mut buffer = vec![0; CHUNK_BYTES];
         for chunk in self.all_chunks() {
             let length = self.chunk_bytes(chunk);
-            self.read(&file, chunk * CHUNK_BYTES, &mut buffer[..length], TableRead::Normal)?;
+            self.read(file, chunk * CHUNK_BYTES, &mut buffer[..length], TableRead::Normal)?;
         }
+        Ok(())
+    }
+
+    /// Downloads the evicted chunks, unless RocksDB has deleted the file.
+    pub fn download_all(&self) -> io::Result<()> {
+        match if_exists(self.open())? {
+            Some(file) => self.read_all(&file),
+            None => Ok(()),
+        }
+    }
+
+    fn detach_pinned(&self) -> io::Result<()> {
+        let file = self.open()?;
+        self.read_all(&file)?;
 
         // A read succeeds even if it cannot cache its data, so check that the file is complete.
         let _file_guard = self.file_lock.lock();

@@ -26,12 +26,12 @@ impl Fixture {
         let bucket = MemoryBucket::default();
         let objects = Arc::new(TableObjects::new(Arc::new(bucket.clone())));
         let cache = TableCache::load(directory.path(), objects).unwrap();
-        cache.evict(0).unwrap();
+        cache.evict(0, &[]).unwrap();
         assert_eq!(cache.tables()[0].local_bytes(), FILE_BYTES, "not uploaded yet");
 
         let mut holder = Holder::register(&bucket, 1, 1, 0).unwrap();
         cache.upload(&mut holder, None).unwrap();
-        cache.evict(0).unwrap();
+        cache.evict(0, &[]).unwrap();
         assert!(cache.tables()[0].open().unwrap().metadata().unwrap().blocks() < 64);
 
         Fixture { directory, bucket, cache, content }
@@ -79,7 +79,7 @@ fn hot_chunks_survive_cold_reads() {
     for chunk in (2..190).step_by(2) {
         fixture.read(chunk * CHUNK_BYTES, TableRead::Normal).unwrap();
         fixture.read(0, TableRead::LocalOnly).unwrap();
-        fixture.cache.evict(10 * CHUNK_BYTES).unwrap();
+        fixture.cache.evict(10 * CHUNK_BYTES, &[]).unwrap();
         assert!(fixture.table().local_bytes() <= 10 * CHUNK_BYTES);
     }
 }
@@ -110,7 +110,7 @@ fn reads_never_see_a_hole() {
             }
         });
         while !reader.is_finished() {
-            fixture.cache.evict(0).unwrap();
+            fixture.cache.evict(0, &[]).unwrap();
         }
     });
 }

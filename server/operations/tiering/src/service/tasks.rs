@@ -166,7 +166,12 @@ impl Tiering {
         if let Some(capacity) = self.options.cache_bytes
             && self.objects.is_available()
         {
-            self.files()?.cache.evict(capacity as usize)?;
+            let resident = self.engine()?.rocks().resident_files().map_err(io::Error::other)?;
+            let files = self.files()?;
+            files.cache.evict(capacity as usize, &resident)?;
+
+            // A member that was seeded from a checkpoint starts without any local data.
+            files.cache.download(&resident)?;
         }
 
         if self.options.is_stress_test {

@@ -10,7 +10,7 @@ use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
 use quire_bson::difference::ReplacedPaths;
 use quire_documents::{
-    Collection, CollectionId, DiffOnlyThreshold, Effect, Effects, IndexId, ReadView, SessionKey,
+    Collection, CollectionId, Effect, Effects, IndexId, ReadView, RowLogging, SessionKey,
     StatementResult, Statements,
 };
 use quire_errors::{Code, CommandError, Result};
@@ -65,6 +65,7 @@ pub struct PreparedWrites<'a> {
     pub(super) changes: Vec<PreparedChange>,
     /// Number of trailing changes deferred to a later log entry for lack of space.
     pub(super) deferred: usize,
+    pub(super) row_logging: RowLogging,
 }
 
 /// Writes that are proposed together as one log entry.
@@ -168,14 +169,14 @@ impl<'a> PreparedWrites<'a> {
         read_at: Timestamp,
         collection: &'a Collection,
         changes: Vec<RowChange>,
-        left_out_from: DiffOnlyThreshold,
+        row_logging: RowLogging,
     ) -> Result<PreparedWrites<'a>> {
         let rules = rules_of(collection)?;
         let count = changes.len();
-        let mut changes = unique::prepare(collection, &rules, changes, left_out_from)?;
+        let mut changes = unique::prepare(collection, &rules, changes, row_logging)?;
         read.prefetch(|| changes.iter().for_each(|change| change.read_inputs(read, collection)));
         unique::check_keys_absent(read, read_at, collection, &mut changes)?;
-        Ok(PreparedWrites { collection, deferred: count - changes.len(), changes })
+        Ok(PreparedWrites { collection, deferred: count - changes.len(), changes, row_logging })
     }
 
     pub fn collection(&self) -> &'a Collection {

@@ -12,8 +12,8 @@ use super::{
 use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
 use quire_documents::{
-    Capped, Collection, CollectionCounts, CollectionId, DiffOnlyThreshold, Direction, Effect,
-    Layout, Range, ReadView, Row, UpdatedRow,
+    Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, Range, ReadView,
+    Row, RowLogging, UpdatedRow,
 };
 use quire_errors::Result;
 use quire_query::interruption::supervised;
@@ -143,6 +143,7 @@ impl ConcurrencyControl {
         &mut self,
         view: &ReadView,
         collection: &Collection,
+        row_logging: RowLogging,
         first: usize,
         draft: &mut Draft,
     ) -> Result<(), BatchRejection> {
@@ -159,8 +160,7 @@ impl ConcurrencyControl {
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         let rules = rules_of(collection)?;
         // Do not allow key generation to yield, because this thread holds the sequencer's lock.
-        let prepare =
-            || unique::prepare(collection, &rules, changes, DiffOnlyThreshold::REPLICATED);
+        let prepare = || unique::prepare(collection, &rules, changes, row_logging);
         let changes = supervised(&mut None, prepare)?;
         draft.leaves_surplus |= oldest.is_partial || changes.len() < count;
         if !oldest.leaves_one {
@@ -170,7 +170,7 @@ impl ConcurrencyControl {
         for change in changes {
             draft.observed.extend(self.pending.writes_before(collection.id, &change));
             draft.key_cost += change.key_cost;
-            draft.effects.extend(change.pre_image(collection));
+            draft.effects.extend(change.old_row_effects(collection));
             let revision = self.next_timestamp(draft.now_millis);
             let (accepted, effect) = change.into_effect(collection, revision);
             self.pending.add(accepted);

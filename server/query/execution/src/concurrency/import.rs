@@ -4,7 +4,7 @@ use super::batch::Draft;
 use super::unique::{self, PreparedChange};
 use super::{BatchRejection, ChangeVerdict, ConcurrencyControl, PlannedEntry, RowChange};
 use crate::collection_cache::rules_of;
-use quire_documents::{Collection, DiffOnlyThreshold, ReadView, SessionKey};
+use quire_documents::{Collection, Effect, ReadView, RowLogging, SessionKey};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 
@@ -18,6 +18,8 @@ const SESSION: SessionKey = SessionKey { id: [0; 16], user: [0; 32] };
 #[derive(Default)]
 pub struct Import<'a> {
     writes: Vec<(&'a Collection, Vec<PreparedChange>)>,
+    /// The size of the changes in the log, and of the documents that are logged only as diffs.
+    bytes: usize,
 }
 
 impl<'a> Import<'a> {
@@ -27,13 +29,18 @@ impl<'a> Import<'a> {
         (read, read_at): (&ReadView, Timestamp),
         collection: &'a Collection,
         changes: Vec<RowChange>,
-        left_out_from: DiffOnlyThreshold,
+        row_logging: RowLogging,
     ) -> Result<()> {
         let (rules, id_index) = (rules_of(collection)?, collection.id_index().map(|it| it.id));
         let mut prepared = Vec::with_capacity(changes.len());
         for change in changes {
-            let mut change = unique::prepare_one(collection, &rules, change, left_out_from)?;
+            let mut change = unique::prepare_one(collection, &rules, change, row_logging)?;
             change.held.retain(|(index, _)| Some(*index) == id_index);
+
+            let (logged, omitted) = change.effect_bytes();
+            let old_row: usize =
+                change.old_row_effects(collection).iter().map(Effect::encoded_bytes).sum();
+            self.bytes += logged + omitted + old_row;
             prepared.push(change);
         }
         unique::check_keys_absent(read, read_at, collection, &mut prepared)?;
@@ -50,12 +57,8 @@ impl ConcurrencyControl {
         import: Import<'_>,
         now_millis: i64,
     ) -> Result<PlannedEntry, BatchRejection> {
-        let sizes = import.writes.iter().flat_map(|(_, changes)| changes);
-        let (bytes, count) = sizes
-            .map(PreparedChange::effect_bytes)
-            .fold((0, 0), |(bytes, count), (logged, omitted)| {
-                (bytes + logged + omitted, count + 1)
-            });
+        let count = import.writes.iter().map(|(_, changes)| changes.len()).sum();
+        let bytes = import.bytes;
         let first_part = self.reserve_part_times((bytes, count), now_millis);
         let mut draft = Draft::new(count, now_millis);
         for (collection, changes) in import.writes {

@@ -9,7 +9,7 @@ use super::{
 };
 use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_documents::{
-    Collection, CollectionId, DiffOnlyThreshold, Documents, Effect, Effects, Layout, Namespace,
+    Collection, CollectionId, Documents, Effect, Effects, Layout, Namespace, RowLogging,
     SessionKey, StatementResult, id_row_key,
 };
 use quire_engine::MemoryEngine;
@@ -126,7 +126,7 @@ impl Primary {
                     read_at,
                     collection,
                     changes.clone(),
-                    DiffOnlyThreshold::REPLICATED,
+                    RowLogging::REPLICATED,
                 )
                 .unwrap()
             })

@@ -21,8 +21,8 @@ use crate::catalog_check::check_catalog_change;
 use crate::collection_cache::rules_of;
 use crate::local_failure;
 use quire_documents::{
-    Catalog, Collection, CollectionId, DiffOnlyThreshold, Effect, KEY_COST_MAX, Namespace,
-    ReadView, SessionKey, UncommittedState,
+    Catalog, Collection, CollectionId, Effect, KEY_COST_MAX, Namespace, ReadView, RowLogging,
+    SessionKey, UncommittedState,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -74,7 +74,7 @@ pub struct Transaction {
     left_out_bytes: usize,
     /// The approximate size in bytes of the index keys that the transaction adds and removes.
     key_cost: usize,
-    left_out_from: DiffOnlyThreshold,
+    row_logging: RowLogging,
 }
 
 /// A buffered change that is validated again at commit.
@@ -272,7 +272,7 @@ impl Transaction {
         let collection = &collection.clone();
         let (rules, count) = (rules_of(collection)?, changes.len());
         let mut verdicts = Vec::with_capacity(count);
-        let changes = unique::prepare(collection, &rules, changes, self.left_out_from)?;
+        let changes = unique::prepare(collection, &rules, changes, self.row_logging)?;
         if count > 1 {
             let view = self.state.view();
             view.prefetch(|| {
@@ -315,9 +315,9 @@ impl Transaction {
         let (in_log, left_out) = change.effect_bytes();
         self.log_bytes = self.log_bytes.saturating_add(in_log);
         self.left_out_bytes = self.left_out_bytes.saturating_add(left_out);
-        // The change stream pre-image is stored only at commit, but already counts towards the
+        // The old row is logged only at commit, but already counts towards the
         // transaction's size.
-        self.add_bytes(change.pre_image(collection).as_slice());
+        self.add_bytes(&change.old_row_effects(collection));
         change.drop_old_document(collection);
         // Apply inserts immediately, so that later inserts detect duplicates. Also apply writes
         // that make an index multikey, since later statements read that flag.
@@ -346,7 +346,7 @@ impl ConcurrencyControl {
         &mut self,
         state: UncommittedState,
         (session, txn_number): (SessionKey, i64),
-        left_out_from: DiffOnlyThreshold,
+        row_logging: RowLogging,
     ) -> Transaction {
         Transaction {
             id: self.locks.next_id(),
@@ -364,7 +364,7 @@ impl ConcurrencyControl {
             log_bytes: 0,
             left_out_bytes: 0,
             key_cost: 0,
-            left_out_from,
+            row_logging,
         }
     }
 }

@@ -6,9 +6,10 @@ use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
 use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
-    Collection, CollectionId, DiffOnlyThreshold, Direction, Effect, Index, IndexId, IndexKeys,
-    IndexState, IndexStorage, KeyError, KeyGenerator, Layout, MeasurementKey, PriorRow, Range,
-    ReadView, RowDifference, TextError, UpdatedRow, has_same_id, id_document, values_of,
+    Collection, CollectionId, Direction, Effect, Index, IndexId, IndexKeys, IndexState,
+    IndexStorage, KeyError, KeyGenerator, Layout, MeasurementKey, PriorRow, PriorVersion, Range,
+    ReadView, RowDifference, RowLogging, TextError, UpdatedRow, has_same_id, id_document,
+    indexed_fields, values_of,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -25,6 +26,8 @@ pub(super) struct PreparedChange {
     pub(super) seen: Option<CurrentRow>,
     /// Size of the old document, stored so that the document itself can be dropped.
     seen_bytes: usize,
+    /// The old document's indexed fields, if they are logged as a [`PriorVersion`].
+    seen_indexed: Option<Arc<DocBuf>>,
     pub(super) unindexable: Option<CommandError>,
     /// True if the change marks an index field as multikey in the catalog.
     pub(super) marks_multikey: bool,
@@ -50,12 +53,12 @@ pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
     changes: Vec<RowChange>,
-    left_out_from: DiffOnlyThreshold,
+    row_logging: RowLogging,
 ) -> Result<Vec<PreparedChange>> {
     let mut prepared = Vec::with_capacity(changes.len());
     let mut key_cost = 0;
     for change in changes {
-        let change = prepare_one(collection, rules, change, left_out_from)?;
+        let change = prepare_one(collection, rules, change, row_logging)?;
         key_cost += change.key_cost;
         prepared.push(change);
         if key_cost >= ENTRY_KEY_COST_TARGET {
@@ -69,8 +72,13 @@ pub(super) fn prepare_one(
     collection: &Collection,
     rules: &DocumentRules,
     change: RowChange,
-    left_out_from: DiffOnlyThreshold,
+    row_logging: RowLogging,
 ) -> Result<PreparedChange> {
+    // Reading a measurement decodes its whole column block, which is too slow for applying an entry.
+    let is_measurement =
+        !matches!(change, RowChange::Insert { .. }) && collection.time_series().is_some();
+    let row_logging = if is_measurement { RowLogging::SelfContained } else { row_logging };
+
     let keeps_id = match &change {
         RowChange::Update { seen, doc, .. } | RowChange::Replace { seen, doc, .. } => {
             collection.stored_id_index().is_none() || has_same_id(seen.doc.as_raw(), doc.as_raw())
@@ -84,7 +92,7 @@ pub(super) fn prepare_one(
                 seen.doc.as_raw(),
                 doc.as_raw(),
                 replaced_paths.as_ref(),
-                left_out_from,
+                row_logging,
             ))
         }
         _ => None,
@@ -108,6 +116,7 @@ pub(super) fn prepare_one(
         row_key,
         seen,
         seen_bytes,
+        seen_indexed: None,
         absent_at: None,
         unindexable: None,
         marks_multikey: false,
@@ -119,6 +128,10 @@ pub(super) fn prepare_one(
         released: Vec::new(),
         held: Vec::new(),
     };
+    if row_logging == RowLogging::SelfContained {
+        prepared.seen_indexed = prepared.needed_old_fields(collection);
+    }
+
     let partial_before = match &prepared.seen {
         Some(seen) => rules.partial_of(seen.doc.as_raw())?,
         None => Vec::new(),
@@ -222,11 +235,32 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Returns the log record that stores the document's pre-image, if the collection has change
-    /// stream pre-images enabled.
-    pub(super) fn pre_image(&self, collection: &Collection) -> Option<Effect> {
-        let seen = self.seen.as_ref().filter(|_| collection.stores_pre_images())?;
-        Some(Effect::PreImage { collection: collection.id, doc: seen.doc.clone().into() })
+    /// Returns the old document's indexed fields, unless the change's own effect is enough to
+    /// maintain the indexes.
+    fn needed_old_fields(&self, collection: &Collection) -> Option<Arc<DocBuf>> {
+        let old = &self.seen.as_ref()?.doc;
+        let logs_old_id =
+            if self.puts_row() { self.keeps_id } else { old.as_raw().get("_id").is_some() };
+        (collection.has_secondary_entries() || !logs_old_id)
+            .then(|| indexed_fields(collection, old))
+    }
+
+    /// Returns the effects that precede the change in the log and describe the old row: its indexed
+    /// fields, and its pre-image if the collection has change stream pre-images enabled.
+    pub(super) fn old_row_effects(&self, collection: &Collection) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        let Some(seen) = &self.seen else { return effects };
+
+        if let Some(indexed) = &self.seen_indexed {
+            let row = PriorRow { bytes: self.seen_bytes, inserted_at: seen.inserted_at };
+            effects
+                .push(Effect::PriorVersion(PriorVersion { row, indexed: indexed.clone().into() }));
+        }
+        if collection.stores_pre_images() {
+            effects
+                .push(Effect::PreImage { collection: collection.id, doc: seen.doc.clone().into() });
+        }
+        effects
     }
 
     /// Reduces the old document to its `_id`, unless a pre-image is needed.

@@ -9,7 +9,7 @@ use crate::catalog_check::check_catalog_change;
 use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::BatchRejection;
 use quire_consensus::{Membership, Submitted, Ticket};
-use quire_documents::{Catalog, CollectionId, Effect, IndexId};
+use quire_documents::{Catalog, CollectionId, Effect, IndexId, cache_only};
 use quire_errors::Result;
 use quire_log::Timestamp;
 use quire_query::interruption::supervised;
@@ -22,6 +22,18 @@ impl Sequencer {
         plan: impl FnMut(&Catalog) -> Result<(Vec<Effect>, T)>,
     ) -> Result<T> {
         self.change_catalog_within(&CommitDeadline::unlimited(), plan).await
+    }
+
+    /// Like [`Sequencer::change_catalog`], for a change to named snapshots. First loads the layers
+    /// that are logged with it, because only cached ones are read under the lock.
+    pub(crate) async fn change_snapshots<T>(
+        &self,
+        plan: impl FnMut(&Catalog) -> Result<(Vec<Effect>, T)>,
+    ) -> Result<T> {
+        if self.documents.uses_object_storage() {
+            self.documents.layer_contents(false);
+        }
+        self.change_catalog(plan).await
     }
 
     /// Like [`Sequencer::change_catalog`], but returns at the deadline without waiting for the
@@ -78,12 +90,20 @@ impl Sequencer {
         };
         // Do not yield while planning: other writers are waiting for the sequencer's lock.
         let planned = supervised(&mut None, || plan(&catalog, &is_empty));
-        let (effects, value) = planned?;
+        let (mut effects, value) = planned?;
         if effects.is_empty() {
             return Ok((None, value));
         }
         check_catalog_change(&catalog, &effects)?;
         state.control.check_collections_unlocked(&effects)?;
+
+        if self.documents.uses_object_storage()
+            && effects.last().is_some_and(Effect::changes_snapshots)
+        {
+            let (contents, _) = cache_only(|| self.documents.layer_contents(is_all_applied));
+            effects.insert(0, Effect::LayerContents(contents));
+        }
+
         let mut entry = state.control.plan(&catalog, effects, self.clock.now_millis());
         let submitted =
             self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)?;

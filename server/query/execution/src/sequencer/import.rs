@@ -19,7 +19,7 @@ impl Sequencer {
         let (mut import, read_at) = (Import::default(), self.documents.applied().timestamp);
         for (collection, changes) in writes {
             let read = (&self.documents.live(), read_at);
-            import.add(read, collection, changes, self.left_out_from())?;
+            import.add(read, collection, changes, self.row_logging())?;
         }
         loop {
             match self.propose_import(epoch, &mut import) {

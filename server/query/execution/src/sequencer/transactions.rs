@@ -53,7 +53,7 @@ impl Sequencer {
         state: UncommittedState,
         name: (SessionKey, i64),
     ) -> Transaction {
-        self.lock().control.begin_transaction(state, name, self.left_out_from())
+        self.lock().control.begin_transaction(state, name, self.row_logging())
     }
 
     /// Acquires write locks for the transaction's changes since the last call.

@@ -188,6 +188,8 @@ fn operation<'a>(
         | Effect::PublishParts { .. }
         | Effect::CreateSnapshot { .. }
         | Effect::DropSnapshot { .. }
+        | Effect::PriorVersion(_)
+        | Effect::LayerContents(_)
         | Effect::PreImage { .. } => return None,
         Effect::ForkCollection(_) => note("collection forked from a snapshot"),
         Effect::DropDatabase { name } => Operation::DropDatabase(name),

@@ -3,14 +3,14 @@
 use super::index_entries::stored_keys;
 use super::{Step, mismatch};
 use crate::catalog::{Collection, IndexState};
-use crate::effect::{Effect, PriorRow, UpdatedRow, has_same_id};
+use crate::effect::{Effect, PriorRow, PriorVersion, SharedDoc, UpdatedRow, has_same_id};
 use crate::engine_keys::space;
 use crate::index::KeyGenerator;
 use crate::{CollectionId, IndexId, ReadView};
-use quire_bson::{DocBuf, difference};
-use quire_engine::{Batch, BatchOperation, EngineError};
+use quire_bson::{DocBuf, RawDoc, difference};
+use quire_engine::{Batch, BatchOperation, EngineError, allow_remote_reads};
 use quire_keys::{Key, KeySpace};
-use quire_log::Timestamp;
+use quire_log::{Bytes, Timestamp};
 use quire_records::Row;
 use std::collections::BTreeMap;
 
@@ -78,18 +78,18 @@ impl Step<'_> {
         before: Option<PriorRow>,
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
+        let logged_version = self.logged_version.take();
         if let Some(PriorRow { bytes, inserted_at }) =
-            before.filter(|_| !has_secondary_entries(&collection))
+            before.filter(|_| !collection.has_secondary_entries())
         {
-            self.subtract_count(id, bytes)?;
-            self.count(id, |counts| counts.add(new.doc.as_bytes().len()));
+            self.recount(id, bytes, new)?;
             self.put_row(id, row_key, Row { inserted_at, ..new });
             return Ok(());
         }
-        let current_row = self.current_row(id, row_key)?;
-        let old = required_row(&collection, row_key, current_row.as_deref())?;
-        let row = Row { inserted_at: old.inserted_at, ..new };
-        self.reindex_row(&collection, row_key, (old, row), partial)?;
+        let old = self.prior_version(&collection, row_key, logged_version)?;
+        let row = Row { inserted_at: old.row.inserted_at, ..new };
+        self.recount(id, old.row.bytes, row)?;
+        self.reindex_row(&collection, row_key, (old.indexed.as_raw(), row), partial)?;
         self.put_row(id, row_key, row);
         Ok(())
     }
@@ -115,25 +115,36 @@ impl Step<'_> {
             row_mismatch(&collection, row_key, "differs from the one that the leader updated")
         })?;
         let row = Row { revision: patch.revision, inserted_at: old.inserted_at, doc: doc.as_raw() };
-        self.reindex_row(&collection, row_key, (old, row), partial)?;
+        self.recount(id, old.doc.as_bytes().len(), row)?;
+        self.reindex_row(&collection, row_key, (old.doc, row), partial)?;
         self.put_row(id, row_key, row);
         Ok(())
     }
 
-    /// Updates the counts and index entries for a row whose document is replaced.
+    /// Updates the counts for a row whose document is replaced.
+    fn recount(
+        &mut self,
+        id: CollectionId,
+        old_bytes: usize,
+        new: Row<'_>,
+    ) -> Result<(), EngineError> {
+        self.subtract_count(id, old_bytes)?;
+        self.count(id, |counts| counts.add(new.doc.as_bytes().len()));
+        Ok(())
+    }
+
+    /// Updates the index entries for a row whose document is replaced.
     fn reindex_row(
         &mut self,
         collection: &Collection,
         row_key: &[u8],
-        (old, row): (Row<'_>, Row<'_>),
+        (old, row): (RawDoc<'_>, Row<'_>),
         partial: &[IndexId],
     ) -> Result<(), EngineError> {
-        self.subtract_count(collection.id, old.doc.as_bytes().len())?;
-        self.count(collection.id, |counts| counts.add(row.doc.as_bytes().len()));
-        let mut before = KeyGenerator::new(old.doc, row_key.len());
+        let mut before = KeyGenerator::new(old, row_key.len());
         let mut after = KeyGenerator::new(row.doc, row_key.len());
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
-            if index.is_on_id() && has_same_id(old.doc, row.doc) {
+            if index.is_on_id() && has_same_id(old, row.doc) {
                 continue;
             }
             let old_keys = stored_keys(index, &mut before);
@@ -161,13 +172,13 @@ impl Step<'_> {
         logged: Option<(PriorRow, &DocBuf)>,
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
-        let current_row;
-        let (bytes, indexed) = match logged.filter(|_| !has_secondary_entries(&collection)) {
+        let logged_version = self.logged_version.take();
+        let old;
+        let (bytes, indexed) = match logged.filter(|_| !collection.has_secondary_entries()) {
             Some((before, id_document)) => (before.bytes, id_document.as_raw()),
             None => {
-                current_row = self.current_row(id, row_key)?;
-                let old = required_row(&collection, row_key, current_row.as_deref())?;
-                (old.doc.as_bytes().len(), old.doc)
+                old = self.prior_version(&collection, row_key, logged_version)?;
+                (old.row.bytes, old.indexed.as_raw())
             }
         };
         self.subtract_count(id, bytes)?;
@@ -193,6 +204,32 @@ impl Step<'_> {
         key.encode_into(&mut self.key);
     }
 
+    /// Returns the version of a row that is being replaced or deleted. Reads it only if it is not
+    /// `logged`.
+    fn prior_version(
+        &mut self,
+        collection: &Collection,
+        row_key: &[u8],
+        logged: Option<PriorVersion>,
+    ) -> Result<PriorVersion, EngineError> {
+        // Prefer this batch's own write. A transaction's indexes are created before all its row
+        // changes, so they can cover fields that the logged version lacks.
+        self.key(Key::Row { collection: collection.id.0, row_key });
+        if let Some(logged) = logged
+            && self.rows.last(&self.batch, &self.key).is_none()
+        {
+            return Ok(logged);
+        }
+
+        let current_row = self.current_row(collection.id, row_key)?.map(Bytes::from);
+        let stored = current_row.ok_or_else(|| row_mismatch(collection, row_key, "is missing"))?;
+        let old = required_row(collection, row_key, Some(&stored))?;
+        Ok(PriorVersion {
+            row: PriorRow { bytes: old.doc.as_bytes().len(), inserted_at: old.inserted_at },
+            indexed: SharedDoc::Read(stored.slice_ref(old.doc.as_bytes())),
+        })
+    }
+
     /// Returns the current encoded row, including writes made earlier in this batch.
     pub(super) fn current_row(
         &mut self,
@@ -203,7 +240,8 @@ impl Step<'_> {
         let current_row = match self.rows.last(&self.batch, &self.key) {
             Some(BatchOperation::Put { value, .. }) => Some(value.to_vec()),
             Some(_) => None,
-            None => self.below.get(space(KeySpace::Rows), &self.key)?,
+            // A leader that uses object storage logs with `RowLogging::SelfContained`.
+            None => allow_remote_reads(|| self.below.get(space(KeySpace::Rows), &self.key))?,
         };
         match current_row {
             Some(bytes) if Row::decode(&bytes).is_none() => Err(EngineError::Corruption(format!(
@@ -227,7 +265,7 @@ pub(in crate::machine) fn read_rows(view: &ReadView, effect: &Effect) {
         Effect::UpdateRow { row_key, .. }
         | Effect::ReplaceRow { row_key, .. }
         | Effect::DeleteRow { row_key, .. }
-            if has_secondary_entries(collection) =>
+            if collection.has_secondary_entries() =>
         {
             read(row_key);
         }
@@ -250,9 +288,4 @@ fn row_mismatch(collection: &Collection, row_key: &[u8], why: &str) -> EngineErr
         quire_records::abbreviated(row_key),
         collection.namespace
     ))
-}
-
-/// Returns whether the collection has index entries that depend on more than a row's `_id`.
-fn has_secondary_entries(collection: &Collection) -> bool {
-    collection.indexes.iter().any(|index| index.is_maintained() && !index.is_on_id())
 }

@@ -17,6 +17,7 @@ impl Step<'_> {
         content: &Effects,
         staged: &mut Option<StagedEntries>,
     ) -> Result<(), EngineError> {
+        self.logged_version = None;
         let waiting = staged.take();
         if let Some(part) = content.part() {
             *staged = self.stage(entry, part.effects_before == 0, waiting)?;

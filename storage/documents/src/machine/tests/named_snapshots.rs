@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 const STATE: &str = "clean";
 
-fn save(documents: &Documents) -> Effect {
+pub(super) fn save(documents: &Documents) -> Effect {
     let free = documents.catalog().next_ids();
     Effect::CreateSnapshot { name: STATE.into(), collections: vec![COLLECTION], free }
 }
 
-fn drop_snapshot() -> Effect {
+pub(super) fn drop_snapshot() -> Effect {
     Effect::DropSnapshot { name: STATE.into() }
 }
 
@@ -28,7 +28,7 @@ fn fork(documents: &Documents, name: &str) -> Effect {
     })
 }
 
-fn then(documents: &Documents, effects: Vec<Effect>) {
+pub(super) fn then(documents: &Documents, effects: Vec<Effect>) {
     documents.apply(&[entry(documents.applied().index.0 + 1, effects)]).unwrap();
 }
 

@@ -7,8 +7,8 @@ use crate::concurrency::{
 };
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{
-    DiffOnlyThreshold, Direction, Effect, Layout, Namespace, Range, ReadView, SessionKey,
-    StatementResult, UncommittedState,
+    Direction, Effect, Layout, Namespace, Range, ReadView, RowLogging, SessionKey, StatementResult,
+    UncommittedState,
 };
 use quire_errors::Code;
 use std::ops::ControlFlow;
@@ -49,7 +49,7 @@ impl Primary {
     fn begin(&mut self) -> Transaction {
         self.catch_up();
         let state = UncommittedState::over(&self.documents.view()).unwrap();
-        self.control.begin_transaction(state, (SESSION, 3), DiffOnlyThreshold::REPLICATED)
+        self.control.begin_transaction(state, (SESSION, 3), RowLogging::REPLICATED)
     }
 
     /// Applies a row change within the transaction, then acquires the transaction's write locks.
