@@ -123,8 +123,8 @@ pub trait StateMachine: Send + Sync {
         false
     }
 
-    /// Signals that proposed entries were lost, so that tasks waiting for them to be applied must
-    /// recheck.
+    /// Signals that proposed entries were lost or have failed to apply, so that tasks waiting for
+    /// them must recheck.
     fn notify_proposals_lost(&self) {}
 
     /// Makes everything applied so far durable.

@@ -19,8 +19,8 @@ use quire_consensus::{Member, Membership, ProposalLost, Ticket};
 use quire_documents::{Collection, Documents, Effect, RowLogging};
 use quire_errors::{Code, CommandError};
 use quire_execution::concurrency::{
-    BatchMode, ConcurrencyControl, EntrySizes, IdLocation, Lookup, PlannedEntry, PreparedWrites,
-    Progress, WriteBatch,
+    ApplyCost, BatchMode, ConcurrencyControl, EntrySizes, IdLocation, Lookup, PlannedEntry,
+    PreparedWrites, Progress, WriteBatch,
 };
 use quire_execution::{BatchRejection, CurrentRow, ProposedPosition, RowChange, StatementRecord};
 use quire_log::{StateMachine, Timestamp};
@@ -198,7 +198,14 @@ impl Primary {
         }
         let (live, as_of) = (self.documents.live(), self.control.progress().applied);
         let prepare = |collection, changes| {
-            PreparedWrites::new(&live, as_of, collection, changes, row_logging(session))
+            PreparedWrites::new(
+                &live,
+                as_of,
+                collection,
+                changes,
+                row_logging(session),
+                ApplyCost::UNLIMITED,
+            )
         };
         let mut writes = [prepare(&into.lists, vec![list])?, prepare(&into.notes, notes)?];
         let batch =

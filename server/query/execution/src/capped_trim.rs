@@ -31,7 +31,7 @@ async fn trim(sequencer: &Sequencer, id: CollectionId) -> Result<Option<u64>> {
     if surplus.is_empty() {
         return Ok(None);
     }
-    let verdicts = match sequencer.sequence(collection, surplus, false) {
+    let verdicts = match sequencer.sequence(collection, surplus, false).await {
         Ok(sequenced) => sequenced.committed(sequencer).await?.unwrap_or_default(),
         Err(BatchRejection::CatalogChanged | BatchRejection::Locked { .. }) => Vec::new(),
         Err(BatchRejection::CatalogBusy { generation }) => {

@@ -65,6 +65,14 @@ impl CommitDeadline {
         limit.wait(limit.left_with(more), work).await.ok_or_else(not_executed)
     }
 
+    /// Sleeps for `duration`, or forever if there is no limit, for a caller that polls the deadline.
+    pub(crate) async fn sleep_if_limited(&self, duration: Duration) {
+        match &self.limit {
+            Some(limit) => (limit.timer)(duration).await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Returns whether any wait for a commit timed out, leaving the command's writes unconfirmed.
     pub fn has_expired(&self) -> bool {
         self.limit.as_ref().is_some_and(|limit| limit.over.load(Ordering::Relaxed))

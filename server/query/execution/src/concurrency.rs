@@ -33,6 +33,7 @@
 //! | a catalog change is pending | `CatalogBusy`: wait for it, then replan |
 //! | a transaction has locked the row | `Locked`: wait for it to end, then replan |
 
+mod apply_cost;
 mod batch;
 mod capped;
 mod import;
@@ -47,6 +48,7 @@ mod transaction;
 mod unique;
 mod write_locks;
 
+pub use apply_cost::ApplyCost;
 pub use batch::{
     Admitted, BatchMode, BatchRejection, ChangeVerdict, PlannedEntry, PreparedWrites, RowChange,
     StatementRecord, WriteBatch,

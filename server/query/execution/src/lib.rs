@@ -69,8 +69,8 @@ pub use scan::{
     find_again,
 };
 pub use sequencer::{
-    BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, RetryableWriteRecord,
-    Sequenced, Sequencer, SessionStatus, lost,
+    BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, LogShare,
+    RetryableWriteRecord, Sequenced, Sequencer, SessionStatus, lost,
 };
 pub use session_expiry::expire_sessions;
 pub use snapshots::{ReadSnapshot, SnapshotHistory, SnapshotUnavailable};

@@ -239,7 +239,7 @@ impl OpenTransaction {
         // under the sequencer's lock.
         self.inner.lock().release_rows();
         let mut sequenced = loop {
-            let proposed = self.sequencer.commit_transaction(&mut self.inner.lock());
+            let proposed = self.sequencer.commit_transaction(&self.inner, deadline).await;
             match proposed {
                 Ok(sequenced) => break sequenced,
                 Err(BatchRejection::CatalogBusy { generation }) => {

@@ -2,16 +2,18 @@
 //!
 //! [`crate::concurrency`] validates and orders the writes. The sequencer calls it under a briefly
 //! held lock, passes it the current time and the applied log position, and proposes the resulting
-//! entries to Raft.
+//! entries to Raft. Before that, bulk writers wait for their turn (see `scheduler`).
 
 mod catalog_changes;
 mod changed_rows;
 mod cold_reads;
 mod commit_wait;
 mod import;
+mod log_window;
 mod long_hold;
 mod rejection;
 mod retryable_writes;
+mod scheduler;
 mod state_guard;
 mod surplus;
 mod transactions;
@@ -20,6 +22,7 @@ mod write_blocking;
 pub use commit_wait::Sequenced;
 pub use rejection::lost;
 pub use retryable_writes::{CommitGate, RetryableWriteRecord, SessionStatus};
+pub use scheduler::LogShare;
 pub use write_blocking::{CollectionHold, DiskSpaceLevel};
 
 pub(crate) use changed_rows::{ChangedRows, RowTracker};
@@ -27,10 +30,11 @@ pub(crate) use commit_wait::ProposedEntry;
 pub(crate) use rejection::superseded;
 pub(crate) use transactions::LockRejection;
 
+use crate::CommitDeadline;
 use crate::concurrency::{
-    BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow, EXPENSIVE_KEY_COST,
-    IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId,
-    WriteBatch,
+    ApplyCost, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow,
+    EXPENSIVE_KEY_COST, IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange,
+    TransactionId, WriteBatch,
 };
 use crate::wait::Signal;
 use changed_rows::RowTrackers;
@@ -43,6 +47,7 @@ use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, RowL
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
 use rejection::disk_full;
+use scheduler::LogScheduler;
 use state_guard::StateGuard;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -54,7 +59,9 @@ pub trait Clock: Send + Sync {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct BatchOptions {
+pub struct BatchOptions<'a> {
+    pub share: &'a LogShare,
+    pub deadline: &'a CommitDeadline,
     /// Stop at the first change that fails.
     pub ordered: bool,
     /// True if the caller will submit more batches before waiting for a commit. This batch can then
@@ -83,6 +90,8 @@ pub struct Sequencer {
     disk_space: Mutex<DiskSpaceLevel>,
     long_holds: LongHolds,
     row_trackers: RowTrackers,
+    /// May be locked while `state` is held, but not the other way round.
+    scheduler: Mutex<LogScheduler>,
     state: Mutex<State>,
 }
 
@@ -109,6 +118,7 @@ impl Sequencer {
         let control = ConcurrencyControl::new(progress(&documents, &replica, &applied));
         let long_holds = LongHolds::new(applied.clone());
         Sequencer {
+            scheduler: Mutex::new(LogScheduler::new(&documents, &replica)),
             documents,
             replica,
             clock,
@@ -187,15 +197,21 @@ impl Sequencer {
     }
 
     /// Validates changes to one collection and proposes the accepted ones as one log entry. If
-    /// `ordered` is true, stops at the first failure.
-    pub fn sequence(
+    /// `ordered` is true, stops at the first failure. The caller counts as a bulk writer.
+    pub async fn sequence(
         &self,
         collection: &Collection,
         changes: Vec<RowChange>,
         ordered: bool,
     ) -> Result<Sequenced, BatchRejection> {
-        let options = BatchOptions { ordered, more_follows: false, is_delayable: false };
-        self.sequence_with(collection, changes, options, None)
+        let options = BatchOptions {
+            share: &LogShare::bulk(),
+            deadline: &CommitDeadline::unlimited(),
+            ordered,
+            more_follows: false,
+            is_delayable: false,
+        };
+        self.sequence_with(collection, changes, options, None).await
     }
 
     /// Proposes the changes in as many log entries as needed, continuing past rejected changes, and
@@ -207,7 +223,7 @@ impl Sequencer {
     ) -> Result<u64, BatchRejection> {
         let mut accepted = 0;
         while !changes.is_empty() {
-            let sequenced = self.sequence(collection, changes.clone(), false)?;
+            let sequenced = self.sequence(collection, changes.clone(), false).await?;
             let Some(verdicts) = sequenced.committed(self).await? else { break };
             let examined = verdicts.iter().filter(|v| !matches!(v, ChangeVerdict::Deferred));
             changes.drain(..examined.count());
@@ -217,17 +233,32 @@ impl Sequencer {
     }
 
     /// Like [`Sequencer::sequence`], with batch options and an optional retryable write record.
-    pub fn sequence_with(
+    pub async fn sequence_with(
         &self,
         collection: &Collection,
         changes: Vec<RowChange>,
-        options: BatchOptions,
+        options: BatchOptions<'_>,
         recording: Option<RetryableWriteRecord<'_>>,
     ) -> Result<Sequenced, BatchRejection> {
+        let cost_target = match changes.len() {
+            0 | 1 => ApplyCost::UNLIMITED,
+            _ => self.entry_cost_target(options.share),
+        };
         let read_at = self.documents.applied().timestamp;
         let live = self.documents.live();
-        let mut writes =
-            [PreparedWrites::new(&live, read_at, collection, changes, self.row_logging())?];
+        let prepared = PreparedWrites::new(
+            &live,
+            read_at,
+            collection,
+            changes,
+            self.row_logging(),
+            cost_target,
+        )?;
+
+        let cost = prepared.apply_cost();
+        let _turn = self.wait_for_turn(options.share, cost, options.deadline).await?;
+
+        let mut writes = [prepared];
         let (record, gate) = recording.map(|r| (r.record, r.gate)).unzip();
         let mode = if options.ordered { BatchMode::Ordered } else { BatchMode::Unordered };
         let batch = WriteBatch { writes: &mut writes, mode, record };
@@ -236,7 +267,11 @@ impl Sequencer {
             BatchOptions { is_delayable: false, .. } => ProposalPace::MoreFollows,
             BatchOptions { .. } => ProposalPace::Delayed,
         };
-        self.propose_from_cache(&live, batch, gate.flatten(), pace)
+        let sequenced = self.propose_from_cache(&live, batch, gate.flatten(), pace)?;
+        if sequenced.entry.is_some() {
+            options.share.spend(cost);
+        }
+        Ok(sequenced)
     }
 
     fn propose_batch(
@@ -251,7 +286,6 @@ impl Sequencer {
         let read = if batch.needs_snapshot() { documents.view() } else { documents.live() };
         let mut admitted = state.control.admit(&read, batch, self.clock.now_millis())?;
         let more_follows = pace != ProposalPace::Immediate;
-        let is_expensive = admitted.entry.as_ref().is_some_and(is_expensive);
         let previous = admitted.depends_on.revision;
         let entry =
             admitted.entry.as_ref().map(|it| ProposedEntry::new(previous, it, more_follows));
@@ -269,7 +303,6 @@ impl Sequencer {
             verdicts: admitted.verdicts,
             status,
             depends_on: admitted.depends_on,
-            is_expensive,
             observed: admitted.observed,
             entry,
         })
@@ -300,7 +333,8 @@ impl Sequencer {
         gate.map_or(Ok(()), CommitGate::pass)?;
         // Queue an expensive entry rather than commit it inline: this thread also serves other
         // clients.
-        let pace = if is_expensive(entry) { ProposalPace::MoreFollows } else { pace };
+        let pace =
+            if entry.key_cost >= EXPENSIVE_KEY_COST { ProposalPace::MoreFollows } else { pace };
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
         let frees_space = || parts.is_empty() && effects.effects.iter().all(Effect::frees_space);
         if self.disk_space() < DiskSpaceLevel::Plenty && !frees_space() {
@@ -323,6 +357,7 @@ impl Sequencer {
             }
         };
         let submitted = submitted.map_err(BatchRejection::from_lost)?;
+        self.note_queued(entry);
         self.row_trackers.note_proposed(entry);
         self.documents.cache_proposed(entry.timestamp, bytes, std::mem::take(&mut entry.effects));
         Ok(submitted)
@@ -362,10 +397,6 @@ impl Sequencer {
         state.control.catch_up(progress(&self.documents, &self.replica, &self.applied));
         state
     }
-}
-
-fn is_expensive(entry: &PlannedEntry) -> bool {
-    entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
 /// Builds a log entry's payload. A document logged as a diff is charged to memory at its full size.

@@ -16,7 +16,7 @@ use crate::timers::ReplicaTimers;
 use crate::watchdog::{ClientProbe, Stall};
 use crate::work_meter::WorkMeter;
 use parking_lot::{Condvar, Mutex};
-use quire_log::{LogIndex, PrefetchJob, StateMachine};
+use quire_log::{FatalKind, LogIndex, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SendError, Sender};
@@ -93,6 +93,7 @@ pub(crate) struct ReplicaShared {
     pub(crate) client_probe: OnceLock<Box<dyn ClientProbe>>,
     /// The watchdog's latest result. No other lock is acquired while this one is held.
     pub(crate) stall: Mutex<Option<Stall>>,
+    pub(crate) apply_failure: Mutex<Option<FatalKind>>,
     pub(crate) candidacy: Mutex<CandidacyUpdate>,
     view: Mutex<MemberView>,
     /// True if the replica set has only this member. Cached here because every write reads it.
@@ -193,6 +194,7 @@ impl ReplicaShared {
             meter: member.meter().clone(),
             client_probe: OnceLock::new(),
             stall: Mutex::new(None),
+            apply_failure: Mutex::new(None),
             candidacy: Mutex::default(),
             counters: DriverCounters::of(&member),
             member: Mutex::new(member),
@@ -386,6 +388,7 @@ impl ReplicaShared {
         self.wants_retry.store(member.wants_retry(), Ordering::Relaxed);
         self.has_unsent_commit.store(member.has_unsent_commit(), Ordering::Relaxed);
         self.counters.note(&member);
+        self.publish_apply_failure(member.apply_failure());
         self.meter.set_blocked_entry(member.blocked_entry());
         if ready.changed || ready.progressed {
             *self.view.lock() = member.view().clone();
@@ -398,6 +401,13 @@ impl ReplicaShared {
             queued.waiter.answer(Err(ProposalLost { cause }));
         }
         prefetch.is_some_and(|job| self.prefetch(job)) || more
+    }
+
+    fn publish_apply_failure(&self, failure: Option<FatalKind>) {
+        let previous = std::mem::replace(&mut *self.apply_failure.lock(), failure);
+        if previous.is_none() && failure.is_some() {
+            self.machine.notify_proposals_lost();
+        }
     }
 
     /// Passes a job to the prefetch thread, or runs it here if that thread is not running. Returns

@@ -410,6 +410,12 @@ impl Replica {
         self.shared.view()
     }
 
+    /// Returns why the next committed entry has failed to apply, if it has. The state machine is
+    /// notified when such a failure begins.
+    pub fn apply_failure(&self) -> Option<quire_log::FatalKind> {
+        *self.shared.apply_failure.lock()
+    }
+
     /// Returns the epoch, a counter that increases whenever in-flight proposals are lost. Writes
     /// prepared under an earlier value are invalid. The state machine is notified after each
     /// increase.

@@ -5,6 +5,7 @@
 mod active_streams;
 mod attempts;
 mod backup;
+mod bulk_neighbour;
 mod disk;
 mod growth;
 mod idle;
@@ -32,6 +33,7 @@ pub(crate) static ALL: &[&Measure] = &[
     &long_runs::JOB_QUEUE,
     &long_runs::RANDOM_UPDATES,
     &serial_share::SERIAL_SHARE,
+    &bulk_neighbour::BESIDE_BULK_WRITE,
     &start::START_TIME,
     &test_servers::TEST_SERVERS,
     &named_snapshots::NAMED_SNAPSHOT_TIMES,

@@ -5,7 +5,7 @@
 
 use super::unique::{self, PreparedChange};
 use super::write_locks::TransactionId;
-use super::{CurrentRow, ProposedPosition};
+use super::{ApplyCost, CurrentRow, ProposedPosition};
 use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
 use quire_bson::difference::ReplacedPaths;
@@ -163,17 +163,18 @@ pub(super) struct Draft {
 
 impl<'a> PreparedWrites<'a> {
     /// Prepares row changes for validation. The read view must include all writes up to the
-    /// timestamp `read_at`.
+    /// timestamp `read_at`. Changes beyond `cost_target` are deferred.
     pub fn new(
         read: &ReadView,
         read_at: Timestamp,
         collection: &'a Collection,
         changes: Vec<RowChange>,
         row_logging: RowLogging,
+        cost_target: ApplyCost,
     ) -> Result<PreparedWrites<'a>> {
         let rules = rules_of(collection)?;
         let count = changes.len();
-        let mut changes = unique::prepare(collection, &rules, changes, row_logging)?;
+        let mut changes = unique::prepare(collection, &rules, changes, row_logging, cost_target)?;
         read.prefetch(|| changes.iter().for_each(|change| change.read_inputs(read, collection)));
         unique::check_keys_absent(read, read_at, collection, &mut changes)?;
         Ok(PreparedWrites { collection, deferred: count - changes.len(), changes, row_logging })
@@ -181,6 +182,18 @@ impl<'a> PreparedWrites<'a> {
 
     pub fn collection(&self) -> &'a Collection {
         self.collection
+    }
+
+    pub(crate) fn apply_cost(&self) -> ApplyCost {
+        ApplyCost::ENTRY + self.changes.iter().map(PreparedChange::apply_cost).sum()
+    }
+}
+
+impl PlannedEntry {
+    /// Returns the cost of the entry and its parts.
+    pub(crate) fn apply_cost(&self) -> ApplyCost {
+        let parts = self.parts.iter().map(|(_, part)| ApplyCost::of_entry(&part.effects)).sum();
+        ApplyCost::of_entry(&self.effects.effects) + parts + ApplyCost::of_keys(self.key_cost)
     }
 }
 

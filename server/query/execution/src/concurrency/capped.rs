@@ -7,7 +7,8 @@
 
 use super::batch::Draft;
 use super::{
-    BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, RowChange, unique,
+    ApplyCost, BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, RowChange,
+    unique,
 };
 use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
@@ -160,7 +161,8 @@ impl ConcurrencyControl {
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         let rules = rules_of(collection)?;
         // Do not allow key generation to yield, because this thread holds the sequencer's lock.
-        let prepare = || unique::prepare(collection, &rules, changes, row_logging);
+        let prepare =
+            || unique::prepare(collection, &rules, changes, row_logging, ApplyCost::UNLIMITED);
         let changes = supervised(&mut None, prepare)?;
         draft.leaves_surplus |= oldest.is_partial || changes.len() < count;
         if !oldest.leaves_one {

@@ -2,7 +2,9 @@
 
 use super::batch::Draft;
 use super::unique::{self, PreparedChange};
-use super::{BatchRejection, ChangeVerdict, ConcurrencyControl, PlannedEntry, RowChange};
+use super::{
+    ApplyCost, BatchRejection, ChangeVerdict, ConcurrencyControl, PlannedEntry, RowChange,
+};
 use crate::collection_cache::rules_of;
 use quire_documents::{Collection, Effect, ReadView, RowLogging, SessionKey};
 use quire_errors::{Code, CommandError, Result};
@@ -23,6 +25,11 @@ pub struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
+    pub(crate) fn apply_cost(&self) -> ApplyCost {
+        let changes = self.writes.iter().flat_map(|(_, changes)| changes);
+        ApplyCost::ENTRY + changes.map(PreparedChange::apply_cost).sum()
+    }
+
     /// Generates the changes' index keys. `read` must include all writes up to `read_at`.
     pub(crate) fn add(
         &mut self,

@@ -127,6 +127,7 @@ impl Primary {
                     collection,
                     changes.clone(),
                     RowLogging::REPLICATED,
+                    super::ApplyCost::UNLIMITED,
                 )
                 .unwrap()
             })

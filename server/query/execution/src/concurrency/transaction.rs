@@ -16,7 +16,7 @@ pub use split::EntrySizes;
 
 use super::unique::{self, PreparedChange};
 use super::write_locks::TransactionId;
-use super::{ChangeVerdict, ConcurrencyControl, IdLocation, Lookup, RowChange};
+use super::{ApplyCost, ChangeVerdict, ConcurrencyControl, IdLocation, Lookup, RowChange};
 use crate::catalog_check::check_catalog_change;
 use crate::collection_cache::rules_of;
 use crate::local_failure;
@@ -159,6 +159,11 @@ impl Transaction {
         self.log_bytes.saturating_add(self.left_out_bytes)
     }
 
+    pub(crate) fn apply_cost(&self) -> ApplyCost {
+        let changes = ApplyCost::of_changes(self.changes.len(), self.pending_bytes());
+        ApplyCost::ENTRY + changes + ApplyCost::of_keys(self.key_cost)
+    }
+
     /// Fails if the transaction's index changes exceed `capacity` bytes or the per-transaction
     /// limit.
     pub fn check_key_cost(&self, capacity: usize) -> Result<()> {
@@ -272,7 +277,8 @@ impl Transaction {
         let collection = &collection.clone();
         let (rules, count) = (rules_of(collection)?, changes.len());
         let mut verdicts = Vec::with_capacity(count);
-        let changes = unique::prepare(collection, &rules, changes, self.row_logging)?;
+        let changes =
+            unique::prepare(collection, &rules, changes, self.row_logging, ApplyCost::UNLIMITED)?;
         if count > 1 {
             let view = self.state.view();
             view.prefetch(|| {

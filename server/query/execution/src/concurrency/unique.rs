@@ -2,7 +2,7 @@
 //! orders all writes.
 
 use super::pending::AcceptedChange;
-use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
+use super::{ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
 use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
@@ -48,20 +48,23 @@ pub(super) struct PreparedChange {
 }
 
 /// Generates the index keys for a prefix of `changes`: as many as fit into one log entry, and at
-/// least one.
+/// least one. The entry is full once it costs `cost_target`.
 pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
     changes: Vec<RowChange>,
     row_logging: RowLogging,
+    cost_target: ApplyCost,
 ) -> Result<Vec<PreparedChange>> {
     let mut prepared = Vec::with_capacity(changes.len());
     let mut key_cost = 0;
+    let mut cost = ApplyCost::ENTRY;
     for change in changes {
         let change = prepare_one(collection, rules, change, row_logging)?;
         key_cost += change.key_cost;
+        cost = cost + change.apply_cost();
         prepared.push(change);
-        if key_cost >= ENTRY_KEY_COST_TARGET {
+        if key_cost >= ENTRY_KEY_COST_TARGET || cost >= cost_target {
             break;
         }
     }
@@ -285,6 +288,13 @@ impl PreparedChange {
         };
         let row_key = self.row_key.as_ref().map_or(0, Vec::len);
         (FIXED + row_key + documents + 4 * self.partial.len(), left_out)
+    }
+
+    pub(super) fn apply_cost(&self) -> ApplyCost {
+        // Even a small change may read or log a large old document.
+        let (logged, omitted) = self.effect_bytes();
+        let bytes = self.seen_bytes.max(logged + omitted);
+        ApplyCost::of_changes(1, bytes) + ApplyCost::of_keys(self.key_cost)
     }
 
     /// Converts a validated row change into a pending write and a log record.

@@ -3,9 +3,10 @@
 
 use super::sorted_run::{RunBuilder, RunEntry, RunMerge, RunRows};
 use super::{building, still_building};
+use crate::concurrency::ApplyCost;
 use crate::sequencer::RowTracker;
 use crate::wait::yield_now;
-use crate::{Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
+use crate::{LogShare, Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
 use quire_bson::RawDoc;
 use quire_documents::{
     Collection, CollectionId, Direction, Effect, IndexEntryBatch, IndexId, IndexStorage, KeyError,
@@ -21,11 +22,10 @@ use std::ops::{Bound, ControlFlow};
 /// memory budget is tight.
 const RUN_BYTES_MAX: usize = 64 << 20;
 
-/// Limit on the size of a log entry: about 10,000 small index entries, which take a few milliseconds to
-/// apply. Other writes wait for that long.
-const CHUNK_BYTES: usize = 512 << 10;
+/// Limit on the size of a log entry, which may have to be encoded under the sequencer's lock.
+const CHUNK_BYTES_MAX: usize = 512 << 10;
 
-/// Added to the size of each index entry, so that [`CHUNK_BYTES`] also bounds their number.
+/// Added to the size of each index entry, for the cost of writing it.
 const ENTRY_OVERHEAD_BYTES: usize = 24;
 
 pub(super) struct FillPhase<'a> {
@@ -180,7 +180,8 @@ impl<'a> FillPhase<'a> {
         let (mut rows, segments) = entries.finish();
         let mut merge = RunMerge::of(&segments).peekable();
         loop {
-            let chunk = next_chunk(&mut merge);
+            let target = self.sequencer.entry_cost_target(&LogShare::bulk());
+            let chunk = next_chunk(&mut merge, target.min(ApplyCost::of_keys(CHUNK_BYTES_MAX)));
             if chunk.is_empty() {
                 return Ok(());
             }
@@ -191,7 +192,8 @@ impl<'a> FillPhase<'a> {
             rows.mark(&tracker.take());
             let current = |rows: &RunRows| chunk.iter().filter(|e| rows.is_current(e)).count();
             let mut prepared = Some((current(&rows), self.effects(&chunk, &rows, multikey)));
-            let appended = self.sequencer.append_tracked(tracker, |changed| {
+            let cost = chunk.iter().map(apply_cost).sum();
+            let appended = self.sequencer.append_tracked(tracker, cost, |changed| {
                 let is_affected = rows.mark(&changed);
                 match prepared.take() {
                     Some((count, effects)) if !is_affected || count == current(&rows) => effects,
@@ -263,14 +265,19 @@ enum OlderKeys {
     Generated,
 }
 
-/// Returns the entries for one log entry, or none at the end of the run. An entry above the size
-/// limit is logged alone.
-fn next_chunk<'r>(merge: &mut Peekable<RunMerge<'r>>) -> Vec<RunEntry<'r>> {
-    let size = |entry: &RunEntry<'_>| entry.key.len() + entry.types.len() + ENTRY_OVERHEAD_BYTES;
-    let (mut chunk, mut bytes) = (Vec::new(), 0);
-    while let Some(entry) = merge.next_if(|entry| bytes == 0 || bytes + size(entry) <= CHUNK_BYTES)
+fn apply_cost(entry: &RunEntry<'_>) -> ApplyCost {
+    ApplyCost::of_keys(entry.key.len() + entry.types.len() + ENTRY_OVERHEAD_BYTES)
+}
+
+/// Returns the entries for one log entry, or none at the end of the run. An entry that costs more
+/// than `cost_max` is logged alone.
+fn next_chunk<'r>(merge: &mut Peekable<RunMerge<'r>>, cost_max: ApplyCost) -> Vec<RunEntry<'r>> {
+    let mut chunk = Vec::new();
+    let mut cost = ApplyCost::default();
+    while let Some(entry) =
+        merge.next_if(|entry| chunk.is_empty() || cost + apply_cost(entry) <= cost_max)
     {
-        bytes += size(&entry);
+        cost = cost + apply_cost(&entry);
         chunk.push(entry);
     }
     chunk

@@ -4,10 +4,10 @@
 //! Catalog changes are planned under the sequencer's lock, against the latest catalog.
 
 use super::rejection::lost;
-use super::{ProposalPace, Sequencer};
+use super::{LogShare, ProposalPace, Sequencer};
 use crate::catalog_check::check_catalog_change;
 use crate::commit_deadline::CommitDeadline;
-use crate::concurrency::BatchRejection;
+use crate::concurrency::{ApplyCost, BatchRejection};
 use quire_consensus::{Membership, Submitted, Ticket};
 use quire_documents::{Catalog, CollectionId, Effect, IndexId, cache_only};
 use quire_errors::Result;
@@ -134,8 +134,15 @@ impl Sequencer {
 
     /// Proposes changes that need no conflict checks to the Raft log, and waits for the commit.
     pub async fn append(&self, effects: Vec<Effect>) -> Result<()> {
+        let cost = ApplyCost::of_entry(&effects);
         let submitted = loop {
-            match self.propose_unchecked(&effects) {
+            let turn = self
+                .wait_for_turn(&LogShare::default(), cost, &CommitDeadline::unlimited())
+                .await?;
+            let proposed = self.propose_unchecked(&effects);
+            drop(turn);
+
+            match proposed {
                 Ok(submitted) => break submitted,
                 Err(BatchRejection::CatalogBusy { generation }) => {
                     self.applied.changed_since(generation).await;

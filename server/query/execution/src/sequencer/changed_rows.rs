@@ -5,7 +5,7 @@
 //! the updated and deleted rows to the build, which leaves their entries out.
 
 use super::{ProposalPace, Sequencer, lost, superseded};
-use crate::concurrency::{BatchRejection, PlannedEntry};
+use crate::concurrency::{ApplyCost, BatchRejection, PlannedEntry};
 use parking_lot::Mutex;
 use quire_consensus::Submitted;
 use quire_documents::{CollectionId, Effect};
@@ -119,14 +119,19 @@ impl Sequencer {
 
     /// Proposes the effects that `plan` returns, and waits for the commit. `plan` runs under the
     /// sequencer's lock and receives the rows that `tracker` has not reported yet, so it knows of
-    /// every write that precedes its effects in the log.
+    /// every write that precedes its effects in the log. They should cost at most `cost`.
     pub(crate) async fn append_tracked(
         &self,
         tracker: &RowTracker,
+        cost: ApplyCost,
         mut plan: impl FnMut(ChangedRows) -> Vec<Effect>,
     ) -> Result<()> {
         let submitted = loop {
-            match self.propose_tracked(tracker, &mut plan) {
+            let turn = self.wait_for_bulk_turn(cost).await?;
+            let proposed = self.propose_tracked(tracker, &mut plan);
+            drop(turn);
+
+            match proposed {
                 Ok(submitted) => break submitted,
                 Err(BatchRejection::CatalogBusy { generation }) => {
                     self.applied.changed_since(generation).await;

@@ -16,8 +16,6 @@ pub struct Sequenced {
     pub(super) status: ProposalStatus,
     /// The log position of the uncommitted writes against which this batch was validated.
     pub(super) depends_on: ProposedPosition,
-    /// True if the batch's log entry is slow to apply.
-    pub(crate) is_expensive: bool,
     /// The timestamps of the pending writes to the batch's rows and unique index values.
     pub(crate) observed: Vec<Timestamp>,
     pub(crate) entry: Option<ProposedEntry>,

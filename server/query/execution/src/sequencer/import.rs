@@ -22,7 +22,11 @@ impl Sequencer {
             import.add(read, collection, changes, self.row_logging())?;
         }
         loop {
-            match self.propose_import(epoch, &mut import) {
+            let turn = self.wait_for_bulk_turn(import.apply_cost()).await?;
+            let proposed = self.propose_import(epoch, &mut import);
+            drop(turn);
+
+            match proposed {
                 Err(BatchRejection::CatalogBusy { generation }) => {
                     self.applied.changed_since(generation).await;
                 }
@@ -54,7 +58,6 @@ impl Sequencer {
             verdicts: Vec::new(),
             status: ProposalStatus::Submitted(submitted),
             depends_on: state.control.last_proposed(),
-            is_expensive: false,
             observed: Vec::new(),
             entry: None,
         })

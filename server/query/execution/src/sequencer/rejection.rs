@@ -3,6 +3,7 @@
 use crate::concurrency::BatchRejection;
 use quire_consensus::{ENTRY_BYTES_MAX, LostCause, ProposalLost};
 use quire_errors::{Code, CommandError};
+use quire_log::FatalKind;
 
 /// Returns the error for a write that was rejected or whose outcome is unknown.
 pub fn lost(lost: ProposalLost) -> CommandError {
@@ -57,6 +58,18 @@ pub(super) fn disk_full() -> CommandError {
         Code::OutOfDiskSpace,
         "the disk is full: only reads, deletes and drops are allowed until space is freed",
     )
+}
+
+/// Returns the error for a write that was not proposed, because earlier entries fail to apply.
+pub(super) fn log_blocked(cause: FatalKind) -> CommandError {
+    match cause {
+        FatalKind::NoSpace => disk_full(),
+        FatalKind::Retryable | FatalKind::Corruption => CommandError::new(
+            Code::InterruptedDueToReplStateChange,
+            "the operation was interrupted because earlier writes could not be applied yet; see \
+             the server's log",
+        ),
+    }
 }
 
 /// Returns the error for a result that depended on a write lost in a leader change.

@@ -5,9 +5,11 @@
 
 use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
-use super::{ProposalPace, Sequenced, Sequencer, State};
+use super::{LogShare, ProposalPace, Sequenced, Sequencer, State};
+use crate::CommitDeadline;
 use crate::concurrency::{BatchRejection, Transaction, TransactionId};
 use crate::wait::Signal;
+use parking_lot::Mutex;
 use quire_documents::{CollectionId, NextIds, SessionKey, UncommittedState};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -85,12 +87,20 @@ impl Sequencer {
         Ok(state.control.reserve_ids(&self.documents.catalog(), indexes)?)
     }
 
-    /// Proposes the commit of a transaction.
-    pub(crate) fn commit_transaction(
+    /// Proposes the commit of a transaction. A large one first waits for its turn.
+    pub(crate) async fn commit_transaction(
         &self,
-        transaction: &mut Transaction,
+        transaction: &Mutex<Transaction>,
+        deadline: &CommitDeadline,
     ) -> Result<Sequenced, BatchRejection> {
-        transaction.prefetch_for_commit(&self.documents.live());
+        transaction.lock().prefetch_for_commit(&self.documents.live());
+
+        let cost = transaction.lock().apply_cost();
+        let _turn = self.wait_for_turn(&LogShare::default(), cost, deadline).await?;
+        self.propose_commit(&mut transaction.lock())
+    }
+
+    fn propose_commit(&self, transaction: &mut Transaction) -> Result<Sequenced, BatchRejection> {
         let long_hold;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;
@@ -115,7 +125,6 @@ impl Sequencer {
                     verdicts: Vec::new(),
                     status,
                     depends_on,
-                    is_expensive: false,
                     observed: Vec::new(),
                     entry: None,
                 })

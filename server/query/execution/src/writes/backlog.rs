@@ -6,7 +6,7 @@
 
 use super::own_writes::OwnWrites;
 use crate::sequencer::superseded;
-use crate::{ChangeVerdict, CommitDeadline, Sequenced, Sequencer};
+use crate::{ChangeVerdict, CommitDeadline, LogShare, Sequenced, Sequencer};
 use parking_lot::Mutex;
 use quire_documents::ReadView;
 use quire_errors::Result;
@@ -16,9 +16,8 @@ use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// Maximum number and size of uncommitted log entries per command.
+/// Maximum number of commit results that a command keeps. The sequencer limits the entries' size.
 const ENTRIES_MAX: usize = 256;
-const BYTES_MAX: usize = 16 << 20;
 
 /// After this many batches, a command's batches may be delayed to share log syncs. A shorter command
 /// could lose more time than it saves, if its last statement writes nothing.
@@ -27,6 +26,7 @@ const LONG_BATCHES_MIN: usize = 16;
 /// The commits that a command must still wait for.
 #[derive(Default)]
 pub struct CommitBacklog {
+    pub(super) share: LogShare,
     waiting: Mutex<VecDeque<Sequenced>>,
     own: Mutex<OwnWrites>,
     /// Timestamp of the newest uncommitted write, other than those in `own`, that the command has
@@ -43,16 +43,13 @@ impl CommitBacklog {
         deadline: &CommitDeadline,
         mut sequenced: Sequenced,
     ) -> Result<Vec<ChangeVerdict>> {
-        // Allow only one expensive log entry at a time, because other clients' writes queue behind
-        // it.
-        let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
         if let Some(entry) = sequenced.entry.take() {
             self.own.lock().push(entry);
         }
         let verdicts = self.keep(sequenced);
-        // If the command's deadline passes, this loop stops waiting for commits. The Raft log's own
-        // backpressure then limits the backlog.
-        while self.is_over_limit(sequencer, entries_max)
+        self.own.lock().discard_through(sequencer.documents().applied().timestamp);
+
+        while self.waiting.lock().len() > ENTRIES_MAX
             && self.wait_for_oldest(sequencer, deadline).await?
         {}
         Ok(verdicts)
@@ -60,12 +57,6 @@ impl CommitBacklog {
 
     pub(super) fn is_long(&self) -> bool {
         self.waiting.lock().len() >= LONG_BATCHES_MIN
-    }
-
-    fn is_over_limit(&self, sequencer: &Sequencer, entries_max: usize) -> bool {
-        let mut own = self.own.lock();
-        own.discard_through(sequencer.documents().applied().timestamp);
-        own.bytes() > BYTES_MAX || self.waiting.lock().len() > entries_max
     }
 
     /// Adds a batch to the backlog without enforcing the backlog's size limit. Unless the batch

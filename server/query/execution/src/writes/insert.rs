@@ -2,7 +2,7 @@
 //!
 //! Checks and normalises documents for storage, and groups them into batches of one log entry each.
 
-use super::submit::{SubmitOutcome, ends_command, put};
+use super::submit::{EntryCapacity, SubmitOutcome, ends_command, put};
 use super::time_series::{check_measurement, with_sorted_meta};
 use super::{CommitBacklog, WriteContext};
 use crate::concurrency::ENTRY_BYTES_TARGET;
@@ -64,8 +64,15 @@ async fn insert_all(
 ) -> Result<InsertOutcome> {
     let (batch, done) = (Batch::default(), InsertOutcome::default());
     let details = ErrorDetailBudget::default();
-    let mut inserting =
-        InsertState { writer, options, batch, continues_commit: false, done, details };
+    let mut inserting = InsertState {
+        writer,
+        options,
+        batch,
+        continues_commit: false,
+        done,
+        details,
+        capacity: EntryCapacity::UNKNOWN,
+    };
     for (position, doc) in documents.iter().enumerate() {
         checkpoint()?;
         if inserting.was_inserted(position)? {
@@ -127,6 +134,7 @@ struct InsertState<'a, 'w> {
     continues_commit: bool,
     done: InsertOutcome,
     details: ErrorDetailBudget,
+    capacity: EntryCapacity,
 }
 
 impl InsertState<'_, '_> {
@@ -162,11 +170,11 @@ impl InsertState<'_, '_> {
         }
     }
 
-    /// Inserts documents, using several log entries if indexing is expensive. On error, `rest`
+    /// Inserts documents, in as many log entries as needed. On error, `rest`
     /// holds the remaining documents.
     async fn put(&mut self, rest: &mut &[(usize, Arc<DocBuf>)]) -> Result<()> {
         loop {
-            let documents = *rest;
+            let (documents, later) = rest.split_at(rest.len().min(self.capacity.0));
             let collection = self.writer.ensured_collection().await?;
             let rules = rules_of(&collection)?;
             let mut positions = Vec::with_capacity(documents.len());
@@ -194,6 +202,7 @@ impl InsertState<'_, '_> {
             match put(self.writer, &collection, changes, ordered, recording).await? {
                 SubmitOutcome::Replan => self.writer.watch.check()?,
                 SubmitOutcome::Done(verdicts) => {
+                    self.capacity.update(&verdicts);
                     let deferred = self.record_verdicts(positions, verdicts);
                     if self.is_over() {
                         return Ok(());
@@ -202,9 +211,10 @@ impl InsertState<'_, '_> {
                     // iteration, so discard their errors for now.
                     errors.retain(|(position, _)| deferred.is_none_or(|first| *position < first));
                     self.done.errors.extend(errors);
-                    let Some(first) = deferred else { return Ok(()) };
-                    *rest =
-                        &documents[documents.partition_point(|(position, _)| *position < first)..];
+
+                    let next = deferred.or(later.first().map(|(position, _)| *position));
+                    let Some(next) = next.filter(|_| !self.is_over()) else { return Ok(()) };
+                    *rest = &rest[rest.partition_point(|(position, _)| *position < next)..];
                     self.continues_commit = true;
                     self.writer.watch.check()?;
                     checkpoint()?;

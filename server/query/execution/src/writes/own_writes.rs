@@ -45,11 +45,6 @@ impl OwnWrites {
         self.entries.push_back(entry);
     }
 
-    /// Returns the approximate size of the entries' documents and index keys.
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes
-    }
-
     /// Returns true if one of the entries contains the write with this timestamp.
     pub(super) fn contains(&self, revision: Timestamp) -> bool {
         let entry = self.entries.partition_point(|entry| entry.position.revision < revision);

@@ -5,7 +5,7 @@
 //! re-evaluated.
 
 use super::selection::{Search, Selection};
-use super::submit::{SubmitOutcome, put};
+use super::submit::{EntryCapacity, SubmitOutcome, put};
 use super::{CommitBacklog, FoundAndModified, WriteContext};
 use crate::concurrency::{ENTRY_BYTES_TARGET, Lookup};
 use crate::scan::{self, find_again};
@@ -317,7 +317,13 @@ pub(super) async fn edit_all(
     };
     let is_last = writer.backlog.is_none() || !writer.more_follows;
     let writer = WriteContext { backlog: Some(backlog), more_follows: true, ..*writer };
-    let all = EditAll { writer: &writer, collection, editor, tally: Tally::default() };
+    let all = EditAll {
+        writer: &writer,
+        collection,
+        editor,
+        tally: Tally::default(),
+        capacity: EntryCapacity::UNKNOWN,
+    };
     let tally = all.run(search).await;
     if is_last {
         backlog.drain_within(writer.sequencer, writer.deadline).await?;
@@ -349,6 +355,7 @@ struct EditAll<'a, 'w> {
     collection: Arc<Collection>,
     editor: &'a dyn Editor,
     tally: Tally,
+    capacity: EntryCapacity,
 }
 
 impl EditAll<'_, '_> {
@@ -400,6 +407,7 @@ impl EditAll<'_, '_> {
         let mut bytes = 0usize;
         let mut slice = TimeSlice::begin();
         while bytes < ENTRY_BYTES_TARGET
+            && changes.len() < self.capacity.0
             && !slice.is_over()
             && let Some(candidate) = chunk.pop_front()
         {
@@ -441,6 +449,8 @@ impl EditAll<'_, '_> {
             self.collection = self.altered_collection()?;
             return Ok(candidates.into());
         };
+        self.capacity.update(&verdicts);
+
         let mut again = VecDeque::new();
         for (candidate, verdict) in candidates.into_iter().zip(verdicts) {
             match verdict {

@@ -2,7 +2,8 @@
 
 use super::{CommitBacklog, WriteContext};
 use crate::{
-    BatchOptions, BatchRejection, ChangeVerdict, RetryableWriteRecord, RowChange, Sequenced,
+    BatchOptions, BatchRejection, ChangeVerdict, LogShare, RetryableWriteRecord, RowChange,
+    Sequenced,
 };
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
@@ -13,6 +14,20 @@ pub(super) enum SubmitOutcome {
     /// Nothing was written: the collection changed or pending writes were lost. Look up the
     /// collection again and replan.
     Replan,
+}
+
+/// The number of changes that are expected to fit into a statement's next log entry. Changes that do
+/// not fit are evaluated twice.
+pub(super) struct EntryCapacity(pub(super) usize);
+
+impl EntryCapacity {
+    pub(super) const UNKNOWN: EntryCapacity = EntryCapacity(usize::MAX);
+
+    pub(super) fn update(&mut self, verdicts: &[ChangeVerdict]) {
+        let fitted = verdicts.iter().position(|verdict| matches!(verdict, ChangeVerdict::Deferred));
+        let known = fitted.unwrap_or(self.0);
+        self.0 = known.saturating_add(known / 8 + 1);
+    }
 }
 
 /// Submits changes to the log and waits for the commit, unless the command defers waiting. A missed
@@ -30,8 +45,16 @@ pub(super) async fn put(
     }
     let backlog = writer.backlog.filter(|_| writer.more_follows);
     let is_delayable = backlog.is_some_and(CommitBacklog::is_long);
-    let options = BatchOptions { ordered, more_follows: backlog.is_some(), is_delayable };
-    let sequenced = writer.sequencer.sequence_with(collection, changes, options, recording);
+    let own_share = LogShare::default();
+    let share = writer.backlog.map_or(&own_share, |backlog| &backlog.share);
+    let options = BatchOptions {
+        share,
+        deadline: writer.deadline,
+        ordered,
+        more_follows: backlog.is_some(),
+        is_delayable,
+    };
+    let sequenced = writer.sequencer.sequence_with(collection, changes, options, recording).await;
     match sequenced {
         Ok(sequenced) => {
             if sequenced.verdicts.iter().any(|verdict| matches!(verdict, ChangeVerdict::Accepted)) {

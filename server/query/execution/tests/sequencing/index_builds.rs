@@ -158,7 +158,7 @@ fn run_is_logged_in_key_order_and_in_bounded_entries() {
     let since = node.documents.applied().index;
     build(&node, &indexes, |_| {}).unwrap();
     let logged = logged_entries(&node, since);
-    assert_eq!(logged.len(), 5, "2.4 MB of keys in entries of 512 KiB");
+    assert!((5..=45).contains(&logged.len()), "2.4 MB of keys in entries of 60 to 512 KiB");
     assert!(logged.concat().is_sorted());
     assert_built(&node);
 }

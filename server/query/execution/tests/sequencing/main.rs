@@ -5,6 +5,7 @@
 
 mod capped;
 mod crashes;
+mod fairness;
 mod history;
 mod index_builds;
 mod natural_order;

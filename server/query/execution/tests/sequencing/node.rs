@@ -10,8 +10,8 @@ use quire_documents::{
 use quire_engine::{Engine, Faulty, FaultyEngine, MemoryEngine};
 use quire_execution::wait::Signal;
 use quire_execution::{
-    BatchRejection, ChangeVerdict, Clock, CurrentRow, NotifyingStateMachine, RowChange, Sequenced,
-    Sequencer,
+    BatchOptions, BatchRejection, ChangeVerdict, Clock, CommitDeadline, CurrentRow, LogShare,
+    NotifyingStateMachine, RetryableWriteRecord, RowChange, Sequenced, Sequencer,
 };
 use quire_keys::KeySpace;
 use quire_log::{MemorySegments, SegmentLog};
@@ -165,7 +165,21 @@ impl SequencingNode {
         name: &str,
         changes: Vec<RowChange>,
     ) -> Result<Sequenced, BatchRejection> {
-        self.sequencer.sequence(&self.collection(name), changes, true)
+        block_on(self.sequence_as(&LogShare::default(), name, changes, true, None))
+    }
+
+    pub async fn sequence_as(
+        &self,
+        share: &LogShare,
+        name: &str,
+        changes: Vec<RowChange>,
+        ordered: bool,
+        recording: Option<RetryableWriteRecord<'_>>,
+    ) -> Result<Sequenced, BatchRejection> {
+        let deadline = &CommitDeadline::unlimited();
+        let options =
+            BatchOptions { share, deadline, ordered, more_follows: false, is_delayable: false };
+        self.sequencer.sequence_with(&self.collection(name), changes, options, recording).await
     }
 
     pub fn wait_for(&self, sequenced: Sequenced) -> AwaitedBatch {
@@ -174,9 +188,9 @@ impl SequencingNode {
     }
 
     pub fn write(&self, name: &str, changes: Vec<RowChange>) {
-        let sequenced = self.sequence(name, changes).unwrap();
-        let verdicts = block_on(self.wait_for(sequenced)).unwrap().unwrap();
-        assert!(verdicts.iter().all(|v| matches!(v, ChangeVerdict::Accepted)), "{verdicts:?}");
+        let count = changes.len() as u64;
+        let accepted = block_on(self.sequencer.sequence_all(&self.collection(name), changes));
+        assert_eq!(accepted.unwrap(), count);
     }
 }
 

@@ -6,7 +6,7 @@ use quire_documents::{SessionKey, SessionRecord, StatementResult};
 use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{
-    BatchOptions, BatchRejection, ChangeVerdict, CommitGate, RetryableWriteRecord, RowChange,
+    BatchRejection, ChangeVerdict, CommitGate, LogShare, RetryableWriteRecord, RowChange,
     Sequenced, StatementRecord,
 };
 use quire_log::FileFault;
@@ -49,8 +49,7 @@ fn sequence_retryable(
     let gate: Option<&dyn CommitGate> = Some(gate);
     let record = StatementRecord { session: SESSION, txn_number: 1, epoch, statements };
     let recording = RetryableWriteRecord { record, gate };
-    let options = BatchOptions { ordered: false, more_follows: false, is_delayable: false };
-    node.sequencer.sequence_with(&node.collection("c"), changes, options, Some(recording))
+    block_on(node.sequence_as(&LogShare::default(), "c", changes, false, Some(recording)))
 }
 
 fn record(node: &SequencingNode) -> Option<SessionRecord> {
@@ -167,10 +166,9 @@ fn every_update_of_hot_row_is_recorded() {
         let statements = vec![(id, StatementResult::Updated)];
         let record = StatementRecord { session: SESSION, txn_number: 1, epoch, statements };
         let recording = RetryableWriteRecord { record, gate: Some(&gate) };
-        let options = BatchOptions { ordered: true, more_follows: false, is_delayable: false };
-        let collection = node.collection("c");
+        let share = LogShare::default();
         let sequenced =
-            node.sequencer.sequence_with(&collection, vec![change], options, Some(recording));
+            block_on(node.sequence_as(&share, "c", vec![change], true, Some(recording)));
         waiting.push(node.wait_for(sequenced.unwrap()));
     }
     waiting.into_iter().for_each(|future| drop(block_on(future).unwrap().unwrap()));

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Interrupts a statement that retries forever.
 #[derive(Default)]
-struct Attempts(AtomicU32);
+pub struct Attempts(AtomicU32);
 
 impl Watch for Attempts {
     fn check(&self) -> Result<()> {

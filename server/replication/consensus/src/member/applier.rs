@@ -10,7 +10,9 @@
 use super::failure_count::FailureCount;
 use crate::Role;
 use crate::raft_core::Core;
-use quire_log::{Entry, EntryKind, Fatal, LogIndex, LogStore, PrefetchJob, StateMachine};
+use quire_log::{
+    Entry, EntryKind, Fatal, FatalKind, LogIndex, LogStore, PrefetchJob, StateMachine,
+};
 use std::collections::VecDeque;
 
 /// Size limit of committed entries held in memory until they are applied.
@@ -28,6 +30,7 @@ const COMPACT_EVERY: u64 = 10_000;
 pub(super) struct Applier {
     backlog: Backlog,
     failures: FailureCount,
+    last_failure: Option<FatalKind>,
     applied_effects: u64,
 }
 
@@ -145,6 +148,7 @@ impl Applier {
     pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
         self.backlog.failed = step;
         self.backlog.prefetch = Prefetch::NotStarted;
+        self.last_failure = Some(fatal.kind);
         if let Some(times) = self.failures.failed() {
             tracing::error!(
                 target: "STORAGE",
@@ -158,6 +162,10 @@ impl Applier {
 
     pub(super) fn stop_retrying(&mut self) {
         self.failures.succeeded();
+    }
+
+    pub(super) fn failure(&self) -> Option<FatalKind> {
+        self.last_failure.filter(|_| self.is_failing())
     }
 
     pub(super) fn is_failing(&self) -> bool {

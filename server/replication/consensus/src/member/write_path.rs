@@ -262,6 +262,11 @@ impl Member {
         (is_due && self.applier.is_blocked()).then_some(next)
     }
 
+    /// Returns why the next entry has failed to apply, if it has.
+    pub(crate) fn apply_failure(&self) -> Option<FatalKind> {
+        self.applier.failure()
+    }
+
     fn apply_step(&mut self, step: &[Entry]) -> Result<(), Fatal> {
         let configuration = match step {
             [Entry { kind: EntryKind::Configuration, payload, .. }] => {

@@ -236,7 +236,9 @@ impl Engine for ReadDuringWrite {
         self.inner.write(batch, durability)?;
         if let Some(documents) = &*self.reader.lock() {
             let view = documents.view();
-            let seen = (view.catalog().collections().count(), rows(&view).len());
+            // This read stands in for a client on another thread.
+            let visible_rows = quire_engine::allow_remote_reads(|| rows(&view));
+            let seen = (view.catalog().collections().count(), visible_rows.len());
             self.seen.lock().push(seen);
         }
         Ok(())

@@ -1,0 +1,300 @@
+//! Decides how much work bulk writers may have in the log, proposed but not yet applied.
+//!
+//! Entries are applied in order, so this window is the delay that bulk writers cause for every other
+//! write. It is narrow while short writes compete with them, and wide otherwise. Like a TCP window, it
+//! grows with the commit latency, so that slow disks and distant members stay busy.
+//!
+//! This module has no lock or clock: the caller supplies each [`LogObservation`].
+
+use crate::concurrency::ApplyCost;
+use quire_log::Timestamp;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// The minimum window, in apply time, with and without competing short writes.
+const CONTENDED_WINDOW: Duration = Duration::from_micros(500);
+const UNCONTENDED_WINDOW: Duration = Duration::from_millis(10);
+
+/// The log counts as contended while a short write is queued behind a bulk write, and for this long
+/// after the short write is expected to finish.
+const CONTENDED_FOR: Duration = Duration::from_millis(50);
+
+/// The log counts as stalled if it has applied none of its entries for this long.
+pub(super) const STALLED_AFTER: Duration = Duration::from_millis(100);
+
+/// The memory limit. It applies separately to the turns, which one entry can exceed, and to the rest.
+const QUEUED_COST_MAX: ApplyCost = ApplyCost::of_bytes(16 << 20);
+
+/// The estimates are compared with the measured apply time after this much work.
+const CALIBRATION_COST: ApplyCost = ApplyCost(4_000_000);
+/// The range of measured time over estimated time. It limits the influence of outliers.
+const SLOWDOWN_MIN: f64 = 0.5;
+const SLOWDOWN_MAX: f64 = 8.0;
+
+/// The state of the log at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct LogObservation {
+    pub(super) at: Instant,
+    pub(super) epoch: u64,
+    pub(super) applied: Timestamp,
+    /// The total time that this member has spent applying entries.
+    pub(super) apply_time: Duration,
+}
+
+/// Work that is finished once the log is applied up to `through`.
+struct QueuedWork {
+    through: Timestamp,
+    cost: ApplyCost,
+    queued: LogObservation,
+}
+
+#[derive(Default)]
+struct WorkQueue {
+    items: VecDeque<QueuedWork>,
+    cost: ApplyCost,
+}
+
+impl WorkQueue {
+    fn push(&mut self, work: QueuedWork) {
+        self.cost = self.cost + work.cost;
+        self.items.push_back(work);
+    }
+
+    fn pop_applied(&mut self, applied: Timestamp) -> Option<QueuedWork> {
+        let work = self.items.pop_front_if(|work| work.through <= applied)?;
+        self.cost = self.cost.saturating_sub(work.cost);
+        Some(work)
+    }
+}
+
+pub(super) struct LogWindow {
+    now: LogObservation,
+    /// All unapplied entries.
+    entries: WorkQueue,
+    /// The work that bulk writers were granted, and that is not applied yet.
+    turns: WorkQueue,
+    /// The last turn behind which a short write has queued.
+    contended_through: Timestamp,
+    contended_until: Instant,
+    progressed_at: Instant,
+    /// The lowest recent time from a proposal to its result, without the time spent applying.
+    commit_latency: Duration,
+    /// Moving average of the measured apply time over the estimated one.
+    slowdown: f64,
+    /// The total apply time at the last calibration, and the cost of the entries applied since.
+    calibrated_at: Duration,
+    uncalibrated: ApplyCost,
+}
+
+impl LogWindow {
+    pub(super) fn new(now: LogObservation) -> LogWindow {
+        LogWindow {
+            now,
+            entries: WorkQueue::default(),
+            turns: WorkQueue::default(),
+            contended_through: Timestamp::ZERO,
+            contended_until: now.at,
+            progressed_at: now.at,
+            commit_latency: Duration::ZERO,
+            slowdown: 1.0,
+            calibrated_at: now.apply_time,
+            uncalibrated: ApplyCost::default(),
+        }
+    }
+
+    /// Removes the work that has been applied or lost. Must be called before any other operation.
+    pub(super) fn observe(&mut self, now: LogObservation) {
+        if now.epoch != self.now.epoch {
+            *self = LogWindow::new(now);
+        }
+        self.now = now;
+
+        while let Some(entry) = self.entries.pop_applied(now.applied) {
+            self.uncalibrated = self.uncalibrated + entry.cost;
+            self.progressed_at = now.at;
+        }
+        if self.uncalibrated >= CALIBRATION_COST {
+            self.calibrate();
+        }
+
+        while let Some(turn) = self.turns.pop_applied(now.applied) {
+            self.sample_latency(turn.queued);
+            if turn.through == self.contended_through {
+                self.contended_until = now.at + self.commit_latency + CONTENDED_FOR;
+            }
+        }
+    }
+
+    fn calibrate(&mut self) {
+        let measured = self.now.apply_time.saturating_sub(self.calibrated_at);
+        let sample = measured.div_duration_f64(Duration::from_nanos(self.uncalibrated.0));
+        self.slowdown += (sample.clamp(SLOWDOWN_MIN, SLOWDOWN_MAX) - self.slowdown) / 4.0;
+
+        self.calibrated_at = self.now.apply_time;
+        self.uncalibrated = ApplyCost::default();
+    }
+
+    fn sample_latency(&mut self, queued: LogObservation) {
+        let applying = self.now.apply_time.saturating_sub(queued.apply_time);
+        let sample = self.now.at.duration_since(queued.at).saturating_sub(applying);
+
+        // A late observation overstates the latency, so the estimate rises only gradually.
+        self.commit_latency = sample.min(self.commit_latency.max(CONTENDED_WINDOW) * 5 / 4);
+    }
+
+    /// Records an entry that was proposed in `epoch`.
+    pub(super) fn add_entry(&mut self, epoch: u64, through: Timestamp, cost: ApplyCost) {
+        if self.entries.items.is_empty() {
+            self.progressed_at = self.now.at;
+        }
+        if epoch == self.now.epoch {
+            self.entries.push(QueuedWork { through, cost, queued: self.now });
+        }
+    }
+
+    /// Occupies part of the window until the entries proposed so far are applied.
+    pub(super) fn add_turn(&mut self, cost: ApplyCost) {
+        if let Some(last) = self.entries.items.back() {
+            self.turns.push(QueuedWork { through: last.through, cost, queued: self.now });
+        }
+    }
+
+    pub(super) fn note_short_write(&mut self) {
+        if let Some(turn) = self.turns.items.back() {
+            self.contended_through = turn.through;
+        }
+    }
+
+    fn is_contended(&self) -> bool {
+        self.now.applied < self.contended_through || self.now.at < self.contended_until
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        !self.entries.items.is_empty() && self.now.at >= self.progressed_at + STALLED_AFTER
+    }
+
+    /// Returns the size of the window, which is also the target size of an entry.
+    pub(super) fn size(&self) -> ApplyCost {
+        let time = match self.is_contended() {
+            true => CONTENDED_WINDOW.max(self.commit_latency / 2),
+            false => UNCONTENDED_WINDOW.max(self.commit_latency * 2),
+        };
+        ApplyCost((time.as_nanos() as f64 / self.slowdown) as u64).min(QUEUED_COST_MAX)
+    }
+
+    pub(super) fn has_room_for_turn(&self) -> bool {
+        if self.is_contended() {
+            // The next entry can fill the window by itself.
+            return self.turns.cost.0 < self.size().0 / 2;
+        }
+
+        // Double buffering: one entry is replicated while another is applied.
+        self.has_memory_for_turn() && (self.turns.cost < self.size() || self.turns.items.len() < 2)
+    }
+
+    pub(super) fn has_memory_for_turn(&self) -> bool {
+        self.turns.cost < QUEUED_COST_MAX
+    }
+
+    /// Returns whether an entry may be proposed without a turn.
+    pub(super) fn has_memory_for(&self, cost: ApplyCost) -> bool {
+        self.entries.cost.saturating_sub(self.turns.cost) + cost <= QUEUED_COST_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MILLISECOND: Duration = Duration::from_millis(1);
+    const TURN: ApplyCost = ApplyCost(1_000_000);
+
+    fn empty() -> LogWindow {
+        let at = Instant::now();
+        LogWindow::new(LogObservation {
+            at,
+            epoch: 0,
+            applied: Timestamp::ZERO,
+            apply_time: Duration::ZERO,
+        })
+    }
+
+    /// Grants turns until the window is full, and returns their number.
+    fn fill(window: &mut LogWindow) -> u32 {
+        let mut turns = 0;
+        while window.has_room_for_turn() {
+            window.add_entry(window.now.epoch, window.now.applied.next(), TURN);
+            window.add_turn(TURN);
+            turns += 1;
+        }
+        turns
+    }
+
+    fn apply_all(window: &mut LogWindow, latency: Duration, applying: Duration) {
+        let now = window.now;
+        window.observe(LogObservation {
+            at: now.at + latency + applying,
+            applied: now.applied.next(),
+            apply_time: now.apply_time + applying,
+            ..now
+        });
+    }
+
+    fn steady_turns(latency: Duration, time_per_turn: Duration) -> u32 {
+        let mut window = empty();
+        for _ in 0..100 {
+            let turns = fill(&mut window);
+            apply_all(&mut window, latency, time_per_turn * turns);
+        }
+        fill(&mut window)
+    }
+
+    #[test]
+    fn window_is_narrow_only_while_short_writes_compete() {
+        let mut window = empty();
+        window.note_short_write();
+        assert_eq!(fill(&mut window), 10);
+
+        window.note_short_write();
+        apply_all(&mut window, Duration::ZERO, 10 * MILLISECOND);
+        assert_eq!(fill(&mut window), 1);
+
+        apply_all(&mut window, CONTENDED_FOR, MILLISECOND);
+        assert_eq!(fill(&mut window), 10);
+    }
+
+    #[test]
+    fn window_follows_the_measured_apply_time() {
+        assert_eq!(steady_turns(Duration::ZERO, 4 * MILLISECOND), 3);
+    }
+
+    #[test]
+    fn window_grows_with_latency_up_to_the_memory_limit() {
+        assert_eq!(steady_turns(10 * MILLISECOND, MILLISECOND), 20);
+        assert_eq!(steady_turns(1000 * MILLISECOND, MILLISECOND), 34);
+    }
+
+    #[test]
+    fn large_turn_leaves_memory_for_short_writes() {
+        let mut window = empty();
+        let large = ApplyCost::of_bytes(100 << 20);
+        window.add_entry(0, Timestamp(1), large);
+        window.add_turn(large);
+        assert!(window.has_memory_for(TURN) && !window.has_room_for_turn());
+
+        window.add_entry(0, Timestamp(2), QUEUED_COST_MAX);
+        assert!(!window.has_memory_for(TURN));
+    }
+
+    #[test]
+    fn lost_entries_leave_the_window() {
+        let mut window = empty();
+        fill(&mut window);
+
+        window.observe(LogObservation { epoch: 1, ..window.now });
+        window.add_entry(0, Timestamp(9), QUEUED_COST_MAX);
+        window.add_turn(QUEUED_COST_MAX);
+
+        assert_eq!(fill(&mut window), 10);
+    }
+}

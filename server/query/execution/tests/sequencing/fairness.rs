@@ -1,0 +1,150 @@
+//! Tests of how writers share the log.
+
+use crate::node::{SequencingNode, block_on, block_on_wakeup, node, poll};
+use crate::statements::{Attempts, TestIdentities};
+use quire_bson::{DocBuf, Document, doc};
+use quire_documents::Namespace;
+use quire_engine::{EngineCall, EngineError, EngineFault};
+use quire_errors::{Code, Result};
+use quire_execution::writes::{InsertOptions, InsertOutcome, WriteContext, insert};
+use quire_execution::{CommitDeadline, Sequenced};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Keeps the log from advancing until the result is dropped.
+fn block_log(node: &SequencingNode) -> Sequenced {
+    node.create("blocker", doc! {});
+    let propose = |id: i32| {
+        let sequenced =
+            node.sequence("blocker", vec![crate::node::insert(&doc! {"_id": id})]).unwrap();
+        if sequenced.blocks_commits() {
+            return Some(sequenced);
+        }
+        block_on(node.wait_for(sequenced)).unwrap();
+        None
+    };
+    (0..100_000).find_map(propose).unwrap()
+}
+
+fn documents(writer: i32, count: i32, bytes: usize) -> Vec<Document> {
+    vec![doc! {"writer": writer, "text": "x".repeat(bytes)}; count as usize]
+}
+
+async fn insert_many(
+    node: &SequencingNode,
+    documents: Vec<Document>,
+    deadline: &CommitDeadline,
+) -> Result<InsertOutcome> {
+    let writer = WriteContext {
+        sequencer: &node.sequencer,
+        transaction: None,
+        watch: &Attempts::default(),
+        identities: &TestIdentities,
+        namespace: &Namespace::new("db", "c").unwrap(),
+        required_uuid: None,
+        constants: &Arc::default(),
+        bypass_validation: false,
+        deadline,
+        backlog: None,
+        more_follows: true,
+        retryable: None,
+    };
+    let encoded: Vec<DocBuf> = documents.iter().map(DocBuf::from).collect();
+    let raw: Vec<_> = encoded.iter().map(DocBuf::as_raw).collect();
+    let options = InsertOptions { ordered: true, keep_empty_timestamps: false, validate: None };
+    insert(&writer, &raw, options).await
+}
+
+/// Starts the writers in order while the log is blocked. Returns each row's writer, in log order.
+fn log_order(writers: impl Iterator<Item = Vec<Document>>) -> Vec<i32> {
+    let node = node();
+    let deadline = CommitDeadline::unlimited();
+    let blocker = block_log(&node);
+
+    std::thread::scope(|scope| {
+        for documents in writers {
+            let mut writer = Box::pin(insert_many(&node, documents, &deadline));
+            assert!(poll(&mut writer).is_none());
+            scope.spawn(|| block_on_wakeup(writer).unwrap());
+        }
+        drop(blocker);
+    });
+    node.rows("c").iter().map(|row| row.get_i32("writer").unwrap()).collect()
+}
+
+#[test]
+fn short_write_overtakes_bulk_writers() {
+    let bulk = (1..=4).map(|writer| documents(writer, 3000, 1000));
+    let order = log_order(bulk.chain([documents(0, 1, 0)]));
+
+    assert_eq!(order.len(), 12_001);
+    assert!(order[..=3000].contains(&0));
+}
+
+#[test]
+fn queued_bytes_are_bounded_over_all_writers() {
+    let large = (1..=24).map(|writer| documents(writer, 1, 1 << 20));
+    let order = log_order(large.chain([documents(0, 1, 0)]));
+
+    assert!(order[..=16].contains(&0), "{order:?}");
+    assert!(order.iter().filter(|writer| **writer != 0).is_sorted(), "{order:?}");
+}
+
+#[test]
+fn cancelled_writer_passes_its_turn_on() {
+    let node = node();
+    let deadline = CommitDeadline::unlimited();
+    let blocker = block_log(&node);
+    let mut cancelled = Box::pin(insert_many(&node, documents(1, 20, 1 << 20), &deadline));
+    let mut next = Box::pin(insert_many(&node, documents(2, 1, 1 << 20), &deadline));
+    assert!(poll(&mut cancelled).is_none() && poll(&mut next).is_none());
+
+    drop(cancelled);
+    drop(blocker);
+
+    assert_eq!(block_on_wakeup(next).unwrap().count, 1);
+}
+
+#[test]
+fn write_concern_timeout_ends_the_wait_for_a_stalled_log() {
+    let node = node();
+    let deadline = CommitDeadline::of(
+        Duration::ZERO,
+        Box::new(|_| Box::pin(quire_execution::wait::yield_now())),
+    );
+    let _blocker = block_log(&node);
+
+    let outcome = block_on(insert_many(&node, documents(1, 14, 1 << 20), &deadline)).unwrap();
+
+    assert_eq!(outcome.count, 14);
+    assert!(deadline.has_expired());
+}
+
+#[test]
+fn ordered_insert_in_several_entries_stops_at_its_first_error() {
+    let node = SequencingNode::new();
+    node.create("c", doc! {"validator": {"invalid": {"$exists": false}}});
+    node.index("c", &doc! {"key": {"tags": 1}, "name": "tags"}).unwrap();
+    let mut all = vec![doc! {"tags": Vec::from_iter(0..200)}; 400];
+    all[150].insert("invalid", true);
+
+    let outcome = block_on(insert_many(&node, all, &CommitDeadline::unlimited())).unwrap();
+
+    assert_eq!((outcome.count, outcome.errors.len()), (150, 1));
+    assert_eq!(node.rows("c").len(), 150);
+}
+
+#[test]
+fn waiting_writer_fails_if_the_log_cannot_be_applied() {
+    let node = node();
+    let deadline = CommitDeadline::unlimited();
+    let blocker = block_log(&node);
+    let mut writer = Box::pin(insert_many(&node, documents(1, 20, 1 << 20), &deadline));
+    assert!(poll(&mut writer).is_none());
+
+    let fault = EngineFault::once(EngineCall::Write, 0, EngineError::NoSpace("test".to_owned()));
+    node.data_faults.fail(EngineFault { persistent: true, ..fault });
+    drop(blocker);
+
+    assert_eq!(block_on_wakeup(writer).unwrap_err().code(), Code::OutOfDiskSpace);
+}

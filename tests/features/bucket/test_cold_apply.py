@@ -1,0 +1,108 @@
+"""Every member applies committed writes during an outage, whatever it has cached."""
+
+import random
+from datetime import datetime, timedelta
+
+import pytest
+from pymongo import WriteConcern
+
+from harness.buckets import assert_equal_states, document, fill, flags, settle
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.waiting import eventually
+
+SENSORS = 40
+MEASUREMENTS = 100
+
+
+def measurement(sensor: int, seconds: float) -> dict:
+    noise = random.Random(f"{sensor} {seconds}").randbytes(2000)
+    return {
+        "sensor": sensor,
+        "at": datetime(2026, 1, 1) + timedelta(seconds=seconds),
+        "noise": noise,
+    }
+
+
+def fill_series(client) -> None:
+    series = client.shop.create_collection(
+        "series", timeseries={"timeField": "at", "metaField": "sensor"}
+    )
+    series.insert_many(
+        measurement(sensor, second)
+        for sensor in range(SENSORS)
+        for second in range(MEASUREMENTS)
+    )
+
+
+@pytest.mark.tier1
+def test_backfill_is_applied_and_replayed_during_an_outage(s3, url):
+    # Without the stress test's flushes, the restart has to replay the log.
+    with Server(*flags(url, 1)[:-1]) as server, server.client() as client:
+        fill_series(client)
+        settle(client)
+        server.stop()
+        server.start()
+
+        with s3.outage(hangs=False):
+            client.shop.series.insert_many(
+                measurement(sensor, 10.5) for sensor in range(SENSORS)
+            )
+            server.kill()
+            server.start()
+            client.shop.other.insert_one({})
+
+        eventually(
+            lambda: client.admin.command("serverStatus")["bucket"]["available"],
+            "the end of the outage",
+        )
+        assert (
+            client.shop.series.count_documents({"at": measurement(0, 10.5)["at"]})
+            == SENSORS
+        )
+        assert client.shop.command("validate", "series")["valid"]
+
+
+def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
+    # Only the primary reads the documents that change, so the secondaries do not cache them.
+    with ReplicaSet(auth=True).start(3, *flags(url, 1)[:-1]) as cluster:
+        primary = cluster.primary()
+        client = cluster.direct(primary)
+        shop = client.get_database(
+            "shop", write_concern=WriteConcern(w=3, wtimeout=60_000)
+        )
+        shop.items.create_index("group")
+        shop.items.insert_one({"_id": "large", "text": "x" * 10_000})
+        fill(client)
+        fill_series(client)
+        shop.other.insert_one({})
+        for member in cluster.members:
+            settle(cluster.direct(member))
+        for secondary in cluster.secondaries():
+            secondary.stop()
+            secondary.start()
+            shop.other.insert_one({})
+        for key in ["large", 100, 4000, 8000, 11_000]:
+            assert shop.items.find_one({"_id": key})
+
+        with s3.outage(hangs=False):
+            shop.items.update_one({"_id": "large"}, {"$set": {"n": 1}})
+            shop.items.update_one({"_id": 100}, {"$set": {"group": -1}})
+            shop.items.delete_one({"_id": 4000})
+            with client.start_session() as session, session.start_transaction():
+                shop.items.replace_one(
+                    {"_id": 8000}, document(8000) | {"group": -1}, session=session
+                )
+                shop.items.delete_one({"_id": 11_000}, session=session)
+            for seconds in [10.5, 20.5, MEASUREMENTS]:
+                shop.series.insert_many(
+                    measurement(sensor, seconds) for sensor in range(SENSORS)
+                )
+                client.admin.command("quireSnapshot", "saved")
+            shop.other.insert_one({})
+            assert cluster.primary() is primary
+
+        assert_equal_states(cluster)
+        assert [item["_id"] for item in shop.items.find({"group": -1})] == [100, 8000]
+        assert shop.series.count_documents({}) == SENSORS * (MEASUREMENTS + 3)
+        assert shop.command("validate", "items")["valid"]
