@@ -53,6 +53,9 @@ const TTL_BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// Minimum interval between checks for orphaned index builds and collections.
 const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
 
+/// Interval between checks for deferred time series changes.
+const MERGE_CHECK_EVERY: Duration = Duration::from_millis(200);
+
 const TRANSACTION_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval between checks of whether periodic no-ops have been re-enabled.
@@ -64,6 +67,7 @@ pub fn start(server: &Arc<Server>) {
     tasks.spawn(Task::new("disk-space"), server.clone(), watch_disk);
     tasks.spawn(Task::new("transaction-expiry"), server.clone(), expire_transactions);
     tasks.spawn(Task::new("capped-trim"), server.clone(), trim_capped);
+    tasks.spawn(Task::new("time-series-merge"), server.clone(), merge_time_series);
     tasks.spawn(Task::new("index-builds"), server.clone(), resume_index_builds);
     tasks.spawn(Task::new("orphan-cleanup"), server.clone(), drop_orphans);
     tasks.spawn(Task::new("change-feed"), server.clone(), follow_changes);
@@ -126,6 +130,23 @@ async fn follow_changes(server: Arc<Server>) -> RoundResult {
 async fn start_search(server: Arc<Server>) -> RoundResult {
     let has_started = server.search().start_if_needed();
     Ok(if has_started { Next::Finished } else { Next::After(Duration::from_secs(1)) })
+}
+
+/// Merges a few deferred time series changes into their column blocks.
+async fn merge_time_series(server: Arc<Server>) -> RoundResult {
+    let started = tokio::time::Instant::now();
+    let groups: Vec<_> = server.groups().all().collect();
+    let mut has_merged = false;
+    for group in groups {
+        // The files must not change under the fsync lock.
+        if group.documents.has_deferred_changes() && group.sequencer.fsync_lock_count() == 0 {
+            let documents = group.documents.clone();
+            has_merged |= run_blocking(move || documents.merge_deferred_changes()).await?;
+        }
+    }
+
+    // No entry is applied during a merge, so leave as much time for the log.
+    Ok(Next::After(if has_merged { started.elapsed() } else { MERGE_CHECK_EVERY }))
 }
 
 async fn watch_disk(server: Arc<Server>) -> RoundResult {

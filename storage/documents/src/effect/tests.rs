@@ -100,6 +100,9 @@ fn row_effect() -> impl Strategy<Value = Effect> {
                 Effect::DeleteRow { collection, row_key, revision, id, before }
             }
         ),
+        (0..1_usize << 24, revision(), shared()).prop_map(|(bytes, inserted_at, indexed)| {
+            Effect::PriorVersion(super::PriorVersion { row: PriorRow { bytes, inserted_at }, indexed })
+        }),
         (collection(), shared()).prop_map(|(collection, doc)| Effect::PreImage { collection, doc }),
         (collection(), index(), index_entries()).prop_map(|(collection, index, entries)| {
             Effect::IndexEntries { collection, index, entries }

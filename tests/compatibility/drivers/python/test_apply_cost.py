@@ -18,7 +18,7 @@ from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, OperationFailure
 
 from harness.server import Server
-from harness.waiting import until
+from harness.waiting import eventually, until
 
 pytestmark = pytest.mark.tier2
 
@@ -269,3 +269,25 @@ def test_key_generation_is_not_quadratic(own: Server, things: Things, case: str)
     small, large = cost(make(10_000)), cost(make(80_000))
     # Linear growth is 8 times and quadratic growth 64 times.
     assert large < 24 * max(small, 0.05), (small, large)
+
+
+def test_time_series_backfill_is_merged_in_the_background(own: Server, things: Things) -> None:
+    sensors = 300
+    things.database.create_collection("things", timeseries={"timeField": "at", "metaField": "sensor"})
+
+    def measurement(sensor: int, second: int, size: int) -> dict[str, Any]:
+        at = OLD + datetime.timedelta(seconds=second)
+        return {"sensor": sensor, "at": at, "level": 1, "noise": os.urandom(size)}
+
+    def examined() -> int:
+        return int(things.find({"level": 2}).explain()["executionStats"]["totalDocsExamined"])
+
+    for sensor in range(sensors):
+        things.insert_many(measurement(sensor, 2 * n, 15_000) for n in range(16))
+    loaded = cpu_seconds(own)
+
+    things.insert_many(measurement(sensor, 15, 0) for sensor in range(sensors))
+
+    assert cpu_seconds(own) - loaded < loaded / 4
+    assert things.count_documents({"noise": b""}) == sensors
+    eventually(lambda: examined() < 4 * sensors, "scans to skip column blocks again")
