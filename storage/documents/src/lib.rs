@@ -41,11 +41,12 @@ pub use machine::{
     Documents, JournalContent, RESIDENT_SPACES, RowJournal, StoredBytes, UncommittedState,
 };
 pub use open::{FORMAT_VERSION, OpenError};
-pub use read::{ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped};
+pub use read::{
+    Measurements, ReadView, RecordId, SessionRecord, VisitEntry, VisitRow, VisitSkipped,
+};
 pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
 pub use snapshot::{BaseChunk, BaseExport};
 pub use state_hash::StateHash;
-pub use time_series::Measurements;
 pub use validate::{PartialIndexTest, ValidationReport};
 
 pub use quire_engine::{BucketStats, Direction, EngineError, EngineStats, cache_only};

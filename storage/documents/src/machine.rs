@@ -35,11 +35,11 @@ use crate::effect::Effects;
 use crate::engine_keys::{key_range, space};
 use crate::layers::{KeyLayer, LayeredReader, route_to_layers};
 use crate::open::{OpenError, StoreMetadata, StoreState, check_format, decode_applied};
+use crate::read::StoredBlocks;
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use crate::snapshot::SnapshotInstallState;
 use crate::time_series::{
-    BlockLayers, ColumnBlockReader, DecodedBlockCache, StoredBlocks, StoredKeys, compress_batch,
-    deferred,
+    BlockLayers, ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch, deferred,
 };
 use crate::{CollectionId, EngineStats, FormatVersion, ReadView, SessionHeader, SessionKey};
 use block_merge::SweepPosition;

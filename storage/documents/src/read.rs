@@ -5,9 +5,12 @@
 
 mod by_id;
 mod sessions;
+mod time_series;
 
 pub use by_id::RecordId;
 pub use sessions::SessionRecord;
+pub use time_series::Measurements;
+pub(crate) use time_series::StoredBlocks;
 
 use crate::CollectionId;
 use crate::catalog::{Catalog, Index, IndexStorage};
@@ -15,7 +18,6 @@ use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
 use crate::open::read_applied;
-use crate::time_series::StoredBlocks;
 use quire_engine::{
     Direction, EngineError, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor,
 };

@@ -25,15 +25,12 @@
 mod block_cache;
 pub(crate) mod deferred;
 mod reader;
-mod scan;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 pub(crate) use block_cache::DecodedBlockCache;
 pub(crate) use reader::{ColumnBlockReader, StoredKeys};
-pub use scan::Measurements;
-pub(crate) use scan::StoredBlocks;
 pub(crate) use writer::{compress_batch, merge_deferred};
 
 use crate::layers::KeyLayer;

@@ -17,22 +17,12 @@ MEASUREMENTS = 100
 
 def measurement(sensor: int, seconds: float) -> dict:
     noise = random.Random(f"{sensor} {seconds}").randbytes(2000)
-    return {
-        "sensor": sensor,
-        "at": datetime(2026, 1, 1) + timedelta(seconds=seconds),
-        "noise": noise,
-    }
+    return {"sensor": sensor, "at": datetime(2026, 1, 1) + timedelta(seconds=seconds), "noise": noise}
 
 
 def fill_series(client) -> None:
-    series = client.shop.create_collection(
-        "series", timeseries={"timeField": "at", "metaField": "sensor"}
-    )
-    series.insert_many(
-        measurement(sensor, second)
-        for sensor in range(SENSORS)
-        for second in range(MEASUREMENTS)
-    )
+    series = client.shop.create_collection("series", timeseries={"timeField": "at", "metaField": "sensor"})
+    series.insert_many(measurement(sensor, second) for sensor in range(SENSORS) for second in range(MEASUREMENTS))
 
 
 @pytest.mark.tier1
@@ -45,21 +35,13 @@ def test_backfill_is_applied_and_replayed_during_an_outage(s3, url):
         server.start()
 
         with s3.outage(hangs=False):
-            client.shop.series.insert_many(
-                measurement(sensor, 10.5) for sensor in range(SENSORS)
-            )
+            client.shop.series.insert_many(measurement(sensor, 10.5) for sensor in range(SENSORS))
             server.kill()
             server.start()
             client.shop.other.insert_one({})
 
-        eventually(
-            lambda: client.admin.command("serverStatus")["bucket"]["available"],
-            "the end of the outage",
-        )
-        assert (
-            client.shop.series.count_documents({"at": measurement(0, 10.5)["at"]})
-            == SENSORS
-        )
+        eventually(lambda: client.admin.command("serverStatus")["bucket"]["available"], "the end of the outage")
+        assert client.shop.series.count_documents({"at": measurement(0, 10.5)["at"]}) == SENSORS
         assert client.shop.command("validate", "series")["valid"]
 
 
@@ -68,9 +50,7 @@ def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
     with ReplicaSet(auth=True).start(3, *flags(url, 1)[:-1]) as cluster:
         primary = cluster.primary()
         client = cluster.direct(primary)
-        shop = client.get_database(
-            "shop", write_concern=WriteConcern(w=3, wtimeout=60_000)
-        )
+        shop = client.get_database("shop", write_concern=WriteConcern(w=3, wtimeout=60_000))
         shop.items.create_index("group")
         shop.items.insert_one({"_id": "large", "text": "x" * 10_000})
         fill(client)
@@ -82,6 +62,8 @@ def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
             secondary.stop()
             secondary.start()
             shop.other.insert_one({})
+        # Log in to each member now, because a first login can need the bucket.
+        assert cluster.primary() is primary
         for key in ["large", 100, 4000, 8000, 11_000]:
             assert shop.items.find_one({"_id": key})
 
@@ -90,14 +72,10 @@ def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
             shop.items.update_one({"_id": 100}, {"$set": {"group": -1}})
             shop.items.delete_one({"_id": 4000})
             with client.start_session() as session, session.start_transaction():
-                shop.items.replace_one(
-                    {"_id": 8000}, document(8000) | {"group": -1}, session=session
-                )
+                shop.items.replace_one({"_id": 8000}, document(8000) | {"group": -1}, session=session)
                 shop.items.delete_one({"_id": 11_000}, session=session)
             for seconds in [10.5, 20.5, MEASUREMENTS]:
-                shop.series.insert_many(
-                    measurement(sensor, seconds) for sensor in range(SENSORS)
-                )
+                shop.series.insert_many(measurement(sensor, seconds) for sensor in range(SENSORS))
                 client.admin.command("quireSnapshot", "saved")
             shop.other.insert_one({})
             assert cluster.primary() is primary

@@ -101,7 +101,10 @@ fn row_effect() -> impl Strategy<Value = Effect> {
             }
         ),
         (0..1_usize << 24, revision(), shared()).prop_map(|(bytes, inserted_at, indexed)| {
-            Effect::PriorVersion(super::PriorVersion { row: PriorRow { bytes, inserted_at }, indexed })
+            Effect::PriorVersion(super::PriorVersion {
+                row: PriorRow { bytes, inserted_at },
+                indexed,
+            })
         }),
         (collection(), shared()).prop_map(|(collection, doc)| Effect::PreImage { collection, doc }),
         (collection(), index(), index_entries()).prop_map(|(collection, index, entries)| {

@@ -1,11 +1,11 @@
 //! Time series scans that expose column blocks, so that a query can skip a block by its summary or
 //! decode only some of its fields.
 
-use super::{BlockLayers, corrupt_block};
+use super::{ReadView, VisitSkipped, corrupt_row, prefixed_range, without_id};
 use crate::CollectionId;
 use crate::engine_keys::key_range;
 use crate::layers::{KeyLayer, TOMBSTONE};
-use crate::read::{ReadView, VisitSkipped, corrupt_row, prefixed_range, without_id};
+use crate::time_series::{BlockLayers, corrupt_block};
 use quire_engine::{Direction, EngineError, Read};
 use quire_keys::Range;
 use quire_records::Row;
