@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.job }} is damaged."
           runbook_url: "{{ $externalLabels.quire_docs }}/operations/backup.html#an-object-is-missing-or-corrupt"
+      - alert: QuireSearchIndexFailed
+        expr: quire_search_failed_indexes > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a failed search index."
+          runbook_url: "{{ $externalLabels.quire_docs }}/getting-started/search.html#a-search-index-has-failed"
       - alert: QuireBucketUnreachable
         expr: quire_bucket_available == 0
         for: 1m

@@ -56,7 +56,6 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/runtime/logging/src/writer.rs", 1, "the server log"),
     ("server/runtime/process/src/shutdown.rs", 1, "waits for the end of standard input"),
     ("server/runtime/threads/src/compute_threads.rs", 2, "the scheduler"),
-    ("server/search/service/src/service.rs", 1, "the indexer and the merger catch their own panics"),
     ("storage/log/src/segments/preallocator.rs", 1, "part of the Raft log, which joins the thread"),
 ];
 

@@ -243,7 +243,6 @@ async fn run(
     if let Some(tasks) = backup_tasks {
         tasks.finish().await;
     }
-    server.search().stop();
     server.tasks().finish_shutdown(TASK_STOP_TIMEOUT);
     drop(stores);
     Ok(())

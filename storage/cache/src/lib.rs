@@ -38,6 +38,15 @@ impl<K: Hash + Eq, V: Clone> BudgetedCache<K, V> {
         self.budget_bytes
     }
 
+    /// Returns the total size of the entries.
+    pub fn bytes(&self) -> usize {
+        self.contents.lock().bytes
+    }
+
+    pub fn clear(&self) {
+        *self.contents.lock() = Contents { entries: LruCache::unbounded(), bytes: 0 };
+    }
+
     /// Returns the value of `key`, and marks it as the most recently used.
     pub fn get<Q>(&self, key: &Q) -> Option<V>
     where

@@ -88,12 +88,11 @@ def test_every_task_recovers_from_a_panic(tmp_path, certificates, oidc_flags):
         client.shop.articles.insert_one({"text": "before"})
         client.shop.articles.create_search_index({"definition": {"mappings": {"dynamic": True}}})
         assert search(client.shop.articles, "before") == ["before"]
-        eventually(lambda: tasks(client)["search-start"]["instances"] == 0, "search")
 
         # The server lists its tasks, so that a new one is covered without a change to this test.
         running = {name for name, status in tasks(client).items() if status["instances"] > 0}
         features = {name.split("-")[0] for name in running}
-        assert features >= {"ttl", "backup", "bucket", "migration", "ocsp", "oidc", "metrics", "replica"}
+        assert features >= {"ttl", "backup", "bucket", "migration", "ocsp", "oidc", "metrics", "replica", "search"}
         for name in sorted(running):
             panic_and_await_recovery(client, name)
 

@@ -179,6 +179,23 @@ def test_collection_types(db: Database, options: dict) -> None:
     assert_equals_scan(collection)
 
 
+def test_first_query_after_a_change_of_synonyms_uses_it(db: Database) -> None:
+    synonyms = [{"name": "s", "analyzer": "lucene.standard", "source": {"collection": "words"}}]
+    db.c.insert_one({"_id": 1, "t": "tea"})
+    db.c.create_search_index({"definition": {"mappings": {"dynamic": True}, "synonyms": synonyms}})
+    search = {"$search": {"text": {"path": "t", "query": "chai", "synonyms": "s"}}}
+    for remove in [lambda: db.words.delete_many({}), db.words.drop, lambda: db.words.rename("old")]:
+        db.words.insert_one({"mappingType": "equivalent", "synonyms": ["chai", "tea"]})
+        assert ids(db.c, search) == [1]
+        remove()
+        assert ids(db.c, search) == []
+
+    db.words.insert_one({})
+    assert ids(db.c, text("tea")) == [1]
+    with pytest.raises(OperationFailure, match="Invalid synonym document"):
+        ids(db.c, search)
+
+
 def test_time_series_is_rejected(db: Database) -> None:
     with pytest.raises(OperationFailure, match="time series"):
         db.create_collection("c", timeseries={"timeField": "t"}).create_search_indexes(INDEXES)

@@ -4,6 +4,7 @@ use quire_bson::{DocBuf, FieldReader, RawDoc};
 use quire_documents::{Collection, Effect};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::IdentitySource;
+use quire_execution::wait::{Either, race};
 use quire_request::command::PrivilegeAction::{
     self, CreateSearchIndexes, DropSearchIndex, Find, ListSearchIndexes, UpdateSearchIndex,
 };
@@ -12,7 +13,7 @@ use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
 use quire_search::{IndexType, SearchDefinition, StoredIndex, index_list};
 use quire_server_state::{Command, Context, Handler};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub const COMMANDS: &[&Command] = &[&CREATE, &DROP, &LIST, &UPDATE];
 
@@ -61,17 +62,6 @@ const SMALL_COLLECTION_BYTES: u64 = 4 << 20;
 const BUILD_WAIT: Duration = Duration::from_secs(1);
 const SMALL_BUILD_WAIT: Duration = Duration::from_secs(30);
 
-/// The message must contain "Atlas", which driver tests look for.
-pub(crate) fn check_enabled(context: &Context<'_>) -> Result<()> {
-    match context.server.parameters().search_enabled() {
-        true => Ok(()),
-        false => Err(CommandError::new(
-            Code::from_number(31082),
-            "Atlas Search is not enabled: the parameter quireSearchEnabled is false",
-        )),
-    }
-}
-
 /// Selects indexes by name or id; without either, all of them.
 pub(crate) struct Selector<'a> {
     name: Option<&'a str>,
@@ -85,7 +75,7 @@ impl<'a> Selector<'a> {
     ) -> Result<Selector<'a>> {
         let (name, id) = (arguments.optional_str("name")?, arguments.optional_str("id")?);
         arguments.finish()?;
-        check_enabled(context)?;
+        context.server.search().check_enabled()?;
         if name.is_some() && id.is_some() {
             return Err(CommandError::invalid_options("Cannot set both 'name' and 'id'."));
         }
@@ -117,11 +107,11 @@ impl<'a> Selector<'a> {
         collection: &Collection,
     ) -> Result<Vec<DocBuf>> {
         let (indexes, host) = (StoredIndex::all(collection)?, context.server.info().address());
-        indexes
+        Ok(indexes
             .iter()
             .filter(|it| self.matches(it))
             .map(|it| context.server.search().describe(collection, it, &host))
-            .collect()
+            .collect())
     }
 }
 
@@ -150,7 +140,7 @@ pub(crate) fn validate<'a>(
     index: RawDoc<'a>,
 ) -> Result<(&'a str, IndexType, DocBuf)> {
     let (name, kind, definition) = read_index(index)?;
-    check_enabled(context)?;
+    context.server.search().check_enabled()?;
     index_list::check_name(name)?;
     let kind = index_list::parse_type(kind)?;
     Ok((name, kind, normalize(context, kind, definition)?))
@@ -167,7 +157,7 @@ async fn create(context: &Context<'_>) -> Result<Reply> {
         wanted.push(validate(context, index)?);
     }
     arguments.finish()?;
-    check_enabled(context)?;
+    context.server.search().check_enabled()?;
 
     let mut ids = Vec::new();
     edit(context, CreateSearchIndexes, |collection| {
@@ -275,6 +265,7 @@ async fn edit(
 
         let indexes = plan(collection)?;
         index_list::check_size(indexes.as_bytes().len())?;
+        index_list::check_totals(catalog, collection, indexes.as_raw())?;
         let is_changed = indexes != collection.search_indexes;
         Ok((
             is_changed
@@ -288,16 +279,15 @@ async fn edit(
 }
 
 async fn wait_for_build(context: &Context<'_>) -> Result<()> {
-    let (namespace, started) = (context.namespace()?, Instant::now());
-    while let Some(collection) = context.newest_catalog().find(&namespace) {
-        let counts = context.group().documents.live().counts(collection.id);
-        let is_small = counts.is_ok_and(|it| it.bytes <= SMALL_COLLECTION_BYTES);
-        if context.server.search().is_settled(collection)?
-            || started.elapsed() > if is_small { SMALL_BUILD_WAIT } else { BUILD_WAIT }
-        {
-            break;
-        }
-        context.server.host().sleep(Duration::from_millis(1)).await;
+    let Some(collection) = context.newest_catalog().find(&context.namespace()?).cloned() else {
+        return Ok(());
+    };
+    let counts = context.group().documents.live().counts(collection.id);
+    let is_small = counts.is_ok_and(|counts| counts.bytes <= SMALL_COLLECTION_BYTES);
+    let timeout = context.server.host().sleep(if is_small { SMALL_BUILD_WAIT } else { BUILD_WAIT });
+
+    match race(context.server.search().settle(&collection), timeout).await {
+        Either::First(outcome) => outcome,
+        Either::Second(()) => Ok(()),
     }
-    Ok(())
 }

@@ -116,6 +116,10 @@ impl Supervisor for BackgroundSupervisor {
         self.pool.on_end();
     }
 
+    fn blocked(&self) {
+        self.pool.blocked();
+    }
+
     fn tenant(&self) -> Tenant {
         self.tenant
     }

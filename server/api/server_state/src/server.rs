@@ -158,8 +158,11 @@ impl Server {
             workspace.memory.clone(),
         );
         let documents = groups.replicated().documents.clone();
-        let search =
-            SearchService::new(documents, parts.search_directory, workspace.memory.bytes_max());
+        let memory_limit = workspace.memory.process.limit_bytes();
+        let search = SearchService::new(documents, parts.search_directory, memory_limit, {
+            let parameters = parameters.clone();
+            move || parameters.search_enabled()
+        });
         Server {
             search: Arc::new(search),
             commands: parts.commands,

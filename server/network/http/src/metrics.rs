@@ -5,6 +5,7 @@ mod bucket;
 mod collections;
 mod process;
 mod replica_set;
+mod search;
 mod tasks;
 mod text;
 
@@ -93,6 +94,7 @@ impl HttpSource for Metrics {
         collections::write_metrics(&mut page, &self.server);
         self.connections(&mut page);
         self.storage(&mut page);
+        search::write_metrics(&mut page, &self.server);
         self.log(&mut page);
         tasks::write_metrics(&mut page, &self.server.tasks().statuses());
         if let Some(service) = self.server.backup() {

@@ -3,7 +3,7 @@
 //!
 //! A change stream source also provides a resume token and notifies waiting readers of new events.
 
-use crate::wait::Signal;
+use crate::wait::{BoxedFuture, Signal};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::ReadView;
 use quire_errors::Result;
@@ -22,10 +22,15 @@ pub trait DocumentGenerator: Send {
         None
     }
 
-    /// Returns true if the last batch was empty only because the source reached its work limit, so
-    /// the caller should try again.
+    /// Returns true if the last batch was empty only because the source reached its work limit or
+    /// is blocked, so the caller should try again.
     fn has_backlog(&self) -> bool {
         false
+    }
+
+    /// Takes the event for which a blocked source waits. The source must report a backlog meanwhile.
+    fn take_blocker(&mut self) -> Option<BoxedFuture<'static, ()>> {
+        None
     }
 
     /// Returns true if the source will never produce more documents.
@@ -106,6 +111,10 @@ impl GeneratedDocuments {
     /// Returns true if the source has more input to scan.
     pub(crate) fn has_backlog(&self) -> bool {
         self.generator.has_backlog()
+    }
+
+    pub(crate) fn take_blocker(&mut self) -> Option<BoxedFuture<'static, ()>> {
+        self.generator.take_blocker()
     }
 
     pub(crate) fn wake_signal(&self) -> Option<Arc<Signal>> {

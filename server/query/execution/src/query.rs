@@ -5,7 +5,7 @@
 use crate::document_generator::{GeneratedDocuments, plain_row};
 use crate::geo_near::NearestDocuments;
 use crate::scan::{Hit, ParallelScan, Scan, ScanStep};
-use crate::wait::Signal;
+use crate::wait::{BoxedFuture, Signal, yield_now};
 use crate::{Hint, TimeSlice, Watch, local_failure};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, ScratchBuffer};
 use quire_documents::ReadView;
@@ -361,6 +361,24 @@ impl Query {
         let stopped = self.run_stages(step, slice, wanted, output);
         self.is_drained = matches!(stopped, Ok(Stopped::End));
         stopped
+    }
+
+    /// Yields between two calls of [`Query::run`]. If the query or one of its sub-queries is blocked,
+    /// such as by a search index that is being built, waits without holding a thread.
+    pub async fn pause(&mut self) {
+        yield_now().await;
+        if let Some(blocker) = self.take_blocker() {
+            blocker.await;
+        }
+    }
+
+    fn take_blocker(&mut self) -> Option<BoxedFuture<'static, ()>> {
+        if let DocumentSource::Generated(generated) = &mut self.source
+            && let Some(blocker) = generated.take_blocker()
+        {
+            return Some(blocker);
+        }
+        self.foreign.0.iter_mut().flatten().find_map(|query| query.take_blocker())
     }
 
     fn run_stages(

@@ -34,7 +34,7 @@ pub mod update;
 pub use collation::collation;
 pub use context::clock::TickingClock;
 pub use context::constants::{Constants, StageOrigin};
-pub use context::metadata::{MetadataKind, RequestedMetadata};
+pub use context::metadata::{MetadataKind, RequestedMetadata, SearchState};
 pub use context::random::RandomStream;
 pub use context::scripts;
 pub use context::variable_scope::VariableScope;

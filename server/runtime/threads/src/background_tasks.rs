@@ -71,7 +71,7 @@ pub fn start(server: &Arc<Server>) {
     tasks.spawn(Task::new("index-builds"), server.clone(), resume_index_builds);
     tasks.spawn(Task::new("orphan-cleanup"), server.clone(), drop_orphans);
     tasks.spawn(Task::new("change-feed"), server.clone(), follow_changes);
-    tasks.spawn(Task::new("search-start"), server.clone(), start_search);
+    crate::search_tasks::start(server);
     start_key_refresh(server.security(), tasks);
 
     // These tasks wait for one interval before their first round.
@@ -124,12 +124,6 @@ async fn compute<T>(server: &Server, work: impl Future<Output = T> + Send) -> T 
 
 async fn follow_changes(server: Arc<Server>) -> RoundResult {
     Ok(server.changes().follow(server.groups().replicated()))
-}
-
-/// Starts indexing when the first search index appears, also on a member that receives no queries.
-async fn start_search(server: Arc<Server>) -> RoundResult {
-    let has_started = server.search().start_if_needed();
-    Ok(if has_started { Next::Finished } else { Next::After(Duration::from_secs(1)) })
 }
 
 /// Merges a few deferred time series changes into their column blocks.

@@ -71,11 +71,21 @@ struct Computation {
     /// the compute pool.
     cpu_permit: Option<ComputePermit>,
     thread_slot: Option<FairPermit>,
+    /// Whether the computation may block its thread without a `thread_slot`.
+    is_exempt: bool,
 }
 
 thread_local! {
     static COMPUTATION: RefCell<Computation> =
-        const { RefCell::new(Computation { since: 0, waited: 0, cpu_permit: None, thread_slot: None }) };
+        const {
+            RefCell::new(Computation {
+                since: 0,
+                waited: 0,
+                cpu_permit: None,
+                thread_slot: None,
+                is_exempt: false,
+            })
+        };
 }
 
 impl ComputeThreads {
@@ -91,6 +101,9 @@ impl ComputeThreads {
     /// Tries to reserve a blocking thread for the current computation. Returns whether it has one.
     fn holds_thread(&self) -> bool {
         COMPUTATION.with_borrow_mut(|own| {
+            if own.is_exempt {
+                return true;
+            }
             if own.thread_slot.is_none() {
                 own.thread_slot = self.thread_slots.try_acquire(current_tenant());
             }
@@ -245,6 +258,12 @@ impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {
         self.0.on_end();
     }
+}
+
+/// Lets the current computation yield its CPU even if its tenant holds all the threads that it may.
+/// The caller must limit the number of such computations.
+pub(crate) fn exempt_from_thread_limit() {
+    COMPUTATION.with_borrow_mut(|own| own.is_exempt = true);
 }
 
 pub(crate) fn current_tenant() -> Tenant {

@@ -12,3 +12,4 @@ pub mod compute_threads;
 pub mod disk_waits;
 pub mod fair_semaphore;
 pub mod resource_monitor;
+mod search_tasks;

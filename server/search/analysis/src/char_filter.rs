@@ -1,12 +1,19 @@
 //! Character filters, which rewrite the text before it is tokenized.
 
+use crate::budget::LimitReached;
 use crate::folding::{fold_case, fold_width};
 use crate::html;
-use crate::stream::{LimitReached, Limits, TokenFlow};
+use crate::stream::{Limits, TokenFlow};
 use crate::token_filter::WordSet;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use unicode_segmentation::UnicodeSegmentation;
+
+/// A longer run of combining marks is folded in parts, between which the filter can be interrupted.
+const GRAPHEME_BYTES_MAX: usize = 1024;
+
+/// The work of segmenting and folding one byte, or of one lookup in a mapping.
+const LOOKUP_WORK: usize = 8;
 
 #[derive(Debug)]
 pub(crate) enum CharFilter {
@@ -24,7 +31,7 @@ impl CharFilter {
         !matches!(self, Self::HtmlStrip { .. })
     }
 
-    pub fn apply(&self, text: &str, limits: Limits) -> (String, OffsetMap) {
+    pub fn apply(&self, text: &str, limits: Limits<'_>) -> (String, OffsetMap) {
         let mut editor = TextEditor {
             input: text,
             read: 0,
@@ -44,10 +51,15 @@ impl CharFilter {
 
 fn fold_graphemes(editor: &mut TextEditor<'_>, fold: fn(&str) -> String) -> TokenFlow {
     // Segmenting only the remaining text avoids look-behind over long runs of flags.
-    while let Some(grapheme) = editor.rest().graphemes(true).next() {
-        editor.replace(grapheme.len(), &fold(grapheme))?;
+    loop {
+        let rest = editor.rest();
+        let window = &rest[..rest.floor_char_boundary(GRAPHEME_BYTES_MAX)];
+        let Some(grapheme) = window.graphemes(true).next() else { return Ok(()) };
+
+        let folded = fold(grapheme);
+        editor.remaining.budget.spend(grapheme.len().max(folded.len()) * LOOKUP_WORK)?;
+        editor.replace(grapheme.len(), &folded)?;
     }
-    Ok(())
 }
 
 fn map(editor: &mut TextEditor<'_>, mappings: &BTreeMap<String, String>) -> TokenFlow {
@@ -59,6 +71,7 @@ fn map(editor: &mut TextEditor<'_>, mappings: &BTreeMap<String, String>) -> Toke
         for (at, c) in rest.char_indices() {
             let prefix = &rest[..at + c.len_utf8()];
             lookups = lookups.checked_sub(1).ok_or(LimitReached)?;
+            editor.remaining.budget.spend(LOOKUP_WORK)?;
             match mappings.range::<str, _>((Bound::Included(prefix), Bound::Unbounded)).next() {
                 Some((key, value)) if key == prefix => (length, replacement) = (key.len(), value),
                 Some((key, _)) if key.starts_with(prefix) => {}
@@ -76,7 +89,7 @@ pub(crate) struct TextEditor<'a> {
     read: usize,
     output: String,
     edits: Vec<Edit>,
-    remaining: Limits,
+    remaining: Limits<'a>,
 }
 
 impl<'a> TextEditor<'a> {
@@ -87,6 +100,7 @@ impl<'a> TextEditor<'a> {
     /// Consumes `length` bytes of the input and writes `replacement`.
     pub fn replace(&mut self, length: usize, replacement: &str) -> TokenFlow {
         let shifts = length != replacement.len();
+        self.remaining.budget.spend(length)?;
         self.remaining.charge(usize::from(shifts), replacement.len())?;
         if shifts {
             let output = self.output.len()..self.output.len() + replacement.len();

@@ -8,6 +8,13 @@ static IGNORABLE: LazyRegex = LazyRegex::new(r"\p{Default_Ignorable_Code_Point}"
 static DIACRITIC: LazyRegex =
     LazyRegex::new(r"[\p{Diacritic}\x{300}-\x{36F}\x{640}\x{653}-\x{655}]");
 
+/// Returns the work of normalising or folding `text`, which needs several lookups per character
+/// unless it is ASCII.
+pub fn folding_work(text: &str) -> usize {
+    const WORK_PER_BYTE: usize = 16;
+    if text.is_ascii() { text.len() } else { text.len() * WORK_PER_BYTE }
+}
+
 /// Converts each code point to lower case, without context and without changing their number.
 pub fn lowercase(text: &str) -> String {
     if text.is_ascii() { text.to_ascii_lowercase() } else { text.chars().map(lower).collect() }

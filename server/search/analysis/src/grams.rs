@@ -36,7 +36,7 @@ impl Grams {
 pub(crate) fn shingles(
     terms: &[PendingToken],
     sizes: &RangeInclusive<usize>,
-    sink: &mut TokenSink,
+    sink: &mut TokenSink<'_>,
 ) -> TokenFlow {
     let slots = terms.iter().scan(0, |expected, term| {
         let gap = term.position.saturating_sub(*expected) as usize;
@@ -45,6 +45,7 @@ pub(crate) fn shingles(
     });
     let slots: Vec<Option<&PendingToken>> = slots.flatten().take(sink.remaining.tokens).collect();
     for first in 0..(slots.len() + 1).saturating_sub(*sizes.start()) {
+        sink.spend(*sizes.end())?;
         let mut text = String::new();
         let mut offsets: Option<Range<usize>> = None;
         for (size, slot) in (1..=*sizes.end()).zip(&slots[first..]) {
@@ -67,8 +68,11 @@ pub(crate) fn shingles(
 }
 
 /// Replaces each run of adjacent CJK characters with its overlapping pairs.
-pub(crate) fn cjk_bigrams(terms: &[PendingToken], sink: &mut TokenSink) -> TokenFlow {
-    let is_cjk = |term: &PendingToken| CJK.find(&term.text).is_some();
+pub(crate) fn cjk_bigrams(terms: &[PendingToken], sink: &mut TokenSink<'_>) -> TokenFlow {
+    let budget = sink.remaining.budget;
+    let is_cjk = |term: &PendingToken| {
+        budget.spend(term.text.len()).is_ok() && CJK.find(&term.text).is_some()
+    };
     for run in terms.chunk_by(|a, b| a.offsets.end == b.offsets.start && is_cjk(a) && is_cjk(b)) {
         if let [term] = run
             && (!is_cjk(term) || term.text.chars().count() == 1)

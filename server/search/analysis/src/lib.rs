@@ -3,6 +3,7 @@
 //!
 //! Search indexes store the terms, so a change in the output requires rebuilding them.
 
+mod budget;
 mod builtin;
 mod char_filter;
 mod definition;
@@ -18,8 +19,9 @@ mod token_filter;
 mod tokenizer;
 mod word_delimiter;
 
+pub use budget::{AnalysisBudget, LimitReached, TOKEN_WORK};
 pub use definition::{CHAR_FILTERS, TOKEN_FILTERS, TOKENIZERS};
-pub use folding::{fold_diacritics, lowercase};
+pub use folding::{fold_diacritics, folding_work, lowercase};
 
 use char_filter::{CharFilter, OffsetMap};
 use quire_bson::RawDoc;
@@ -37,23 +39,6 @@ pub struct Token {
     pub position: u32,
     /// Bytes of the original text, on character boundaries.
     pub offsets: Range<usize>,
-}
-
-/// Limits the intermediate output for all texts of one document. Further texts yield no tokens.
-pub struct AnalysisBudget {
-    bytes: usize,
-    proceed: fn() -> bool,
-}
-
-impl AnalysisBudget {
-    /// `proceed` is called for each token. If it returns false, the result is incomplete.
-    pub fn new(proceed: fn() -> bool) -> AnalysisBudget {
-        AnalysisBudget { bytes: 512 << 20, proceed }
-    }
-
-    fn spend(&mut self, bytes: usize) {
-        self.bytes = self.bytes.saturating_sub(bytes);
-    }
 }
 
 #[derive(Debug)]
@@ -76,16 +61,14 @@ impl Analyzer {
     }
 
     /// Analyses a text. A stage that reaches its output limit ignores the rest of its input.
-    pub fn tokens(&self, text: &str, budget: &mut AnalysisBudget) -> Vec<Token> {
-        if budget.bytes == 0 {
+    pub fn tokens(&self, text: &str, budget: &AnalysisBudget) -> Vec<Token> {
+        if budget.spend(TOKEN_WORK + text.len()).is_err() {
             return Vec::new();
         }
-        let limits = Limits { proceed: budget.proceed, ..Limits::for_text(text) };
+        let limits = Limits::for_text(text, budget);
         let (filtered, maps) = filter_chars(self.char_filters.iter(), text, limits);
         let mut terms = TokenSink::collect(limits, |sink| self.tokenizer.split(&filtered, sink));
-        budget.spend(filtered.len() * (1 + maps.len()));
         for filter in &self.token_filters {
-            budget.spend(terms.iter().map(|it| size_of_val(it) + it.text.len()).sum());
             terms = filter.apply(terms, limits);
         }
         let finish = |term: PendingToken| {
@@ -99,9 +82,9 @@ impl Analyzer {
 
     /// Applies only the filters that are valid for part of a word, such as case folding. Used for
     /// the terms of wildcard, regex and prefix queries.
-    pub fn normalize(&self, text: &str) -> String {
+    pub fn normalize(&self, text: &str, budget: &AnalysisBudget) -> String {
         let filters = self.char_filters.iter().filter(|filter| filter.normalizes());
-        let mut text = filter_chars(filters, text, Limits::for_text(text)).0.into_owned();
+        let mut text = filter_chars(filters, text, Limits::for_text(text, budget)).0.into_owned();
         for filter in &self.token_filters {
             filter.normalize(&mut text);
         }
@@ -117,7 +100,7 @@ impl Analyzer {
 fn filter_chars<'f, 't>(
     filters: impl Iterator<Item = &'f CharFilter>,
     text: &'t str,
-    limits: Limits,
+    limits: Limits<'_>,
 ) -> (Cow<'t, str>, Vec<OffsetMap>) {
     let mut text = Cow::Borrowed(text);
     let mut maps = Vec::new();

@@ -1,9 +1,11 @@
 //! Regular expressions: the crate's own, and user patterns that run within a work limit.
 
-use crate::stream::{LimitReached, Limits, TERM_BYTES_MAX, TokenFlow};
+use crate::budget::{AnalysisBudget, LimitReached, TOKEN_WORK};
+use crate::stream::{Limits, TERM_BYTES_MAX, TokenFlow};
 use regex_automata::hybrid::dfa::{Cache, DFA};
+use regex_automata::meta::{self, Regex};
 use regex_automata::util::captures::Captures;
-use regex_automata::{Input, meta::Regex, nfa::thompson};
+use regex_automata::{Input, nfa::thompson};
 use std::ops::Range;
 use std::sync::OnceLock;
 
@@ -12,6 +14,12 @@ const COMPILED_BYTES_MAX: usize = 256 << 10;
 const GROUPS_MAX: usize = 32;
 /// Limits bytes scanned times automaton states, which is the worst-case cost of matching.
 const WORK_MAX: usize = 1 << 28;
+/// The same limit for finding the groups of one match, which cannot be interrupted.
+const MATCH_WORK_MAX: usize = 1 << 24;
+/// Most states are inactive at any byte, so this many count as one unit of a document's work.
+const STATES_PER_UNIT: usize = 8;
+/// The work of creating a matcher's caches.
+const MATCHER_WORK: usize = 2048;
 
 /// A constant expression, compiled on first use.
 pub(crate) struct LazyRegex(&'static str, OnceLock<Option<Regex>>);
@@ -65,14 +73,18 @@ impl AnalyzerPattern {
         self.regex.captures_len().saturating_sub(1)
     }
 
-    pub fn matcher(&self, limits: Limits) -> Matcher<'_> {
+    pub fn matcher<'a>(&'a self, limits: Limits<'a>) -> Result<Matcher<'a>, LimitReached> {
         let states = self.dfa.get_nfa().states().len().max(1);
-        Matcher {
+        limits.budget.spend(MATCHER_WORK + states)?;
+        Ok(Matcher {
             pattern: self,
             cache: self.dfa.create_cache(),
+            regex_cache: self.regex.create_cache(),
             captures: self.regex.create_captures(),
+            states,
             steps: limits.bytes.min(WORK_MAX / states),
-        }
+            budget: limits.budget,
+        })
     }
 }
 
@@ -101,8 +113,12 @@ fn from_java(source: &str) -> String {
 pub(crate) struct Matcher<'a> {
     pattern: &'a AnalyzerPattern,
     cache: Cache,
+    /// The expression's own pool of caches would keep a query's memory for the life of the index.
+    regex_cache: meta::Cache,
     captures: Captures,
+    states: usize,
     steps: usize,
+    budget: &'a AnalysisBudget,
 }
 
 impl Matcher<'_> {
@@ -116,7 +132,17 @@ impl Matcher<'_> {
         let mut from = 0;
         for _ in 0..count {
             let Some(end) = self.match_end(text, from)? else { break };
-            self.pattern.regex.captures(Input::new(text).range(from..end), &mut self.captures);
+            if (end - from) * self.states > MATCH_WORK_MAX {
+                return Err(LimitReached);
+            }
+            self.budget.spend(TOKEN_WORK)?;
+
+            let input = Input::new(text).range(from..end);
+            self.pattern.regex.search_captures_with(
+                &mut self.regex_cache,
+                &input,
+                &mut self.captures,
+            );
             let found = self.captures.get_match();
             if let Some(found) = found {
                 visit(found.range(), &self.captures)?;
@@ -139,6 +165,7 @@ impl Matcher<'_> {
         let mut end = None;
         for (at, &byte) in (from..).zip(&text.as_bytes()[from..]) {
             self.steps = self.steps.checked_sub(1).ok_or(LimitReached)?;
+            self.budget.spend(self.states.div_ceil(STATES_PER_UNIT))?;
             state = dfa.next_state(cache, state, byte).map_err(|_| LimitReached)?;
             if state.is_match() {
                 end = Some(at);

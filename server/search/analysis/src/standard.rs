@@ -1,5 +1,6 @@
 //! The standard tokenizer: [Unicode word boundaries](https://www.unicode.org/reports/tr29/).
 
+use crate::budget::TOKEN_WORK;
 use crate::pattern::LazyRegex;
 use crate::stream::{TokenFlow, TokenSink};
 use std::ops::Range;
@@ -28,7 +29,7 @@ pub(crate) fn split(
     text: &str,
     max_length: usize,
     keep_urls: bool,
-    sink: &mut TokenSink,
+    sink: &mut TokenSink<'_>,
 ) -> TokenFlow {
     let mut start = 0;
     for chunk in text.as_bytes().split(u8::is_ascii_whitespace) {
@@ -55,9 +56,12 @@ fn split_words(
     text: &str,
     range: Range<usize>,
     max_length: usize,
-    sink: &mut TokenSink,
+    sink: &mut TokenSink<'_>,
 ) -> TokenFlow {
     let chunk = &text[range.clone()];
+    let budget = sink.remaining.budget;
+    budget.spend(chunk.len())?;
+
     let mut emit = |at: usize, length: usize| {
         sink.append_word(text, range.start + at..range.start + at + length, max_length)
     };
@@ -67,9 +71,11 @@ fn split_words(
     let is_unspaced = |segment: &str| SOUTHEAST_ASIAN.find(segment).is_some();
     let mut segments = chunk.split_word_bound_indices().peekable();
     while let Some((at, segment)) = segments.next() {
+        budget.spend(TOKEN_WORK)?;
         let mut length = segment.len();
         if is_unspaced(segment) {
             while let Some((_, next)) = segments.next_if(|(_, next)| is_unspaced(next)) {
+                budget.spend(TOKEN_WORK)?;
                 length += next.len();
             }
         } else if WORD.find(segment).is_none() {

@@ -1,5 +1,6 @@
 //! The tokens that pass between the stages of an analyser, and the limits on each stage's output.
 
+use crate::budget::{AnalysisBudget, LimitReached, TOKEN_WORK};
 use std::ops::Range;
 
 /// Lucene's maximum term length. Longer tokens are dropped.
@@ -26,50 +27,52 @@ impl PendingToken {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct Limits<'a> {
     pub tokens: usize,
     pub bytes: usize,
-    pub proceed: fn() -> bool,
+    pub budget: &'a AnalysisBudget,
 }
 
-impl Limits {
+impl<'a> Limits<'a> {
     /// The limits are proportional to a short text, because a document can hold many of them.
-    pub fn for_text(text: &str) -> Limits {
+    pub fn for_text(text: &str, budget: &'a AnalysisBudget) -> Limits<'a> {
         let length = text.len().max(1);
         Limits {
             tokens: length.saturating_mul(TOKENS_PER_INPUT_BYTE).min(TOKENS_MAX),
             bytes: length.saturating_mul(BYTES_PER_INPUT_BYTE).min(BYTES_MAX),
-            proceed: || true,
+            budget,
         }
     }
 
     pub fn charge(&mut self, tokens: usize, bytes: usize) -> TokenFlow {
         self.tokens = self.tokens.checked_sub(tokens).ok_or(LimitReached)?;
         self.bytes = self.bytes.checked_sub(bytes).ok_or(LimitReached)?;
-        if (self.proceed)() { Ok(()) } else { Err(LimitReached) }
+        self.budget.spend(tokens * TOKEN_WORK + bytes)
     }
 }
-
-/// Ends a stage early. The output produced so far is kept.
-pub(crate) struct LimitReached;
 
 pub(crate) type TokenFlow = Result<(), LimitReached>;
 
 /// Collects the output of one stage.
-pub(crate) struct TokenSink {
+pub(crate) struct TokenSink<'a> {
     terms: Vec<PendingToken>,
     next_position: u32,
-    pub remaining: Limits,
+    pub remaining: Limits<'a>,
 }
 
-impl TokenSink {
+impl TokenSink<'_> {
     pub fn collect(
-        limits: Limits,
-        stage: impl FnOnce(&mut TokenSink) -> TokenFlow,
+        limits: Limits<'_>,
+        stage: impl FnOnce(&mut TokenSink<'_>) -> TokenFlow,
     ) -> Vec<PendingToken> {
         let mut sink = TokenSink { terms: Vec::new(), next_position: 0, remaining: limits };
         let (Ok(()) | Err(LimitReached)) = stage(&mut sink);
         sink.terms
+    }
+
+    /// Records work that may produce no term.
+    pub fn spend(&self, work: usize) -> TokenFlow {
+        self.remaining.budget.spend(work)
     }
 
     pub fn push(&mut self, term: PendingToken) -> TokenFlow {
@@ -104,6 +107,6 @@ impl TokenSink {
                 length += c.len_utf16();
             }
         }
-        if range.is_empty() { Ok(()) } else { self.append_slice(text, start..range.end) }
+        if range.is_empty() { self.spend(1) } else { self.append_slice(text, start..range.end) }
     }
 }

@@ -1,6 +1,7 @@
 //! Token filters, which change, remove or add terms.
 
-use crate::folding::{fold_diacritics, fold_to_ascii, lowercase};
+use crate::budget::TOKEN_WORK;
+use crate::folding::{fold_diacritics, fold_to_ascii, folding_work, lowercase};
 use crate::grams::{self, Grams};
 use crate::pattern::{AnalyzerPattern, ReplacementTemplate};
 use crate::stemming;
@@ -41,25 +42,28 @@ pub(crate) enum TokenFilter {
 }
 
 impl TokenFilter {
-    pub fn apply(&self, mut terms: Vec<PendingToken>, mut limits: Limits) -> Vec<PendingToken> {
+    pub fn apply(&self, mut terms: Vec<PendingToken>, mut limits: Limits<'_>) -> Vec<PendingToken> {
         match self {
             Self::Rewrite(rewrite) => {
                 let over_limit = terms.iter_mut().position(|term| {
+                    let input_work = rewrite.work(&term.text);
                     if !(term.keyword && rewrite.is_stemmer()) {
                         rewrite.apply(&mut term.text);
                     }
-                    limits.charge(0, term.text.len()).is_err()
+                    let work = input_work.max(rewrite.work(&term.text));
+                    limits.budget.spend(work).and(limits.charge(1, term.text.len())).is_err()
                 });
                 terms.truncate(over_limit.unwrap_or(usize::MAX));
                 terms.retain(|term| term.text.len() <= TERM_BYTES_MAX);
             }
-            Self::Stop(words) => terms.retain(|term| !words.contains(&term.text)),
-            Self::Length(lengths) => {
-                terms.retain(|term| lengths.contains(&term.text.encode_utf16().count()))
-            }
+            Self::Stop(words) => retain(&mut terms, limits, |term| !words.contains(&term.text)),
+            Self::Length(lengths) => retain(&mut terms, limits, |term| {
+                lengths.contains(&term.text.encode_utf16().count())
+            }),
             Self::Limit(count) => terms.truncate(*count),
             Self::AsciiFoldingWithOriginal => {
                 return expand(terms, limits, |term, sink| {
+                    sink.spend(folding_work(&term.text))?;
                     let folded = fold_to_ascii(&term.text);
                     if folded != term.text {
                         sink.push(term.with_text(folded))?;
@@ -68,7 +72,7 @@ impl TokenFilter {
                 });
             }
             Self::Regex { pattern, replacement, count } => {
-                let mut matcher = pattern.matcher(limits);
+                let Ok(mut matcher) = pattern.matcher(limits) else { return Vec::new() };
                 return expand(terms, limits, |term, sink| {
                     sink.push(term.with_text(matcher.replace(&term.text, replacement, *count)?))
                 });
@@ -97,7 +101,7 @@ impl TokenFilter {
             }
             Self::RemoveDuplicates => {
                 let (mut position, mut seen) = (0, HashSet::new());
-                terms.retain(|term| {
+                retain(&mut terms, limits, |term| {
                     if term.position != position {
                         (position, seen) = (term.position, HashSet::new());
                     }
@@ -125,10 +129,23 @@ impl TokenFilter {
 
 fn expand(
     terms: Vec<PendingToken>,
-    limits: Limits,
-    mut each: impl FnMut(PendingToken, &mut TokenSink) -> TokenFlow,
+    limits: Limits<'_>,
+    mut each: impl FnMut(PendingToken, &mut TokenSink<'_>) -> TokenFlow,
 ) -> Vec<PendingToken> {
-    TokenSink::collect(limits, |sink| terms.into_iter().try_for_each(|term| each(term, sink)))
+    TokenSink::collect(limits, |sink| {
+        terms.into_iter().try_for_each(|term| {
+            sink.spend(1 + term.text.len())?;
+            each(term, sink)
+        })
+    })
+}
+
+fn retain(
+    terms: &mut Vec<PendingToken>,
+    limits: Limits<'_>,
+    mut keep: impl FnMut(&PendingToken) -> bool,
+) {
+    terms.retain(|term| limits.budget.spend(TOKEN_WORK + term.text.len()).is_ok() && keep(term));
 }
 
 /// A filter that changes only the text of each term.
@@ -157,6 +174,20 @@ pub(crate) enum Rewrite {
 impl Rewrite {
     fn is_stemmer(self) -> bool {
         matches!(self, Self::Porter | Self::EnglishPlural | Self::Snowball(_))
+    }
+
+    /// Returns the work for reading or producing `text`, beyond that of copying it.
+    fn work(self, text: &str) -> usize {
+        match self {
+            Self::AsciiFolding
+            | Self::IcuFolding
+            | Self::Nfc
+            | Self::Nfd
+            | Self::Nfkc
+            | Self::Nfkd => folding_work(text),
+            Self::Porter | Self::Snowball(_) => TOKEN_WORK + text.len(),
+            _ => 0,
+        }
     }
 
     fn normalizes(self) -> bool {

@@ -21,7 +21,7 @@ pub(crate) enum Tokenizer {
 }
 
 impl Tokenizer {
-    pub fn split(&self, text: &str, sink: &mut TokenSink) -> TokenFlow {
+    pub fn split(&self, text: &str, sink: &mut TokenSink<'_>) -> TokenFlow {
         match self {
             Self::Standard { max_length, keep_urls } => {
                 standard::split(text, *max_length, *keep_urls, sink)
@@ -32,14 +32,14 @@ impl Tokenizer {
             Self::Grams(grams) => grams.for_each(text, |range| sink.append_slice(text, range)),
             Self::RegexSplit(pattern) => {
                 let mut start = 0;
-                pattern.matcher(sink.remaining).for_each(text, usize::MAX, |found, _| {
+                pattern.matcher(sink.remaining)?.for_each(text, usize::MAX, |found, _| {
                     let before = std::mem::replace(&mut start, found.end)..found.start;
                     sink.append_word(text, before, usize::MAX)
                 })?;
                 sink.append_word(text, start..text.len(), usize::MAX)
             }
             Self::RegexGroup(pattern, group) => {
-                pattern.matcher(sink.remaining).for_each(text, usize::MAX, |_, captures| {
+                pattern.matcher(sink.remaining)?.for_each(text, usize::MAX, |_, captures| {
                     let range = captures.get_group(*group).map_or(0..0, |span| span.range());
                     sink.append_word(text, range, usize::MAX)
                 })
@@ -52,12 +52,15 @@ fn split_on(
     text: &str,
     is_separator: impl Fn(char) -> bool,
     max_length: usize,
-    sink: &mut TokenSink,
+    sink: &mut TokenSink<'_>,
 ) -> TokenFlow {
     let mut start = 0;
-    for (at, separator) in text.match_indices(is_separator) {
-        sink.append_word(text, start..at, max_length)?;
-        start = at + separator.len();
+    for (at, character) in text.char_indices() {
+        sink.spend(character.len_utf8())?;
+        if is_separator(character) {
+            sink.append_word(text, start..at, max_length)?;
+            start = at + character.len_utf8();
+        }
     }
     sink.append_word(text, start..text.len(), max_length)
 }

@@ -22,9 +22,10 @@ pub(crate) struct WordDelimiter {
 }
 
 impl WordDelimiter {
-    pub fn apply(&self, terms: Vec<PendingToken>, sink: &mut TokenSink) -> TokenFlow {
+    pub fn apply(&self, terms: Vec<PendingToken>, sink: &mut TokenSink<'_>) -> TokenFlow {
         let mut shift = 0;
         for mut term in terms {
+            sink.spend(1 + term.text.len())?;
             term.position = term.position.saturating_add(shift);
             let parts = self.parts(&term.text);
             if parts.first() == Some(&(0..term.text.len()))
@@ -45,7 +46,7 @@ impl WordDelimiter {
         term: &PendingToken,
         parts: &[Range<usize>],
         shift: &mut u32,
-        sink: &mut TokenSink,
+        sink: &mut TokenSink<'_>,
     ) -> TokenFlow {
         if self.preserve_original {
             sink.push(term.clone())?;

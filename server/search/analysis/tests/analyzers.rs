@@ -6,6 +6,7 @@ use quire_analysis::{Analyzer, fold_diacritics};
 use quire_bson::{Bson, DocBuf};
 use quire_errors::{Code, Result};
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 fn to_bson(value: &Value) -> Bson {
     match value {
@@ -43,7 +44,7 @@ fn tokens_match_lucene() {
     for case in recorded_cases() {
         let tokens = parse(&case["analyzer"])
             .unwrap()
-            .tokens(case["text"].as_str().unwrap(), &mut AnalysisBudget::new(|| true));
+            .tokens(case["text"].as_str().unwrap(), &AnalysisBudget::new(|| true));
         let actual: Value =
             tokens.iter().map(|token| json!([token.text, token.position])).collect();
         if actual != case["tokens"] {
@@ -67,7 +68,7 @@ fn random_texts_have_valid_offsets_and_positions() {
                 corpus.iter().skip((state >> 8) as usize % corpus.len()).take(length)
             });
             let text: String = pieces.collect();
-            let tokens = analyzer.tokens(&text, &mut AnalysisBudget::new(|| true));
+            let tokens = analyzer.tokens(&text, &AnalysisBudget::new(|| true));
             assert!(tokens.is_sorted_by_key(|token| token.position), "{text}");
             assert!(tokens.into_iter().all(|token| text.get(token.offsets).is_some()), "{text}");
         }
@@ -81,7 +82,7 @@ fn offsets_refer_to_the_original_text() {
     let text = "<p>Caf&eacute; <b>ﬁx</b> C++ +</p>";
     let tokens = chain(filters, "standard", Value::Null)
         .unwrap()
-        .tokens(text, &mut AnalysisBudget::new(|| true));
+        .tokens(text, &AnalysisBudget::new(|| true));
     let pairs: Vec<_> =
         tokens.iter().map(|token| (&*token.text, &text[token.offsets.clone()])).collect();
     assert_eq!(pairs, [("café", "Caf&eacute;"), ("fix", "ﬁx"), ("cpp", "C++"), ("plus", "+")]);
@@ -89,7 +90,12 @@ fn offsets_refer_to_the_original_text() {
 
 #[test]
 fn normalization_folds_without_stemming() {
-    assert_eq!(Analyzer::builtin("lucene.french").unwrap().normalize("L'Écoles"), "écoles");
+    assert_eq!(
+        Analyzer::builtin("lucene.french")
+            .unwrap()
+            .normalize("L'Écoles", &AnalysisBudget::new(|| true)),
+        "écoles"
+    );
     assert_eq!(
         fold_diacritics("Ré\u{ad}sumé Straße Łódź ﬁ οδός 한"),
         "resume strasse lodz fi οδοσ 한"
@@ -118,7 +124,7 @@ fn expansion_is_bounded() {
     let grams = json!({"type": "nGram", "minGram": 1, "maxGram": 1000});
     let shingles = json!({"type": "shingle", "minShingleSize": 2, "maxShingleSize": 32});
     let analyzer = chain(json!([mapping, mapping]), "standard", json!([grams, shingles, grams]));
-    let tokens = analyzer.unwrap().tokens(&"a".repeat(16 << 20), &mut AnalysisBudget::new(|| true));
+    let tokens = analyzer.unwrap().tokens(&"a".repeat(16 << 20), &AnalysisBudget::new(|| true));
     assert!((1..=1_000_000).contains(&tokens.len()));
     assert!(tokens.iter().map(|token| token.text.len()).sum::<usize>() <= 16 << 20);
 }
@@ -128,8 +134,39 @@ fn quadratic_pattern_stops_early() {
     let tokenizer = json!({"type": "regexCaptureGroup", "pattern": ".*b|a", "group": 0});
     let analyzer = parse(&json!({"name": "a", "tokenizer": tokenizer})).unwrap();
     assert!(
-        (1..=16).contains(
-            &analyzer.tokens(&"a".repeat(1 << 20), &mut AnalysisBudget::new(|| true)).len()
-        )
+        (1..=16)
+            .contains(&analyzer.tokens(&"a".repeat(1 << 20), &AnalysisBudget::new(|| true)).len())
     );
+}
+
+#[test]
+fn work_without_output_exhausts_the_budget() {
+    let regex = json!({"type": "regex", "pattern": ".*b|a", "replacement": "", "matches": "all"});
+    let text = "a".repeat(1000);
+    for (filters, is_expensive) in [(json!([regex]), true), (json!([{"type": "trim"}]), false)] {
+        // Leave a hundred units of work for each byte of the text.
+        let budget = AnalysisBudget::new(|| true);
+        budget.spend((512 << 20) - 100 * text.len()).unwrap();
+
+        chain(Value::Null, "keyword", filters).unwrap().tokens(&text, &budget);
+        assert_eq!(budget.is_exhausted(), is_expensive);
+    }
+}
+
+#[test]
+fn tokenizers_check_for_interruption_without_producing_tokens() {
+    static CHECKS: AtomicUsize = AtomicUsize::new(0);
+    let pattern = json!({"type": "regexCaptureGroup", "pattern": "a", "group": 0});
+    for (definition, filler) in [
+        (json!("lucene.standard"), " "),
+        (json!("lucene.standard"), "! "),
+        (json!("lucene.standard"), "¡"),
+        (json!("lucene.simple"), "1"),
+        (json!({"name": "a", "tokenizer": pattern}), "b"),
+    ] {
+        CHECKS.store(0, Relaxed);
+        let budget = AnalysisBudget::new(|| CHECKS.fetch_add(1, Relaxed) < 10);
+        parse(&definition).unwrap().tokens(&filler.repeat(100_000), &budget);
+        assert!(budget.is_exhausted(), "{definition} on {filler:?}");
+    }
 }

@@ -10,9 +10,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tantivy::directory::error::{DeleteError, OpenReadError, OpenWriteError};
-use tantivy::directory::{
-    FileHandle, OwnedBytes, RamDirectory, WatchCallback, WatchHandle, WritePtr,
-};
+use tantivy::directory::{FileHandle, OwnedBytes, WatchCallback, WatchHandle, WritePtr};
 use tantivy::{Directory, Index};
 
 pub(crate) const ROWS: &str = "rows";
@@ -23,7 +21,7 @@ pub(crate) struct SectionWriter(Vec<u8>);
 
 impl SectionWriter {
     /// Starts with the files of `index`, which is stored in `directory`.
-    pub(crate) fn with_index(index: &Index, directory: &RamDirectory) -> Result<SectionWriter> {
+    pub(crate) fn with_index(index: &Index, directory: &dyn Directory) -> Result<SectionWriter> {
         let mut archive = SectionWriter::default();
         let mut paths = index.directory().list_managed_files();
         paths.insert("meta.json".into());

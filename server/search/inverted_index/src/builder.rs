@@ -1,19 +1,18 @@
 //! Builds a segment in memory, on the caller's thread.
 
 use crate::archive::{ROWS, SectionWriter, VECTORS_PREFIX};
-use crate::damaged;
+use crate::checkpoints::{InterruptibleDirectory, TermFeed, write_error};
 use crate::rows::RowTableWriter;
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use quire_vectors::{ColumnBuilder, ColumnOptions, Vector};
 use std::collections::BTreeMap;
-use tantivy::directory::RamDirectory;
-use tantivy::schema::{
-    Field, IndexRecordOption, OwnedValue, Schema, TextFieldIndexing, TextOptions,
-};
-use tantivy::tokenizer::{PreTokenizedString, Token};
-use tantivy::{Index, IndexSettings, SingleSegmentIndexWriter};
+use tantivy::schema::{Field, IndexRecordOption, Schema, TextFieldIndexing, TextOptions};
+use tantivy::tokenizer::TokenizerManager;
+use tantivy::{Index, IndexSettings, SingleSegmentIndexWriter, TantivyDocument};
 
 pub(crate) const TERMS: Field = Field::from_field_id(0);
+const TOKENIZER: &str = "feed";
 
 /// Longer terms are not indexed.
 pub const TERM_BYTES_MAX: usize = tantivy::tokenizer::MAX_TOKEN_LEN;
@@ -30,41 +29,39 @@ pub struct IndexedDocument {
     pub vectors: Vec<(String, ColumnOptions, Vector)>,
 }
 
-/// tantivy's own document type would serialise the tokens as JSON.
-struct Tokens(OwnedValue);
-
-impl tantivy::Document for Tokens {
-    type Value<'a> = &'a OwnedValue;
-    type FieldsValuesIter<'a> = std::iter::Once<(Field, &'a OwnedValue)>;
-
-    fn iter_fields_and_values(&self) -> Self::FieldsValuesIter<'_> {
-        std::iter::once((TERMS, &self.0))
-    }
-}
-
 pub(crate) fn settings() -> IndexSettings {
     IndexSettings { docstore_compress_dedicated_thread: false, ..IndexSettings::default() }
 }
 
+/// After an error, including an interruption, a builder must be discarded.
 pub struct SegmentBuilder {
-    directory: RamDirectory,
-    writer: SingleSegmentIndexWriter<Tokens>,
+    directory: InterruptibleDirectory,
+    feed: TermFeed,
+    writer: SingleSegmentIndexWriter,
     rows: RowTableWriter,
     vectors: BTreeMap<String, ColumnBuilder>,
 }
 
 impl SegmentBuilder {
     pub fn new() -> Result<SegmentBuilder> {
-        let indexing = TextFieldIndexing::default().set_tokenizer("raw").set_fieldnorms(false);
+        let indexing = TextFieldIndexing::default().set_tokenizer(TOKENIZER).set_fieldnorms(false);
         let indexing = indexing.set_index_option(IndexRecordOption::WithFreqsAndPositions);
-        let (mut schema, directory) = (Schema::builder(), RamDirectory::create());
+        let mut schema = Schema::builder();
         schema.add_text_field("terms", TextOptions::default().set_indexing_options(indexing));
-        let index = Index::builder().schema(schema.build()).settings(settings());
+
+        let feed = TermFeed::default();
+        let tokenizers = TokenizerManager::new();
+        tokenizers.register(TOKENIZER, feed.clone());
+
+        let directory = InterruptibleDirectory::default();
+        let index =
+            Index::builder().schema(schema.build()).tokenizers(tokenizers).settings(settings());
         let writer = index
             .single_segment_index_writer(directory.clone(), INITIAL_BUDGET)
-            .map_err(damaged)?;
+            .map_err(write_error)?;
         Ok(SegmentBuilder {
             directory,
+            feed,
             writer,
             rows: RowTableWriter::default(),
             vectors: BTreeMap::new(),
@@ -87,35 +84,24 @@ impl SegmentBuilder {
                 column.push(self.rows.count(), &vector);
             }
             terms.sort_by_key(|(_, position)| *position);
-            let token = |(text, position): (String, u32)| Token {
-                text,
-                position: position as usize,
-                offset_from: 0,
-                offset_to: 0,
-                position_length: 1,
-            };
-            let tokens = PreTokenizedString {
-                text: String::new(),
-                tokens: terms.into_iter().map(token).collect(),
-            };
-            self.writer.add_document(Tokens(tokens.into())).map_err(damaged)?;
+            let mut placeholder = TantivyDocument::with_capacity(0);
+            placeholder.add_text(TERMS, "");
+            self.feed
+                .supply(terms, || self.writer.add_document(placeholder).map_err(write_error))?;
             self.rows.push(if n + 1 == count { key } else { &[] }, fingerprint);
         }
         Ok(())
     }
 
-    pub fn bytes(&self) -> usize {
-        self.writer.mem_usage()
-            + self.rows.bytes()
-            + self.vectors.values().map(ColumnBuilder::bytes).sum::<usize>()
-    }
-
     /// Returns the content of the segment's file.
     pub fn finish(self) -> Result<Vec<u8>> {
-        let mut archive =
-            SectionWriter::with_index(&self.writer.finalize().map_err(damaged)?, &self.directory)?;
+        let mut archive = SectionWriter::with_index(
+            &self.writer.finalize().map_err(write_error)?,
+            &self.directory,
+        )?;
         archive.add(ROWS, &self.rows.finish());
         for (name, column) in self.vectors {
+            checkpoint()?;
             archive.add(&format!("{VECTORS_PREFIX}{name}"), &column.finish());
         }
         Ok(archive.finish())

@@ -7,6 +7,7 @@
 
 mod archive;
 mod builder;
+mod checkpoints;
 mod live;
 mod merge;
 mod regex;

@@ -1,5 +1,6 @@
 //! Compiles a regular expression to a DFA. Unlike tantivy's compiler, this one can be interrupted.
 
+use quire_query::interruption::checkpoint;
 use regex_automata::hybrid::dfa::DFA;
 use regex_automata::nfa::thompson;
 use regex_automata::{Anchored, Input, MatchKind};
@@ -13,7 +14,7 @@ const NFA_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct RegexTable(Vec<(bool, [Option<u16>; 256])>);
 
 impl RegexTable {
-    pub fn new(pattern: &str, proceed: fn() -> bool) -> Result<RegexTable, Box<dyn Error>> {
+    pub fn new(pattern: &str) -> Result<RegexTable, Box<dyn Error>> {
         // Clearing the cache would invalidate the state ids, so it must be an error.
         let lazy = DFA::builder()
             .configure(DFA::config().match_kind(MatchKind::All).minimum_cache_clear_count(Some(0)))
@@ -24,7 +25,8 @@ impl RegexTable {
         let (mut states, mut numbers, mut table) =
             (vec![start], HashMap::from([(start, 0)]), Vec::new());
         while let Some(&state) = states.get(table.len()) {
-            if states.len() > STATES_MAX || !proceed() {
+            checkpoint()?;
+            if states.len() > STATES_MAX {
                 return Err(format!("it needs more than {STATES_MAX} states").into());
             }
             let mut successors = [None; 256];

@@ -20,10 +20,6 @@ impl RowTableWriter {
         self.records.len() as u32
     }
 
-    pub(crate) fn bytes(&self) -> usize {
-        self.keys.len() + self.records.len() * RECORD_BYTES
-    }
-
     pub(crate) fn push(&mut self, key: &[u8], fingerprint: u64) {
         self.records.push((fingerprint, self.keys.len()..self.keys.len() + key.len()));
         self.keys.extend_from_slice(key);
@@ -32,7 +28,7 @@ impl RowTableWriter {
     pub(crate) fn finish(self) -> Vec<u8> {
         let mut by_key: Vec<u32> = (0..self.count()).collect();
         by_key.sort_by_key(|doc| &self.keys[self.records[*doc as usize].1.clone()]);
-        let mut out = Vec::with_capacity(self.bytes());
+        let mut out = Vec::with_capacity(self.keys.len() + self.records.len() * RECORD_BYTES);
         for ((fingerprint, key), ranked) in self.records.iter().zip(by_key) {
             out.extend(fingerprint.to_le_bytes());
             out.extend((key.end as u32).to_le_bytes());

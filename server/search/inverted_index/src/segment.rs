@@ -113,6 +113,15 @@ impl IndexSegment {
         self.vectors.values().any(Column::needs_graph)
     }
 
+    /// Returns the size of the values that [`IndexSegment::cached`] holds.
+    pub fn cached_bytes(&self) -> usize {
+        self.cache.bytes()
+    }
+
+    pub fn clear_cache(&self) {
+        self.cache.clear();
+    }
+
     /// Caches a value that is derived from the terms, such as the lengths of a field. `derive`
     /// returns the value and its size in bytes.
     pub fn cached<T: Any + Send + Sync>(

@@ -3,7 +3,9 @@
 use crate::regex::RegexTable;
 use crate::{IndexSegment, damaged};
 use levenshtein_automata::{DFA, Distance, LevenshteinAutomatonBuilder, SINK_STATE};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
+use quire_query::interruption::checkpoint;
+use std::cell::Cell;
 use std::ops::{Bound, ControlFlow};
 use std::sync::OnceLock;
 use tantivy::postings::{Postings, SegmentPostings, TermInfo};
@@ -39,7 +41,10 @@ impl IndexSegment {
         pattern: Option<&TermPattern>,
         visit: Visit<'_, 's>,
     ) -> Result<()> {
-        let range = self.inverted.terms().search(Prefixed { prefix: prefix.as_bytes(), pattern });
+        let interruption = Cell::new(None);
+        let automaton =
+            Prefixed { prefix: prefix.as_bytes(), pattern, interruption: &interruption };
+        let range = self.inverted.terms().search(automaton);
         let range = match lower {
             Bound::Included(it) => range.ge([prefix, it].concat()),
             Bound::Excluded(it) => range.gt([prefix, it].concat()),
@@ -57,7 +62,7 @@ impl IndexSegment {
                 break;
             }
         }
-        Ok(())
+        interruption.take().map_or(Ok(()), Err)
     }
 }
 
@@ -115,10 +120,10 @@ enum Kind {
 }
 
 impl TermPattern {
-    /// Takes the syntax of the `regex` crate. Fails if the automaton is too large, or if `proceed`
-    /// returns false.
-    pub fn regex(pattern: &str, proceed: fn() -> bool) -> Result<TermPattern, String> {
-        RegexTable::new(pattern, proceed)
+    /// Takes the syntax of the `regex` crate. Fails if the automaton is too large, or if the
+    /// computation is interrupted.
+    pub fn regex(pattern: &str) -> Result<TermPattern, String> {
+        RegexTable::new(pattern)
             .map(|it| TermPattern(Kind::Regex(it)))
             .map_err(|error| error.to_string())
     }
@@ -170,6 +175,8 @@ impl TermPattern {
 struct Prefixed<'a> {
     prefix: &'a [u8],
     pattern: Option<&'a TermPattern>,
+    /// A pattern can traverse the whole dictionary without a match, so the automaton has a checkpoint.
+    interruption: &'a Cell<Option<CommandError>>,
 }
 
 impl Automaton for Prefixed<'_> {
@@ -192,6 +199,11 @@ impl Automaton for Prefixed<'_> {
     }
 
     fn accept(&self, state: &Self::State, byte: u8) -> Self::State {
+        if let Err(error) = checkpoint() {
+            self.interruption.set(Some(error));
+            return None;
+        }
+
         let (length, state) = (*state)?;
         match self.prefix.get(length) {
             Some(expected) => (*expected == byte).then_some((length + 1, state)),

@@ -2,8 +2,14 @@
 
 use crate::definition::IndexType;
 use quire_bson::{ArrayBuilder, DocBuf, ObjectId, RawDoc, RawValue};
-use quire_documents::Collection;
+use quire_documents::{Collection, CollectionId};
 use quire_errors::{Code, CommandError, Result};
+use std::ops::RangeInclusive;
+use twox_hash::XxHash3_64;
+
+/// Part of each index's directory name. Increment it when segments, terms or analysers change, and
+/// every member rebuilds its indexes.
+const FORMAT: u32 = 2;
 
 #[derive(Clone, Copy)]
 pub struct StoredIndex<'a> {
@@ -61,5 +67,34 @@ impl<'a> StoredIndex<'a> {
             });
         }
         all.finish()
+    }
+}
+
+/// Identifies a version of an index. The versions of an index are adjacent in key order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct IndexKey {
+    pub collection: CollectionId,
+    id: ObjectId,
+    pub version: i64,
+    /// After a resynchronisation, a version can have another definition.
+    definition: u64,
+}
+
+impl IndexKey {
+    pub fn of(collection: &Collection, index: &StoredIndex<'_>) -> IndexKey {
+        let definition = XxHash3_64::oneshot(index.definition.as_bytes());
+        IndexKey { collection: collection.id, id: index.id, version: index.version, definition }
+    }
+
+    /// Returns the range of the index's versions up to this one.
+    pub fn versions(self) -> RangeInclusive<IndexKey> {
+        IndexKey { version: 0, definition: 0, ..self }..=self
+    }
+
+    pub fn directory(&self) -> String {
+        format!(
+            "v{FORMAT}-{}-{}-{}-{:x}",
+            self.collection.0, self.id, self.version, self.definition
+        )
     }
 }

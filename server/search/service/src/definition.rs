@@ -12,7 +12,7 @@ pub(crate) use autocomplete::Autocomplete;
 pub(crate) use mapping::{Embedded, FieldMapping, Mapping, TextField};
 pub(crate) use search_index::FIELD_TYPES;
 pub(crate) use stored_source::StoredSource;
-pub(crate) use synonyms::{SynonymSource, Synonyms};
+pub(crate) use synonyms::{SynonymSource, SynonymTables, Synonyms};
 
 use quire_analysis::options::OptionValue;
 use quire_bson::{DocBuf, RawDoc};

@@ -9,9 +9,11 @@ pub(crate) use values::{
 
 use crate::definition::{Autocomplete, FieldMapping, Mapping, SearchDefinition, TextField};
 use crate::terms::{self, MULTI_SEPARATOR, TermKind};
-use quire_analysis::AnalysisBudget;
+use quire_analysis::{AnalysisBudget, TOKEN_WORK};
 use quire_bson::{RawDoc, RawValue};
+use quire_errors::Result;
 use quire_inverted_index::{IndexedDocument, TERM_BYTES_MAX};
+use quire_query::interruption::checkpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
@@ -24,17 +26,34 @@ const PATH_BYTES_MAX: usize = 4096;
 const POSITION_GAP: u32 = 100;
 const POSITION_MAX: u32 = 1 << 30;
 
-/// Returns the embedded documents in post-order, and then the row.
-pub(crate) fn extract(definition: &SearchDefinition, doc: RawDoc<'_>) -> Vec<IndexedDocument> {
+/// Skipping over this many bytes of a value counts as one unit of work.
+const BYTES_PER_TRAVERSAL_UNIT: usize = 8;
+
+/// The indexed content of a row.
+pub(crate) struct Extracted {
+    /// The embedded documents in post-order, and then the row.
+    pub entries: Vec<IndexedDocument>,
+    /// Whether content was omitted because the row reached a limit.
+    pub is_truncated: bool,
+}
+
+/// Extracts the content of a row. Fails only if it is interrupted.
+pub(crate) fn extract(definition: &SearchDefinition, doc: RawDoc<'_>) -> Result<Extracted> {
     let mut extractor = Extractor {
         entries: Vec::new(),
         draft: Draft::default(),
-        analysis_budget: AnalysisBudget::new(|| true),
+        analysis_budget: terms::interruptible_budget(),
+        traversal_budget: terms::interruptible_budget(),
         text_budget: Budget(TEXT_BYTES_MAX),
         value_budget: Budget(VALUE_BYTES_MAX),
     };
     extractor.entry(&definition.mapping, "", doc);
-    extractor.entries
+    checkpoint()?;
+
+    let is_truncated = !extractor.accepts_text()
+        || extractor.traversal_budget.is_exhausted()
+        || extractor.value_budget.0 == 0;
+    Ok(Extracted { entries: extractor.entries, is_truncated })
 }
 
 pub(crate) fn child_path(parent: &str, name: &str) -> Option<String> {
@@ -71,11 +90,17 @@ struct Extractor {
     entries: Vec<IndexedDocument>,
     draft: Draft,
     analysis_budget: AnalysisBudget,
+    /// Limits the visits of fields and values, which a definition can repeat for each of its scopes.
+    traversal_budget: AnalysisBudget,
     text_budget: Budget,
     value_budget: Budget,
 }
 
 impl Extractor {
+    fn accepts_text(&self) -> bool {
+        self.text_budget.0 > 0 && !self.analysis_budget.is_exhausted()
+    }
+
     fn entry(&mut self, mapping: &Mapping, scope: &str, doc: RawDoc<'_>) {
         if !self.value_budget.spend(scope.len() + size_of::<IndexedDocument>()) {
             return;
@@ -100,13 +125,18 @@ impl Extractor {
 
     fn document(
         &mut self,
-        fields: &BTreeMap<String, FieldMapping>,
+        fields: &BTreeMap<String, Box<FieldMapping>>,
         dynamic: Option<&FieldMapping>,
         parent: &str,
         doc: RawDoc<'_>,
     ) {
         for element in doc {
-            let listed = fields.get(element.key());
+            let bytes = parent.len() + element.key_bytes().len() + element.value_bytes().len();
+            if self.traversal_budget.spend(TOKEN_WORK + bytes / BYTES_PER_TRAVERSAL_UNIT).is_err() {
+                return;
+            }
+
+            let listed = fields.get(element.key()).map(Box::as_ref);
             let Some(field) = listed.or(dynamic) else { continue };
             let Some(path) = child_path(parent, element.key()) else { continue };
             self.term(TermKind::Exists, &path, "");
@@ -115,6 +145,9 @@ impl Extractor {
                 continue;
             }
             flatten(element.value(), &mut |value| {
+                if self.traversal_budget.spend(TOKEN_WORK).is_err() {
+                    return;
+                }
                 self.value(field, &path, value);
                 if let (None, RawValue::Document(inner)) = (listed, value) {
                     self.document(&BTreeMap::new(), dynamic, &path, inner);
@@ -143,7 +176,7 @@ impl Extractor {
             self.term(kind, path, &text);
         }
         match value {
-            RawValue::String(text) => {
+            RawValue::String(text) if self.accepts_text() => {
                 field.text.iter().for_each(|it| self.text(it, path, text));
                 field.multi.iter().for_each(|(name, it)| {
                     self.text(it, &format!("{path}{MULTI_SEPARATOR}{name}"), text)
@@ -173,13 +206,17 @@ impl Extractor {
     }
 
     fn text(&mut self, field: &TextField, path: &str, text: &str) {
-        if field.ignore_above.is_none_or(|limit| text.encode_utf16().nth(limit as usize).is_none())
+        let measured = field.ignore_above.map_or(0, |limit| text.len().min(limit as usize));
+        if self.analysis_budget.spend(TOKEN_WORK + path.len() + measured).is_ok()
+            && field
+                .ignore_above
+                .is_none_or(|limit| text.encode_utf16().nth(limit as usize).is_none())
             && let Some(mut add) =
                 self.draft.token_writer(&mut self.text_budget, TermKind::Text.prefix(path))
         {
             let _ = field
                 .analyzer
-                .tokens(text, &mut self.analysis_budget)
+                .tokens(text, &self.analysis_budget)
                 .iter()
                 .try_for_each(|it| add(&it.text, it.position));
         }
@@ -189,8 +226,8 @@ impl Extractor {
         if let Some(mut add) =
             self.draft.token_writer(&mut self.text_budget, TermKind::Grams.prefix(path))
         {
-            let _ = field
-                .grams(text, &mut self.analysis_budget, |gram, position, _| add(gram, position));
+            let _ =
+                field.grams(text, &self.analysis_budget, |gram, position, _| add(gram, position));
         }
     }
 }

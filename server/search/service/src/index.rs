@@ -1,165 +1,214 @@
-//! This member's copy of one version of a search index.
+//! This member's copy of one version of a search index, and its life cycle.
 //!
-//! Queries read an immutable list of segments. The writer publishes a new list after each complete
-//! pass over the journal, so a query never sees part of a transaction. Lock order: writer, then status.
+//! A [`LocalIndex`] is small, and holds nothing that is derived from the definition or the data. All
+//! of that is in an [`OpenIndex`], which a background job creates under a memory grant.
+//!
+//! Every failure takes one path: the grant is revoked, which interrupts the jobs, and the open index
+//! is dropped. After a backoff, a new attempt starts from the files and the rows. The failure is
+//! reported until an attempt has built the index.
 
 mod files;
 mod merges;
+mod open_index;
+mod synonyms;
 mod writer;
 
+pub(crate) use open_index::OpenIndex;
+
+use crate::catalog::{IndexKey, StoredIndex};
 use crate::definition::SearchDefinition;
+use crate::memory::{MemoryGrant, MemoryLedger, SearchLimits};
 use crate::query::IndexSnapshot;
-use files::SegmentDirectory;
-use parking_lot::{Condvar, Mutex};
-use quire_documents::{CollectionId, Documents, RowJournal};
+use parking_lot::Mutex;
+use quire_documents::{Collection, Documents};
 use quire_errors::{Code, CommandError, Result};
-use quire_inverted_index::LiveSegment;
-use quire_query::interruption::{checkpoint, note_blocked};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use quire_execution::wait::Signal;
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
-use writer::{Effort, Writer};
 
-/// A query indexes up to this many changed rows itself, rather than wait for another thread.
-const INLINE_ROWS_MAX: usize = 64;
-const WAIT_SLICE: Duration = Duration::from_millis(1);
-const RETRY_DELAY: Duration = Duration::from_secs(5);
-
-#[derive(Clone, Default)]
-pub(crate) struct IndexStatus {
-    pub(crate) segments: Arc<[LiveSegment]>,
-    /// The journal's sequence number that `segments` reflect; `None` until the index is built.
-    pub(crate) sequence: Option<u64>,
-    pub(crate) failure: Option<(Instant, String)>,
-    pub(crate) damaged_files: usize,
-}
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(5);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 
 pub(crate) struct LocalIndex {
+    pub key: IndexKey,
+    pub database: Arc<str>,
     /// Names the index in messages.
-    label: String,
-    collection: CollectionId,
-    pub(crate) definition: Arc<SearchDefinition>,
-    documents: Arc<Documents>,
-    journal: Arc<RowJournal>,
-    files: SegmentDirectory,
-    segment_bytes_max: usize,
-    writer: Mutex<Writer>,
-    status: Mutex<IndexStatus>,
-    published: Condvar,
-    is_closed: AtomicBool,
+    pub label: String,
+    /// Notified after each job, and when the index fails or is closed.
+    pub changed: Signal,
+    /// Whether an indexing step is queued or running.
+    pub has_step_job: AtomicBool,
+    /// Whether a merge is queued or running.
+    pub has_merge_job: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    attempt: Option<Attempt>,
+    failure: Option<Failure>,
+    is_closed: bool,
+}
+
+struct Attempt {
+    /// `None` while the definition is being parsed.
+    open: Option<Arc<OpenIndex>>,
+    grant: Arc<MemoryGrant>,
+}
+
+struct Failure {
+    error: CommandError,
+    at: Instant,
+    retry_delay: Duration,
+}
+
+impl State {
+    fn may_work(&self) -> bool {
+        let is_due = |failure: &Failure| failure.at.elapsed() >= failure.retry_delay;
+        !self.is_closed && self.failure.as_ref().is_none_or(is_due)
+    }
 }
 
 impl LocalIndex {
-    pub(crate) fn new(
-        label: String,
-        (documents, collection): (&Arc<Documents>, CollectionId),
-        definition: SearchDefinition,
-        directory: Option<PathBuf>,
-        segment_bytes_max: usize,
-    ) -> LocalIndex {
+    pub fn new(collection: &Collection, stored: &StoredIndex<'_>) -> LocalIndex {
         LocalIndex {
-            label,
-            collection,
-            definition: Arc::new(definition),
-            documents: documents.clone(),
-            journal: documents.open_journal(collection),
-            files: SegmentDirectory::new(directory),
-            segment_bytes_max,
-            writer: Mutex::default(),
-            status: Mutex::default(),
-            published: Condvar::new(),
-            is_closed: AtomicBool::new(false),
+            key: IndexKey::of(collection, stored),
+            database: collection.namespace.database().into(),
+            label: format!("'{}' of {}", stored.name, collection.namespace),
+            changed: Signal::default(),
+            has_step_job: AtomicBool::new(false),
+            has_merge_job: AtomicBool::new(false),
+            state: Mutex::default(),
         }
     }
 
-    pub(crate) fn status(&self) -> IndexStatus {
-        self.status.lock().clone()
+    pub fn opened(&self) -> Option<Arc<OpenIndex>> {
+        self.state.lock().attempt.as_ref()?.open.clone()
     }
 
-    pub(crate) fn is_built(&self) -> bool {
-        self.status.lock().sequence.is_some()
+    pub fn is_built(&self) -> bool {
+        self.opened().is_some_and(|open| open.published().is_some())
     }
 
-    pub(crate) fn close(&self) {
-        self.is_closed.store(true, Ordering::Relaxed);
+    pub fn is_closed(&self) -> bool {
+        self.state.lock().is_closed
     }
 
-    fn is_closed(&self) -> bool {
-        self.is_closed.load(Ordering::Relaxed)
+    pub fn failure(&self) -> Option<CommandError> {
+        self.state.lock().failure.as_ref().map(|failure| failure.error.clone())
     }
 
-    /// Returns a state that includes every write applied so far, or `None` if the index was closed.
-    pub(crate) fn snapshot(&self, wake_indexer: impl Fn()) -> Result<Option<IndexSnapshot>> {
-        let (needed, backlog) = self.journal.backlog();
-        if backlog.is_some_and(|rows| (1..=INLINE_ROWS_MAX).contains(&rows))
-            && let Some(mut writer) = self.writer.try_lock().filter(|it| it.is_idle())
-        {
-            self.guard(&mut writer, |writer| writer.step(self, Effort::Inline));
+    pub fn needs_step(&self) -> bool {
+        let may_work = self.state.lock().may_work();
+        may_work && self.opened().is_none_or(|open| open.needs_step())
+    }
+
+    /// Returns a state that includes every write applied before `time`, or `None` if there is none
+    /// yet. Fails if the index has failed.
+    pub fn snapshot(&self, time: Instant) -> Result<Option<IndexSnapshot>> {
+        if let Some(error) = self.failure() {
+            let message = format!("search index {} failed: {}", self.label, error.message());
+            return Err(CommandError::new(Code::UnknownError, message));
         }
-        while !self.is_closed() {
-            let mut status = self.status.lock();
-            if status.sequence >= Some(needed) {
-                return Ok(Some(IndexSnapshot {
-                    definition: self.definition.clone(),
-                    segments: status.segments.clone(),
-                }));
+        Ok(self.opened().and_then(|open| open.snapshot(time)))
+    }
+
+    /// Returns the grant of the current attempt, or starts an attempt. Returns `None` if the index is
+    /// closed or waits for a retry.
+    pub fn attempt(&self, ledger: &MemoryLedger) -> Option<Arc<MemoryGrant>> {
+        let mut state = self.state.lock();
+        if !state.may_work() {
+            return None;
+        }
+
+        // A retry must not displace an index that works.
+        let is_retry = state.failure.is_some();
+        let attempt = state.attempt.get_or_insert_with(|| {
+            let grant = ledger.grant(&self.database);
+            grant.set_expendable(is_retry);
+            Attempt { open: None, grant }
+        });
+        Some(attempt.grant.clone())
+    }
+
+    /// Does a bounded amount of indexing for the attempt that `grant` belongs to.
+    pub fn step(
+        &self,
+        grant: &Arc<MemoryGrant>,
+        documents: &Arc<Documents>,
+        root: Option<&Path>,
+        limits: SearchLimits,
+    ) -> Result<()> {
+        let open = match self.opened() {
+            Some(open) => open,
+            None => {
+                let Some(definition) = self.parse_definition(documents)? else { return Ok(()) };
+                let open =
+                    Arc::new(OpenIndex::new(self.key, definition, documents, root, limits, grant));
+                if let Some(attempt) = &mut self.state.lock().attempt {
+                    attempt.open = Some(open.clone());
+                }
+                open
             }
-            if let Some((_, why)) = &status.failure {
-                return Err(CommandError::new(
-                    Code::UnknownError,
-                    format!("search index {} failed: {why}", self.label),
-                ));
-            }
-            wake_indexer();
-            if self.published.wait_for(&mut status, WAIT_SLICE).timed_out() {
-                drop(status);
-                checkpoint()?;
-                note_blocked();
-            }
+        };
+        open.step()?;
+
+        // Check the grant under the lock, so that a concurrent failure is not erased.
+        let mut state = self.state.lock();
+        grant.check()?;
+        if open.published().is_some() {
+            state.failure = None;
+            grant.set_expendable(false);
         }
-        Ok(None)
+        Ok(())
     }
 
-    /// Does a bounded amount of indexing. Returns whether a pass is unfinished.
-    pub(crate) fn advance(&self) -> bool {
-        let status = self.status();
-        if self.is_closed()
-            || status.failure.is_some_and(|(since, _)| since.elapsed() < RETRY_DELAY)
-            || status.sequence == Some(self.journal.backlog().0)
-        {
-            return false;
+    /// Returns `None` if this version is no longer in the catalog.
+    fn parse_definition(&self, documents: &Documents) -> Result<Option<SearchDefinition>> {
+        let catalog = documents.catalog();
+        let Some(collection) = catalog.collection(self.key.collection) else { return Ok(None) };
+        let indexes = StoredIndex::all(collection)?;
+        let stored = indexes.iter().find(|stored| IndexKey::of(collection, stored) == self.key);
+        stored.map(|stored| SearchDefinition::parse(stored.kind, stored.definition)).transpose()
+    }
+
+    /// If the current attempt's grant was revoked, records the failure and frees the memory.
+    pub fn fail_if_revoked(&self) {
+        let mut state = self.state.lock();
+        let Some(Err(error)) = state.attempt.as_ref().map(|attempt| attempt.grant.check()) else {
+            return;
+        };
+        let retry_delay = match &state.failure {
+            Some(previous) => (previous.retry_delay * 2).min(RETRY_DELAY_MAX),
+            None => RETRY_DELAY_MIN,
+        };
+        state.failure = Some(Failure { error: error.clone(), at: Instant::now(), retry_delay });
+        let attempt = state.attempt.take();
+        drop(state);
+
+        tracing::warn!(
+            target: "INDEX",
+            id = 7_500_001,
+            index = self.label,
+            error = %error,
+            retrySeconds = retry_delay.as_secs(),
+            "A search index has failed; will retry"
+        );
+        drop(attempt);
+        self.changed.notify();
+    }
+
+    /// Interrupts the jobs of the index, and frees its memory.
+    pub fn close(&self) {
+        let closed = State { is_closed: true, ..State::default() };
+        let previous = std::mem::replace(&mut *self.state.lock(), closed);
+        if let Some(attempt) = previous.attempt {
+            attempt.grant.revoke(CommandError::new(Code::Interrupted, "the index was closed"));
         }
-        let mut writer = self.writer.lock();
-        self.status.lock().failure = None;
-        self.guard(&mut writer, |writer| writer.step(self, Effort::Background));
-        writer.is_in_pass()
+        self.changed.notify();
     }
-
-    /// After a failure, the writer starts again from the files and the rows.
-    fn guard(&self, writer: &mut Writer, work: impl FnOnce(&mut Writer) -> Result<()>) {
-        let Err(error) = without_panic(|| work(writer)) else { return };
-        if !self.is_closed() {
-            tracing::warn!(target: "INDEX", id = 7_500_001, index = self.label, error = %error, "Failed to update a search index; will retry");
-        }
-        *writer = Writer::default();
-        self.journal.invalidate();
-        self.status.lock().failure = Some((Instant::now(), error.message().to_owned()));
-    }
-
-    fn publish(&self, segments: &[LiveSegment], sequence: Option<u64>) {
-        let mut status = self.status.lock();
-        (status.segments, status.sequence, status.failure) =
-            (segments.into(), sequence.or(status.sequence), None);
-        self.published.notify_all();
-    }
-}
-
-/// tantivy can panic on a file that is damaged after it was verified.
-fn without_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|_| Err(CommandError::internal("indexing panicked")))
 }
 
 pub(crate) fn storage_error(error: impl std::fmt::Display) -> CommandError {

@@ -6,7 +6,7 @@ use crate::catalog::StoredIndex;
 use crate::definition::IndexType;
 use quire_analysis::options::invalid;
 use quire_bson::{ObjectId, RawDoc, RawValue};
-use quire_documents::{Collection, Namespace};
+use quire_documents::{Catalog, Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 
 const INDEXES_MAX: usize = 64;
@@ -14,6 +14,14 @@ const NAME_BYTES_MAX: usize = 255;
 
 /// The limit for all definitions of a collection, which must fit into a listing several times.
 const DEFINITIONS_BYTES_MAX: usize = 2 << 20;
+
+// The catalog is held in memory, even for indexes that have failed.
+const DATABASE_INDEXES_MAX: usize = 2500;
+const DATABASE_BYTES_MAX: usize = 8 << 20;
+const CATALOG_BYTES_MAX: usize = 32 << 20;
+
+/// Each database may store this much, even if other databases have used up `CATALOG_BYTES_MAX`.
+const DATABASE_BYTES_GUARANTEED: usize = 64 << 10;
 
 /// Rejects a collection that cannot have search indexes.
 pub fn check_collection(collection: &Collection) -> Result<()> {
@@ -42,6 +50,39 @@ pub fn check_size(bytes: usize) -> Result<()> {
     if bytes > DEFINITIONS_BYTES_MAX {
         return Err(invalid(format!(
             "a collection's search index definitions must not exceed {DEFINITIONS_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(())
+}
+
+/// Checks the limits of the database and the server for a collection's new list. A list may always
+/// shrink.
+pub fn check_totals(catalog: &Catalog, collection: &Collection, list: RawDoc<'_>) -> Result<()> {
+    if list.as_bytes().len() <= collection.search_indexes.as_bytes().len() {
+        return Ok(());
+    }
+
+    let mut catalog_bytes = 0;
+    let mut database_bytes = 0;
+    let mut database_indexes = 0;
+    for other in catalog.collections() {
+        let indexes = if other.id == collection.id { list } else { other.search_indexes.as_raw() };
+        catalog_bytes += indexes.as_bytes().len();
+        if other.namespace.database() == collection.namespace.database() {
+            database_bytes += indexes.as_bytes().len();
+            database_indexes += indexes.count();
+        }
+    }
+
+    if database_indexes > DATABASE_INDEXES_MAX || database_bytes > DATABASE_BYTES_MAX {
+        return Err(invalid(format!(
+            "a database can have at most {DATABASE_INDEXES_MAX} search indexes, whose definitions \
+             must not exceed {DATABASE_BYTES_MAX} bytes"
+        )));
+    }
+    if catalog_bytes > CATALOG_BYTES_MAX && database_bytes > DATABASE_BYTES_GUARANTEED {
+        return Err(invalid(format!(
+            "the search index definitions of all databases must not exceed {CATALOG_BYTES_MAX} bytes"
         )));
     }
     Ok(())

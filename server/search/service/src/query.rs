@@ -25,7 +25,7 @@ mod vector_stage;
 pub(crate) use planner::OPERATORS;
 pub use results::SearchResults;
 
-use crate::definition::SearchDefinition;
+use crate::definition::{SearchDefinition, SynonymTables};
 use planner::{Planner, Target};
 use quire_analysis::options::OptionValue;
 use quire_bson::{DocBuf, Number, RawDoc, RawValue};
@@ -40,19 +40,17 @@ const SEARCH: &str = "$search";
 const SEARCH_META: &str = "$searchMeta";
 const VECTOR_SEARCH: &str = "$vectorSearch";
 
-/// Reads the collections behind an index.
+/// Reads the collection behind an index.
 pub trait Rows {
     /// Returns `None` if the row has been deleted.
     fn get(&self, row_key: &[u8]) -> Result<Option<DocBuf>>;
-
-    /// Returns the same `Arc` while the collection is unchanged.
-    fn synonym_documents(&self, collection: &str) -> Result<Arc<Vec<DocBuf>>>;
 }
 
 #[derive(Clone)]
 pub struct IndexSnapshot {
     pub definition: Arc<SearchDefinition>,
     pub segments: Arc<[LiveSegment]>,
+    pub(crate) synonyms: Arc<SynonymTables>,
 }
 
 /// What the rest of the pipeline reads.
@@ -97,7 +95,7 @@ impl SearchQuery {
 
     /// `index` is `None` if the index does not exist, which is not an error.
     pub fn run(
-        self,
+        &self,
         index: Option<IndexSnapshot>,
         rows: &dyn Rows,
         demand: Demand,

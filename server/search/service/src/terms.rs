@@ -120,7 +120,8 @@ pub(crate) fn length_of_norm(norm: u32) -> u32 {
     code.map_or(norm, |code| EXACT_NORMS + (((code & 7) | 8) << ((code >> 3) - 1)))
 }
 
-/// An interrupted analysis is incomplete; the query then fails at its next checkpoint.
-pub(crate) fn query_budget() -> quire_analysis::AnalysisBudget {
+/// Returns a budget that also ends when the computation is interrupted. The analysis is then
+/// incomplete, and the computation fails at its next checkpoint.
+pub(crate) fn interruptible_budget() -> quire_analysis::AnalysisBudget {
     quire_analysis::AnalysisBudget::new(|| quire_query::interruption::checkpoint().is_ok())
 }

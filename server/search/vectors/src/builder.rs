@@ -28,17 +28,6 @@ impl ColumnBuilder {
         }
     }
 
-    /// Returns the memory that the builder holds.
-    pub fn bytes(&self) -> usize {
-        let vector_size = match self.kind() {
-            Some(VectorKind::Float) => self.options.dimensions * 4,
-            Some(VectorKind::Int8) => self.options.dimensions,
-            Some(VectorKind::Bits) => self.options.dimensions / 8,
-            None => 0,
-        };
-        self.vectors.capacity() * size_of::<(u32, Vector)>() + self.vectors.len() * vector_size
-    }
-
     /// Returns a column without a graph.
     pub fn finish(self) -> Vec<u8> {
         let count = self.vectors.len();

@@ -18,42 +18,59 @@ const KEY_OVERHEAD: usize = 32;
 
 /// Records changes for as long as it exists.
 #[derive(Default)]
-pub struct RowJournal(Mutex<JournalContent>);
+pub struct RowJournal(Mutex<Backlog>);
+
+/// The keys that one batch has changed. The journals of a collection share them.
+type BatchKeys = Arc<[Vec<u8>]>;
 
 #[derive(Default)]
-pub struct JournalContent {
-    /// Increases with every change.
-    pub sequence: u64,
-    /// `None` if any row may have changed, as in a new journal.
-    pub keys: Option<Vec<Vec<u8>>>,
+struct Backlog {
+    sequence: u64,
+    batches: Option<Vec<BatchKeys>>,
     bytes: usize,
 }
 
+pub struct JournalContent {
+    pub sequence: u64,
+    /// `None` if any row may have changed, as in a new journal.
+    pub keys: Option<Vec<Vec<u8>>>,
+}
+
 impl RowJournal {
-    /// Returns the sequence number, and the number of keys if it is known.
-    pub fn backlog(&self) -> (u64, Option<usize>) {
-        let content = self.0.lock();
-        (content.sequence, content.keys.as_ref().map(Vec::len))
+    /// Returns a number that increases with every change.
+    pub fn sequence(&self) -> u64 {
+        self.0.lock().sequence
+    }
+
+    /// Returns the size of the keys that the journal holds.
+    pub fn bytes(&self) -> usize {
+        self.0.lock().bytes
     }
 
     pub fn drain(&self) -> JournalContent {
-        let mut content = self.0.lock();
-        let empty = JournalContent { sequence: content.sequence, keys: Some(Vec::new()), bytes: 0 };
-        std::mem::replace(&mut content, empty)
+        let mut backlog = self.0.lock();
+        let sequence = backlog.sequence;
+        let batches = backlog.batches.replace(Vec::new());
+        backlog.bytes = 0;
+        drop(backlog);
+
+        JournalContent { sequence, keys: batches.map(|batches| batches.concat()) }
     }
 
     /// Records that any row may have changed.
     pub fn invalidate(&self) {
-        let mut content = self.0.lock();
-        (content.sequence, content.keys) = (content.sequence + 1, None);
+        let mut backlog = self.0.lock();
+        *backlog = Backlog { sequence: backlog.sequence + 1, batches: None, bytes: 0 };
     }
 
-    fn append(&self, keys: &[Vec<u8>]) {
-        let content = &mut *self.0.lock();
-        content.sequence += 1;
-        content.bytes += keys.iter().map(|key| key.len() + KEY_OVERHEAD).sum::<usize>();
-        content.keys.take_if(|_| content.bytes > BYTES_MAX);
-        content.keys.iter_mut().for_each(|known| known.extend_from_slice(keys));
+    fn append(&self, keys: &BatchKeys, bytes: usize) {
+        let backlog = &mut *self.0.lock();
+        backlog.sequence += 1;
+        backlog.bytes += bytes;
+        match &mut backlog.batches {
+            Some(batches) if backlog.bytes <= BYTES_MAX => batches.push(keys.clone()),
+            _ => *backlog = Backlog { sequence: backlog.sequence, batches: None, bytes: 0 },
+        }
     }
 }
 
@@ -81,9 +98,13 @@ impl RowJournals {
 
     pub(super) fn append(&self, changed: ChangedKeys) {
         for (collection, keys) in changed {
+            let bytes = keys.iter().map(|key| key.len() + KEY_OVERHEAD).sum();
+            let keys = BatchKeys::from(keys);
+
             let mut all = self.0.lock();
             let journals = all.entry(collection).or_default();
-            journals.retain(|journal| journal.upgrade().map(|it| it.append(&keys)).is_some());
+            journals
+                .retain(|journal| journal.upgrade().map(|it| it.append(&keys, bytes)).is_some());
             if journals.is_empty() {
                 all.remove(&collection);
             }

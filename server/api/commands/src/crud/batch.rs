@@ -5,7 +5,6 @@ use super::foreign::RequestForeignPlanner;
 use super::idle_spill::spill_if_needed;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser, unattributed};
 use quire_query::PipelineRow;
@@ -149,7 +148,7 @@ pub async fn fill(
             Stopped::Yield if began.is_some_and(|began| began.elapsed() > CHANGE_SCAN_TIME_MAX) => {
                 break;
             }
-            Stopped::Yield => yield_now().await,
+            Stopped::Yield => query.pause().await,
             Stopped::End => {
                 batch.ended = true;
                 break;
@@ -300,6 +299,6 @@ pub async fn each(
         if stopped == Stopped::End {
             return Ok(());
         }
-        yield_now().await;
+        query.pause().await;
     }
 }

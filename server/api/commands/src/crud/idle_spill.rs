@@ -9,7 +9,6 @@ mod tests;
 
 use super::foreign::RequestForeignPlanner;
 use quire_errors::Result;
-use quire_execution::wait::yield_now;
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
 use quire_query::pipeline::{Flow, Stopped};
 use quire_query::spill::DocumentSpill;
@@ -36,7 +35,7 @@ pub async fn spill_if_needed(context: &Context<'_>, query: &mut Query) -> Result
     let bytes_max = (held as u64).saturating_mul(GROWTH_MAX);
     let outcome = loop {
         match spill_slice(context, query, &mut spill) {
-            Ok(Stopped::Full | Stopped::Yield) if spill.bytes() < bytes_max => yield_now().await,
+            Ok(Stopped::Full | Stopped::Yield) if spill.bytes() < bytes_max => query.pause().await,
             outcome => break outcome,
         }
     };

@@ -39,6 +39,8 @@ pub struct SearchState {
     /// The collection that the inputs of a hybrid search read.
     pub collection: OnceLock<String>,
     pub(crate) has_metadata: AtomicBool,
+    /// Set once the stages of a view that hides its source have been parsed.
+    pub(crate) is_hidden: AtomicBool,
     pub(crate) lacks_score_details: AtomicBool,
     pub(crate) follows_sub_pipeline: AtomicBool,
     pub(crate) is_metadata_used: AtomicBool,

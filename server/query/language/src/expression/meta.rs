@@ -9,7 +9,7 @@ use crate::Constants;
 use crate::context::metadata::{DISTANCE, MetadataKind, NEAREST_POINT, SearchState, TEXT_SCORE};
 use crate::context::vocabulary::Vocabulary;
 use quire_bson::RawValue;
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -105,6 +105,11 @@ pub(super) fn search_metadata(
         let message = "Can't access $$SEARCH_META without a $search stage earlier in the pipeline";
         return Err(CommandError::location(6_347_902, message));
     };
+    if state.is_hidden.load(Relaxed) {
+        let message = "not authorized to read $$SEARCH_META through a view: that requires the find \
+                       privilege on the view's source collections";
+        return Err(CommandError::new(Code::Unauthorized, message));
+    }
     if state.follows_sub_pipeline.load(Relaxed) {
         return Err(CommandError::location(
             6_347_901,

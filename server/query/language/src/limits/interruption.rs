@@ -11,7 +11,7 @@
 use super::abort::abort_point;
 use quire_allocator::{has_allocated_step, start_step};
 use quire_errors::Result;
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser, Tenant};
+use quire_memory::{MemoryBudget, Tenant};
 use std::cell::{Cell, RefCell};
 use std::mem;
 use std::sync::Arc;
@@ -140,14 +140,6 @@ pub fn note_blocked() {
     if let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) {
         supervisor.blocked();
     }
-}
-
-/// Returns an empty reservation in the memory budget of the request running on this thread, or
-/// `None` if no request is running.
-pub fn request_charge() -> Option<MemoryCharge> {
-    SUPERVISOR.with_borrow(|supervisor| {
-        Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))
-    })
 }
 
 /// Returns whether the computation on this thread should use less memory if it can.

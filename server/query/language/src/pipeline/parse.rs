@@ -49,6 +49,8 @@ pub(super) fn pipeline_on_view(
             format!("Pipeline length must be no longer than {STAGES_MAX} stages"),
         ));
     }
+    let searching_view =
+        view.filter(|view| view.hides_source && super::search::attaches_metadata(view.stages));
     // An error about a misplaced stage is reported only if every stage parses.
     let mut misplaced: Option<CommandError> = None;
     for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {
@@ -100,6 +102,12 @@ pub(super) fn pipeline_on_view(
         super::search::note_stage(&mut pipeline, entry.name, spec, own);
         if super::search::is_search(name, spec) {
             constants.metadata.add_all(&own.metadata);
+        }
+        if let Some(view) =
+            searching_view.filter(|view| at + 1 == view_count || view.starts.contains(&(at + 1)))
+        {
+            super::search::hide_metadata(&mut pipeline, view.constants);
+            view_end = pipeline.stages.len();
         }
     }
     if let Some(error) = misplaced {

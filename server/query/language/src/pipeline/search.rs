@@ -2,9 +2,11 @@
 
 use super::endpoint::Endpoint;
 use super::parsed::Pipeline;
+use super::security_barrier::SecurityBarrier;
 use super::stage::{RowMapping, StageKind};
+use super::sub_pipeline::sub_pipelines;
 use crate::{Constants, MetadataKind};
-use quire_bson::RawValue;
+use quire_bson::{RawDoc, RawValue};
 use std::sync::atomic::Ordering;
 
 pub const SEARCH_STAGES: [&str; 3] = ["$search", "$searchMeta", "$vectorSearch"];
@@ -50,6 +52,27 @@ pub(super) fn note_stage(
     {
         let details = spec.as_document().and_then(|it| it.get("scoreDetails")?.as_bool());
         state.lacks_score_details.store(details != Some(true), Ordering::Relaxed);
+    }
+}
+
+/// Returns whether the output of `stages` can carry the metadata of a search or a scoring stage.
+pub(super) fn attaches_metadata(stages: RawDoc<'_>) -> bool {
+    let mut named = stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0));
+    named.any(|stage| match stage.key() {
+        "$rankFusion" | "$scoreFusion" | "$score" => true,
+        "$unionWith" => sub_pipelines(stage).any(attaches_metadata),
+        name => SEARCH_STAGES.contains(&name),
+    })
+}
+
+/// Ends a view that hides its source, so that later stages see only the fields of its documents.
+///
+/// Tokens, highlights, facets and counts describe fields and documents that the view may have
+/// removed. So do scores: a function score can be the value of a field.
+pub(super) fn hide_metadata(pipeline: &mut Pipeline, constants: &Constants) {
+    pipeline.stages.push(SecurityBarrier { removes_metadata: true }.into_stage());
+    if let Some(state) = constants.metadata.search() {
+        state.is_hidden.store(true, Ordering::Relaxed);
     }
 }
 

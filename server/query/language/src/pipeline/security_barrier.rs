@@ -5,6 +5,8 @@
 //! with a message that quotes its input, so it must stay after the view. Other predicates cannot
 //! fail on a document, and may still use indexes. PostgreSQL's `security_barrier` views and
 //! `LEAKPROOF` functions follow the same rule.
+//!
+//! A barrier also ends a view that searches, and removes the metadata of its rows.
 
 use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
@@ -19,12 +21,21 @@ use std::sync::Arc;
 
 /// An optimisation barrier: passes documents through unchanged, but declares that it writes every
 /// field, so that no filter is moved across it.
-#[derive(Debug)]
-struct SecurityBarrier;
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SecurityBarrier {
+    pub(super) removes_metadata: bool,
+}
+
+impl SecurityBarrier {
+    pub(super) fn into_stage(self) -> StageSpec {
+        let options = RawValue::Document(RawDoc::EMPTY);
+        StageSpec::new("$_internalInhibitOptimization", options, StageKind::other(self))
+    }
+}
 
 impl StageDefinition for SecurityBarrier {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
-        Box::new(SecurityBarrier)
+        Box::new(*self)
     }
 
     fn rows(&self) -> RowMapping {
@@ -34,11 +45,11 @@ impl StageDefinition for SecurityBarrier {
 
 impl Stage for SecurityBarrier {
     fn fork(&self) -> Option<Box<dyn Stage>> {
-        Some(Box::new(SecurityBarrier))
+        Some(Box::new(*self))
     }
 
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        Ok(StageStep::Row(row))
+        Ok(StageStep::Row(if self.removes_metadata { row.doc.into() } else { row }))
     }
 
     fn input_needed(&self, wanted: u64) -> u64 {
@@ -71,9 +82,7 @@ impl Pipeline {
                 false => Ok(Some(StageSpec::filter(Arc::new(Filter::all_of(conditions)?)))),
             }
         };
-        let (options, kind) =
-            (RawValue::Document(RawDoc::EMPTY), StageKind::other(SecurityBarrier));
-        let barrier = StageSpec::new("$_internalInhibitOptimization", options, kind);
+        let barrier = SecurityBarrier { removes_metadata: false }.into_stage();
         let replacement = [stage_of(leakproof)?, Some(barrier), stage_of(leaky)?];
         self.stages.splice(at..=at, replacement.into_iter().flatten());
         Ok(self)

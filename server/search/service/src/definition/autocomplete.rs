@@ -2,8 +2,9 @@
 
 use super::TextField;
 use quire_analysis::options::{INT_MAX, Options};
-use quire_analysis::{AnalysisBudget, Token, fold_diacritics};
+use quire_analysis::{AnalysisBudget, TOKEN_WORK, Token, fold_diacritics, folding_work};
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
 
@@ -40,10 +41,15 @@ impl Autocomplete {
         Ok(Autocomplete { text, anchor, min, max, folds: options.flag("foldDiacritics", true)? })
     }
 
-    fn words(&self, text: &str, budget: &mut AnalysisBudget) -> Vec<Token> {
+    fn words(&self, text: &str, budget: &AnalysisBudget) -> Vec<Token> {
         let mut words = self.text.analyzer.tokens(text, budget);
         if self.folds {
-            words.iter_mut().for_each(|it| it.text = fold_diacritics(&it.text));
+            let over_budget = words.iter_mut().position(|word| {
+                let input_work = folding_work(&word.text);
+                word.text = fold_diacritics(&word.text);
+                budget.spend(input_work.max(folding_work(&word.text))).is_err()
+            });
+            words.truncate(over_budget.unwrap_or(words.len()));
         }
         words
     }
@@ -52,14 +58,20 @@ impl Autocomplete {
     pub fn grams(
         &self,
         text: &str,
-        budget: &mut AnalysisBudget,
+        budget: &AnalysisBudget,
         mut visit: impl FnMut(&str, u32, Range<usize>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
+        let spend = |text: &str| match budget.spend(TOKEN_WORK + text.len()) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
+        };
+
         let words = self.words(text, budget);
         for (first, word) in words.iter().enumerate() {
             let runs: Vec<_> = runs(&words[first..]).collect();
             let mut seen = HashSet::new();
             for (run, last) in runs.iter().zip(&words[first..]) {
+                spend(run)?;
                 let run = if self.anchor == Anchor::Anywhere { run } else { self.truncate(run) };
                 let bounds: Vec<_> = run.char_indices().map(|it| it.0).chain([run.len()]).collect();
                 let chars = bounds.len() - 1;
@@ -69,11 +81,13 @@ impl Autocomplete {
                         Anchor::End => chars - length..=chars - length,
                         Anchor::Anywhere => 0..=chars - length,
                     };
-                    for gram in starts
-                        .map(|it| &run[bounds[it]..bounds[it + length]])
-                        .filter(|it| seen.insert(*it))
-                    {
-                        visit(gram, word.position, word.offsets.start..last.offsets.end)?;
+                    for start in starts {
+                        // A repeated gram costs as much work as a new one.
+                        let gram = &run[bounds[start]..bounds[start + length]];
+                        spend(gram)?;
+                        if seen.insert(gram) {
+                            visit(gram, word.position, word.offsets.start..last.offsets.end)?;
+                        }
                     }
                 }
             }
@@ -82,16 +96,20 @@ impl Autocomplete {
     }
 
     /// Returns the grams to look up: all runs of the query, or only the longest first one.
-    pub fn query_grams(&self, query: &str, is_sequential: bool) -> Vec<String> {
-        let words = self.words(query, &mut crate::terms::query_budget());
-        let runs: Vec<_> = if is_sequential {
-            runs(&words).last().into_iter().collect()
-        } else {
-            (0..words.len()).flat_map(|it| runs(&words[it..])).collect()
-        };
-        let mut grams: Vec<_> = runs.iter().map(|it| self.truncate(it).to_owned()).collect();
+    pub fn query_grams(&self, query: &str, is_sequential: bool) -> Result<Vec<String>> {
+        let words = self.words(query, &crate::terms::interruptible_budget());
+        let gram_of = |run: String| self.truncate(&run).to_owned();
+        if is_sequential {
+            return Ok(Vec::from_iter(runs(&words).last().map(gram_of)));
+        }
+
+        let mut grams = Vec::new();
+        for first in 0..words.len() {
+            checkpoint()?;
+            grams.extend(runs(&words[first..]).map(gram_of));
+        }
         grams.dedup();
-        grams
+        Ok(grams)
     }
 
     fn truncate<'a>(&self, run: &'a str) -> &'a str {

@@ -6,6 +6,7 @@ use quire_analysis::options::{as_number, invalid};
 use quire_analysis::{Analyzer, lowercase};
 use quire_bson::RawValue;
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use quire_vectors::ColumnOptions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ const DEPTH_MAX: usize = 50;
 pub(crate) struct Mapping {
     /// Applies, at any depth, to the fields that are not listed.
     pub dynamic: Option<Arc<FieldMapping>>,
-    pub fields: BTreeMap<String, FieldMapping>,
+    /// Boxed, because a node of the map has room for eleven values even if it holds one.
+    pub fields: BTreeMap<String, Box<FieldMapping>>,
 }
 
 #[derive(Default)]
@@ -75,7 +77,7 @@ impl Mapping {
         let (name, rest) = path.split_once('.').map_or((path, None), |it| (it.0, Some(it.1)));
         match (self.fields.get(name), rest) {
             (None, _) => self.dynamic.as_deref(),
-            (field, None) => field,
+            (Some(field), None) => Some(field),
             (Some(field), Some(rest)) => field.document.as_ref()?.field(rest),
         }
     }
@@ -95,6 +97,7 @@ impl Mapping {
 
     /// Returns the field at a dotted path, creating it and its parents. `depth` is that of `self`.
     pub(super) fn declare(&mut self, path: &str, depth: usize) -> Result<&mut FieldMapping> {
+        checkpoint()?;
         if depth >= DEPTH_MAX {
             return Err(invalid(format!(
                 "an indexed path cannot have more than {DEPTH_MAX} levels"

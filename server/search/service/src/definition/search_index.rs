@@ -9,6 +9,7 @@ use crate::terms::TermKind;
 use quire_analysis::Analyzer;
 use quire_analysis::options::{INT_MAX, OptionNames, OptionValue, Options, invalid};
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -79,6 +80,7 @@ pub(super) fn parse(options: &mut Options<'_>, definition: &mut SearchDefinition
         has_scopes: false,
     };
     for (name, value) in named_items(options, "analyzers")? {
+        checkpoint()?;
         parser.analyzers.insert(name, Analyzer::custom(value.document()?)?.into());
     }
     parser.text_field(defaults)?;
@@ -154,7 +156,6 @@ impl<'a> Parser<'a> {
                 .options(|it| it.required("collection")?.nonempty_string())?
                 .to_owned(),
             analyzer: self.analyzer(options.required("analyzer")?.string()?)?,
-            cache: Default::default(),
         })
     }
 
@@ -219,6 +220,7 @@ impl<'a> Parser<'a> {
         field: &mut FieldMapping,
         depth: usize,
     ) -> Result<&'static str> {
+        checkpoint()?;
         let name = options.required("type")?.choice(&OptionNames::names(FIELD_TYPES))?;
         options.restrict(FIELD_TYPES, name, "field type")?;
         match name {

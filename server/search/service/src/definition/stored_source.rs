@@ -3,6 +3,7 @@
 use quire_analysis::options::OptionValue;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 
 #[derive(Clone)]
 pub(crate) struct StoredSource {
@@ -22,14 +23,14 @@ impl StoredSource {
         Ok(Some(StoredSource { is_inclusion, paths }))
     }
 
-    pub fn project(&self, doc: RawDoc<'_>) -> DocBuf {
+    pub fn project(&self, doc: RawDoc<'_>) -> Result<DocBuf> {
         let mut out = DocBuilder::new();
         self.document(doc, &self.paths.iter().map(String::as_str).collect::<Vec<_>>(), &mut out);
-        out.finish()
+        checkpoint().map(|()| out.finish())
     }
 
     fn document(&self, doc: RawDoc<'_>, paths: &[&str], out: &mut DocBuilder) {
-        for element in doc {
+        for element in doc.iter().take_while(|_| checkpoint().is_ok()) {
             let (name, is_listed) = (element.key(), paths.contains(&element.key()));
             let below: Vec<_> =
                 paths.iter().filter_map(|it| it.strip_prefix(name)?.strip_prefix('.')).collect();

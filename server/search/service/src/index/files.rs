@@ -4,6 +4,7 @@ use super::storage_error;
 use quire_bson::ObjectId;
 use quire_errors::{Code, Result};
 use quire_inverted_index::IndexSegment;
+use quire_query::interruption::checkpoint;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ impl SegmentDirectory {
             return Ok((segments, 0));
         };
         for entry in fs::read_dir(directory).map_err(storage_error)? {
+            checkpoint()?;
             let path = entry.map_err(storage_error)?.path();
             if path.extension().is_some_and(|it| it == EXTENSION) {
                 match IndexSegment::open(&path) {

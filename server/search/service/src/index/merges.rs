@@ -3,19 +3,45 @@
 //! The number of segments is logarithmic in the size of the index until segments reach the size
 //! limit for a merge. Beyond that it grows linearly.
 //!
-//! The writer merges small segments itself. Large ones are merged on another thread, without a lock.
+//! The writer merges small segments itself. A separate job merges large ones from the published
+//! state, and the writer adopts the result at the end of a pass. Neither waits for the other.
 
+use super::OpenIndex;
 use super::files::{self, SMALL_BYTES};
 use super::writer::Writer;
-use super::{LocalIndex, without_panic};
-use quire_errors::Result;
+use quire_errors::{Code, CommandError, Result};
 use quire_inverted_index::{IndexSegment, LiveSegment, merge};
+use quire_query::interruption::checkpoint;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 const SMALL_SEGMENTS_MAX: usize = 12;
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A segment is merged with all smaller ones unless it is this many times as large as they are.
 const SIZE_RATIO: usize = 3;
+
+/// The progress of the merges of large segments.
+pub(super) struct MergeState {
+    /// Stays set until it is published, so that the next merge does not select the same segments.
+    finished: Option<Arc<FinishedMerge>>,
+    failed_at: Option<Instant>,
+    /// The size limit for the next merge, which is reduced while memory is short.
+    bytes_max: usize,
+}
+
+impl MergeState {
+    pub fn new(bytes_max: usize) -> MergeState {
+        MergeState { finished: None, failed_at: None, bytes_max }
+    }
+}
+
+struct FinishedMerge {
+    parts: Vec<LiveSegment>,
+    merged: Arc<IndexSegment>,
+    generation: u64,
+}
 
 fn is_small(part: &&LiveSegment) -> bool {
     part.segment.bytes() < SMALL_BYTES
@@ -48,23 +74,33 @@ fn by_size<'a>(
 }
 
 impl Writer {
-    pub(super) fn has_many_small_segments(&self) -> bool {
-        self.segments.iter().filter(is_small).count() > SMALL_SEGMENTS_MAX
-    }
+    /// Merges small segments if there are many. The first `kept` segments stay in place.
+    pub(super) fn merge_small_segments(&mut self, index: &OpenIndex, kept: usize) -> Result<()> {
+        let small = self.segments[kept..].iter().filter(is_small);
+        if small.clone().count() <= SMALL_SEGMENTS_MAX {
+            return Ok(());
+        }
 
-    pub(super) fn merge_small_segments(&mut self, index: &LocalIndex) -> Result<()> {
-        let parts = by_size(self.segments.iter().filter(is_small), 1, 16 * SMALL_BYTES);
-        if self.has_many_small_segments()
-            && !parts.is_empty()
-            && let Some(bytes) = merge(&parts, false, &mut || true)?
-        {
-            self.replace(&parts, index.files.store(bytes)?);
+        let parts = by_size(small, 1, 16 * SMALL_BYTES);
+        if !parts.is_empty() {
+            self.replace(&parts, index.files.store(merge(&parts, false)?)?, kept);
         }
         Ok(())
     }
 
+    /// Applies a finished merge, or discards it if it is outdated. Returns whether there was one.
+    pub(super) fn adopt_merge(&mut self, index: &OpenIndex) -> bool {
+        let Some(finished) = index.merges.lock().finished.clone() else { return false };
+        if finished.generation == index.generation.load(Ordering::Relaxed) {
+            self.replace(&finished.parts, finished.merged.clone(), 0);
+        } else {
+            files::remove(&finished.merged);
+        }
+        true
+    }
+
     /// Carries over the deletions that happened during the merge.
-    fn replace(&mut self, parts: &[LiveSegment], merged: Arc<IndexSegment>) {
+    fn replace(&mut self, parts: &[LiveSegment], merged: Arc<IndexSegment>, position: usize) {
         let (mut merged, mut first) = (LiveSegment::all_of(merged), 0);
         for part in parts {
             let now =
@@ -79,55 +115,80 @@ impl Writer {
             first += part.live_count();
             files::remove(&part.segment);
         }
-        self.segments.insert(0, merged);
+        self.segments.insert(position, merged);
     }
 }
 
-impl LocalIndex {
-    /// Selects the large segments to merge next.
-    pub(crate) fn next_merge(&self, segments: &[LiveSegment]) -> Vec<LiveSegment> {
-        let large = || segments.iter().filter(|it| !is_small(it) && it.live_count() > 0);
-        let is_due = |it: &&LiveSegment| {
-            it.segment.needs_graph() || it.live_count() < it.segment.documents() / 4 * 3
-        };
-        match by_size(large(), SIZE_RATIO, self.segment_bytes_max) {
-            parts if parts.is_empty() => large().find(is_due).cloned().into_iter().collect(),
-            parts => parts,
-        }
+/// Selects the large segments to merge next.
+fn select(segments: &[LiveSegment], bytes_max: usize) -> Vec<LiveSegment> {
+    let mut large = segments
+        .iter()
+        .filter(|part| !is_small(part) && (1..=bytes_max).contains(&live_bytes(part)));
+    let is_due = |part: &&LiveSegment| {
+        part.segment.needs_graph() || part.live_count() < part.segment.documents() / 4 * 3
+    };
+    match by_size(large.clone(), SIZE_RATIO, bytes_max) {
+        parts if parts.is_empty() => large.find(is_due).cloned().into_iter().collect(),
+        parts => parts,
+    }
+}
+
+impl OpenIndex {
+    pub(super) fn has_finished_merge(&self) -> bool {
+        self.merges.lock().finished.is_some()
     }
 
-    /// Runs one merge of large segments. Returns whether there was one.
-    pub(crate) fn merge(&self) -> Result<bool> {
-        let (parts, generation) = {
-            let writer = self.writer.lock();
-            let parts = if writer.is_in_full_pass() {
-                Vec::new()
-            } else {
-                self.next_merge(&writer.segments)
-            };
-            (parts, Arc::downgrade(&writer.generation))
-        };
-        let mut is_wanted = || !self.is_closed() && generation.strong_count() > 0;
-        if parts.is_empty() || !is_wanted() {
-            return Ok(false);
+    pub(super) fn allow_next_merge(&self) {
+        self.merges.lock().finished = None;
+    }
+
+    /// Returns whether a merge is due, running, or not yet published.
+    pub(crate) fn is_merging(&self) -> bool {
+        let bytes_max = self.merges.lock().bytes_max;
+        self.published().is_some_and(|published| !select(&published.segments, bytes_max).is_empty())
+    }
+
+    /// Returns the segments that can be merged now, and their generation.
+    pub(crate) fn next_merge(&self) -> Option<(Vec<LiveSegment>, u64)> {
+        let state = self.merges.lock();
+        let published = self.published()?;
+        if state.finished.is_some()
+            || state.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY)
+            || published.generation != self.generation.load(Ordering::Relaxed)
+        {
+            return None;
         }
-        // Damage must not be copied into a file with a valid checksum.
-        if let Some(error) = parts.iter().find_map(|it| it.segment.verify().err()) {
-            self.guard(&mut self.writer.lock(), |_| Err(error));
-            return Ok(false);
+
+        let parts = select(&published.segments, state.bytes_max);
+        (!parts.is_empty()).then_some((parts, published.generation))
+    }
+
+    /// Runs the next merge of large segments, if there is one.
+    pub(crate) fn merge(&self) -> Result<()> {
+        let Some((parts, generation)) = self.next_merge() else { return Ok(()) };
+
+        // Damage must not be copied into a file with a valid checksum. It fails the index, whose
+        // next attempt rebuilds the file.
+        for part in &parts {
+            checkpoint()?;
+            part.segment.verify().inspect_err(|error| self.grant.revoke(error.clone()))?;
         }
-        let Some(bytes) = without_panic(|| merge(&parts, true, &mut is_wanted))? else {
-            return Ok(false);
-        };
-        let (merged, mut writer) = (self.files.store(bytes)?, self.writer.lock());
-        if !is_wanted() {
-            files::remove(&merged);
-            return Ok(false);
+
+        let bytes = merge(&parts, true)?;
+        let merged = self.grant.account.enter(|| self.files.store(bytes))?;
+
+        let mut state = self.merges.lock();
+        state.finished = Some(Arc::new(FinishedMerge { parts, merged, generation }));
+        state.bytes_max = (state.bytes_max * 2).min(self.limits.segment);
+        Ok(())
+    }
+
+    /// Delays the next merge, and makes it smaller if this one lacked memory.
+    pub(crate) fn note_failed_merge(&self, error: &CommandError) {
+        let mut state = self.merges.lock();
+        state.failed_at = Some(Instant::now());
+        if error.code() == Code::ExceededMemoryLimit {
+            state.bytes_max = (state.bytes_max / 2).max(8 * SMALL_BYTES);
         }
-        writer.replace(&parts, merged);
-        if !writer.is_in_pass() {
-            self.publish(&writer.segments, None);
-        }
-        Ok(true)
     }
 }

@@ -4,40 +4,33 @@
 //! after a restart or an overflow of the journal: it starts with every document deleted, and revives
 //! those whose fingerprint still matches their row.
 
-use super::{LocalIndex, files, storage_error};
+use super::open_index::Published;
+use super::synonyms::CompiledSynonyms;
+use super::{OpenIndex, files, storage_error};
 use crate::extraction::extract;
 use quire_bson::RawDoc;
 use quire_documents::{Direction, Range, ReadView};
 use quire_errors::Result;
 use quire_inverted_index::{LiveSegment, SegmentBuilder};
+use quire_query::interruption::checkpoint;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use twox_hash::XxHash3_64;
 
-/// A step ends with a new segment at either limit, so that other indexes are not held up.
+/// A step ends with a new segment after this time, so that other indexes are not held up.
 const STEP_TIME: Duration = Duration::from_millis(200);
-const STEP_BYTES: usize = 32 << 20;
-
-/// The size of the rows that a query may index on its connection's thread.
-const INLINE_BYTES: usize = 64 << 10;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effort {
-    Inline,
-    Background,
-}
 
 #[derive(Default)]
 pub(super) struct Writer {
     pub(super) segments: Vec<LiveSegment>,
-    /// Replaced by each full pass, which invalidates running merges by reviving documents.
-    pub(super) generation: Arc<()>,
-    is_loaded: bool,
     pass: Option<Pass>,
 }
 
 struct Pass {
+    started: Instant,
+    synonyms: Arc<CompiledSynonyms>,
     sequence: u64,
     view: ReadView,
     /// The number of segments that existed before the pass.
@@ -56,50 +49,66 @@ impl Writer {
         self.pass.is_some()
     }
 
-    pub(super) fn is_in_full_pass(&self) -> bool {
-        matches!(self.pass, Some(Pass { remaining: Remaining::Scan(_), .. }))
-    }
-
-    pub(super) fn is_idle(&self) -> bool {
-        self.is_loaded && !self.is_in_pass() && !self.has_many_small_segments()
-    }
-
-    pub(super) fn step(&mut self, index: &LocalIndex, effort: Effort) -> Result<()> {
+    /// Continues or starts a pass. After an error, the index must be discarded.
+    pub(super) fn step(&mut self, index: &OpenIndex) -> Result<()> {
         let mut pass = match self.pass.take() {
             Some(pass) => pass,
             None => self.begin_pass(index)?,
         };
-        let mut step = Step { index, builder: None, started: Instant::now() };
+
+        let bytes_max = index.grant.account.bytes() + index.limits.step;
+        let mut step = Step { index, builder: None, started: Instant::now(), bytes_max };
+        let old_segments = &mut self.segments[..pass.old_segments];
         let is_complete = match &mut pass.remaining {
-            Remaining::Keys(keys) => step.update(&pass.view, keys, &mut self.segments, effort)?,
-            Remaining::Scan(_) if effort == Effort::Inline => false,
-            Remaining::Scan(range) => {
-                step.scan(&pass.view, range, &mut self.segments[..pass.old_segments])?
-            }
+            Remaining::Keys(keys) => step.update(&pass.view, keys, old_segments)?,
+            Remaining::Scan(range) => step.scan(&pass.view, range, old_segments)?,
         };
         if let Some(builder) = step.builder {
             self.segments.push(LiveSegment::all_of(index.files.store(builder.finish()?)?));
         }
-        if !is_complete {
-            self.pass = Some(pass);
-            return Ok(());
+
+        if is_complete {
+            return self.end_pass(index, pass);
         }
-        self.segments
-            .extract_if(.., |it| it.live_count() == 0)
-            .for_each(|it| files::remove(&it.segment));
-        if effort == Effort::Background {
-            self.merge_small_segments(index)?;
-        }
-        index.publish(&self.segments, Some(pass.sequence));
+        self.merge_small_segments(index, pass.old_segments)?;
+        self.pass = Some(pass);
         Ok(())
     }
 
-    fn begin_pass(&mut self, index: &LocalIndex) -> Result<Pass> {
-        if !std::mem::replace(&mut self.is_loaded, true) {
+    fn end_pass(&mut self, index: &OpenIndex, pass: Pass) -> Result<()> {
+        let has_adopted_merge = self.adopt_merge(index);
+        self.segments
+            .extract_if(.., |part| part.live_count() == 0)
+            .for_each(|part| files::remove(&part.segment));
+        self.merge_small_segments(index, 0)?;
+
+        index.publish(Published {
+            segments: self.segments.as_slice().into(),
+            synonyms: pass.synonyms,
+            sequence: pass.sequence,
+            generation: index.generation.load(Ordering::Relaxed),
+            as_of: pass.started,
+        });
+        if has_adopted_merge {
+            index.allow_next_merge();
+        }
+        Ok(())
+    }
+
+    fn begin_pass(&mut self, index: &OpenIndex) -> Result<Pass> {
+        let previous = index.published();
+        if previous.is_none() {
             let (segments, damaged) = index.files.load()?;
             self.segments = segments.into_iter().map(LiveSegment::none_of).collect();
-            index.status.lock().damaged_files += damaged;
+            index.damaged_files.store(damaged, Ordering::Relaxed);
         }
+
+        let started = Instant::now();
+        let synonyms = match previous {
+            Some(previous) if previous.synonyms.is_current(index) => previous.synonyms.clone(),
+            _ => Arc::new(CompiledSynonyms::compile(index)?),
+        };
+
         let journal = index.journal.drain();
         let remaining = match journal.keys {
             Some(mut keys) => {
@@ -111,11 +120,13 @@ impl Writer {
                 self.segments
                     .iter_mut()
                     .for_each(|it| *it = LiveSegment::none_of(it.segment.clone()));
-                self.generation = Arc::default();
+                index.generation.fetch_add(1, Ordering::Relaxed);
                 Remaining::Scan(Range::ALL)
             }
         };
         Ok(Pass {
+            started,
+            synonyms,
             sequence: journal.sequence,
             view: index.documents.view(),
             old_segments: self.segments.len(),
@@ -125,15 +136,16 @@ impl Writer {
 }
 
 struct Step<'a> {
-    index: &'a LocalIndex,
+    index: &'a OpenIndex,
     builder: Option<SegmentBuilder>,
     started: Instant,
+    /// The step ends when the index uses this much memory.
+    bytes_max: usize,
 }
 
 impl Step<'_> {
     fn is_over(&self) -> bool {
-        self.started.elapsed() >= STEP_TIME
-            || self.builder.as_ref().is_some_and(|it| it.bytes() >= STEP_BYTES)
+        self.started.elapsed() >= STEP_TIME || self.index.grant.account.bytes() >= self.bytes_max
     }
 
     /// Hashes the indexed fields, so that an update of other fields costs no indexing.
@@ -153,7 +165,12 @@ impl Step<'_> {
             Some(builder) => builder,
             empty => empty.insert(SegmentBuilder::new()?),
         };
-        builder.add(key, fingerprint, extract(&self.index.definition, doc))
+
+        let extracted = extract(&self.index.definition, doc)?;
+        if extracted.is_truncated {
+            self.index.truncated_documents.fetch_add(1, Ordering::Relaxed);
+        }
+        builder.add(key, fingerprint, extracted.entries)
     }
 
     /// Brings one row up to date in the index. `doc` is `None` if the row was deleted.
@@ -190,18 +207,13 @@ impl Step<'_> {
         view: &ReadView,
         keys: &mut Vec<Vec<u8>>,
         segments: &mut [LiveSegment],
-        effort: Effort,
     ) -> Result<bool> {
         let mut doc = quire_bson::DocBuf::new();
-        let mut bytes = 0;
         while let Some(key) = keys.last().filter(|_| !self.is_over()) {
+            checkpoint()?;
             let exists = view
                 .get_row(self.index.collection, key, &mut |row| doc.copy_from(row.doc))
                 .map_err(storage_error)?;
-            bytes += doc.as_bytes().len();
-            if effort == Effort::Inline && bytes > INLINE_BYTES {
-                break;
-            }
 
             self.update_row(key, exists.then(|| doc.as_raw()), segments)?;
             keys.pop();
@@ -225,10 +237,13 @@ impl Step<'_> {
                 let (doc, old_fingerprint) = part.segment.find_row(key)?;
                 (old_fingerprint == fingerprint).then_some((part, doc))
             });
-            match unchanged {
-                Some((part, doc)) => part.set_row(doc, true),
-                None => outcome = self.add(key, fingerprint, row.doc),
-            }
+            outcome = match unchanged {
+                Some((part, doc)) => {
+                    part.set_row(doc, true);
+                    checkpoint()
+                }
+                None => self.add(key, fingerprint, row.doc),
+            };
 
             last = (outcome.is_err() || self.is_over()).then(|| key.to_vec());
             if last.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }

@@ -102,7 +102,6 @@ impl SortColumn {
         segment.cached(&format!("sort {is_descending} {path}"), || {
             let mut column =
                 SortColumn { keys: Vec::new(), spans: vec![(0, 0); segment.documents() as usize] };
-            let mut memory = super::hits::Reservation::default();
             for kind in [
                 TermKind::Number,
                 TermKind::Token,
@@ -112,7 +111,6 @@ impl SortColumn {
                 TermKind::Date,
             ] {
                 each_term(segment, &kind.prefix(path), |text, term| {
-                    memory.add(1 + text.len())?;
                     let start = column.keys.len() as u32;
                     column.keys.push(kind as u8);
                     column.keys.extend_from_slice(text.as_bytes());
@@ -130,7 +128,7 @@ impl SortColumn {
         })
     }
 
-    pub fn bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         self.keys.len() + size_of_val(&self.spans[..])
     }
 

@@ -2,7 +2,7 @@
 
 use super::columns::{self, each_document};
 use super::geo::{self, GeoQuery};
-use super::hits::{DocSet, Hits, Reservation, Union, join, score_of};
+use super::hits::{DocSet, Hits, Union, join, score_of};
 use super::plan::{Boolean, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::extraction::{is_geometry, visit_values};
@@ -12,9 +12,6 @@ use quire_errors::Result;
 use quire_inverted_index::{IndexSegment, LiveSegment, TermPattern};
 use quire_query::interruption::checkpoint;
 use std::ops::{Bound, ControlFlow};
-
-/// The peak of one Boolean node: two lists of hits and an accumulator.
-const BOOLEAN_BYTES_PER_DOCUMENT: usize = 24;
 
 /// The scores that each node of a plan produced, for `scoreDetails`.
 pub(super) struct Trace {
@@ -45,7 +42,7 @@ pub(super) struct Evaluator<'a> {
     has_scopes: bool,
     rows: &'a dyn Rows,
     /// Set it to record traces.
-    pub tracing: Option<(Vec<Trace>, &'a mut Reservation)>,
+    pub tracing: Option<Vec<Trace>>,
 }
 
 impl<'a> Evaluator<'a> {
@@ -75,11 +72,10 @@ impl<'a> Evaluator<'a> {
     }
 
     fn traced(&mut self, plan: &Plan, scope: &str) -> Result<Hits> {
-        let siblings = self.tracing.as_mut().map(|it| std::mem::take(&mut it.0));
+        let siblings = self.tracing.as_mut().map(std::mem::take);
         let hits = self.evaluate(plan, scope)?;
-        if let Some(((traces, memory), siblings)) = self.tracing.as_mut().zip(siblings) {
+        if let Some((traces, siblings)) = self.tracing.as_mut().zip(siblings) {
             let (description, children) = (plan.description(), std::mem::replace(traces, siblings));
-            memory.add(size_of::<Trace>() + description.len() + size_of_val(&hits[..]))?;
             traces.push(Trace { description, hits: hits.clone(), children });
         }
         Ok(hits)
@@ -192,8 +188,6 @@ impl<'a> Evaluator<'a> {
     }
 
     fn boolean(&mut self, boolean: &Boolean, scope: &str) -> Result<Hits> {
-        let _memory =
-            Reservation::of(self.segment.documents() as usize * BOOLEAN_BYTES_PER_DOCUMENT)?;
         let mut required: Option<Hits> = None;
         for (at, plan) in boolean.must.iter().chain(&boolean.filter).enumerate() {
             let mut hits = if at < boolean.must.len() {
@@ -251,12 +245,14 @@ impl<'a> Evaluator<'a> {
         let (mut set, mut scratch) =
             (DocSet::new(self.segment.documents()), ScratchBuffer::default());
         for (doc, point) in columns::points(self.segment, path)?.iter() {
+            checkpoint()?;
             if query.matches_point(*point, &mut scratch)? {
                 set.insert(*doc);
             }
         }
         if let Some(relative) = scope::relative(scope, path).filter(|_| query.reads_shapes()) {
             for (doc, _) in self.matches(&Plan::Terms(vec![TermKind::Shape.prefix(path)]), scope)? {
+                checkpoint()?;
                 let Some(source) = scope::fetch(self.segment, scope, doc, self.rows)? else {
                     continue;
                 };

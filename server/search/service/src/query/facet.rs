@@ -1,7 +1,7 @@
 //! Facets: counts of the matching documents by string value or by range.
 
 use super::columns::{self, each_document, each_term};
-use super::hits::{DocSet, Hits, Reservation};
+use super::hits::{DocSet, Hits};
 use crate::terms::TermKind;
 use quire_analysis::options::{OptionValue, Options, as_number};
 use quire_bson::{DocBuf, DocBuilder, RawValue};
@@ -13,7 +13,6 @@ use std::collections::HashMap;
 
 const FACETS_MAX: usize = 100;
 const BUCKETS_MAX: u32 = 1000;
-const BUCKET_OVERHEAD_BYTES: usize = 64;
 
 pub(super) struct Facet {
     pub name: String,
@@ -66,12 +65,7 @@ impl Facet {
         })
     }
 
-    pub fn count(
-        &mut self,
-        segment: &IndexSegment,
-        hits: &Hits,
-        memory: &mut Reservation,
-    ) -> Result<()> {
+    pub fn count(&mut self, segment: &IndexSegment, hits: &Hits) -> Result<()> {
         let prefix = self.kind.prefix(&self.path);
         match &mut self.buckets {
             _ if hits.is_empty() => Ok(()),
@@ -81,7 +75,6 @@ impl Facet {
                     let mut count = 0;
                     each_document(&term, |doc| count += i64::from(matching.contains(doc)))?;
                     if count > 0 && !text.is_empty() {
-                        memory.add(text.len() + BUCKET_OVERHEAD_BYTES)?;
                         *counts.entry(text.to_owned()).or_default() += count;
                     }
                     Ok(())

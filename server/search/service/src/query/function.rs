@@ -1,7 +1,7 @@
 //! The `score` option of an operator: boosts, constants and function scores.
 
 use super::columns;
-use super::hits::{Hits, Reservation};
+use super::hits::Hits;
 use super::plan::Aggregate;
 use crate::terms::TermKind;
 use quire_analysis::options::{OptionValue, Options};
@@ -142,7 +142,6 @@ impl ScoreFunction {
 
     fn values(&self, segment: &IndexSegment, hits: &Hits) -> Result<Vec<f64>> {
         checkpoint()?;
-        let _memory = Reservation::of(hits.len() * size_of::<f64>())?;
         let fold = |operands: &[ScoreFunction],
                     unit: f64,
                     combine: fn(f64, f64) -> f64|

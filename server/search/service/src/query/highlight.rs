@@ -5,7 +5,7 @@ use super::planner::{Planner, TextPath};
 use super::scope;
 use crate::definition::{FieldMapping, SearchDefinition};
 use crate::extraction::visit_values;
-use crate::terms::query_budget;
+use crate::terms::interruptible_budget;
 use crate::terms::{TermKind, truncated};
 use quire_analysis::options::{INT_MAX, Options};
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawValue};
@@ -109,6 +109,7 @@ impl Highlighter {
             });
             let (mut passages, mut length) = (Vec::new(), 0);
             for text in values {
+                checkpoint()?;
                 passages.extend(split(text, length, self.matches(path, field, text)?)?);
                 length += text.len() + 1;
             }
@@ -151,14 +152,14 @@ impl Highlighter {
             let prefix = path.prefix();
             let _ = string
                 .analyzer
-                .tokens(text, &mut query_budget())
+                .tokens(text, &interruptible_budget())
                 .into_iter()
                 .try_for_each(|it| test(&prefix, &it.text, it.offsets));
         }
         if let Some(autocomplete) = &field.autocomplete {
             let prefix = TermKind::Grams.prefix(&path.path);
             let _ = autocomplete
-                .grams(text, &mut query_budget(), |gram, _, range| test(&prefix, gram, range));
+                .grams(text, &interruptible_budget(), |gram, _, range| test(&prefix, gram, range));
         }
         ranges.sort_unstable_by_key(|it| it.start);
         ranges.dedup_by(|next, kept| {

@@ -1,8 +1,4 @@
-//! Sets of matching documents within a segment, and accounting for their memory.
-
-use quire_errors::Result;
-use quire_memory::MemoryCharge;
-use quire_query::interruption::request_charge;
+//! Sets of matching documents within a segment.
 
 /// Documents in ascending order, with their scores.
 pub(super) type Hits = Vec<(u32, f32)>;
@@ -113,32 +109,4 @@ pub(super) fn join(
         *score = combined.unwrap_or_default();
         combined.is_some()
     });
-}
-
-/// A growing charge against the request's memory budget.
-#[derive(Default)]
-pub(super) struct Reservation {
-    bytes: usize,
-    charge: Option<MemoryCharge>,
-}
-
-impl Reservation {
-    const UNCHARGED_BYTES: usize = 256 * 1024;
-
-    pub fn of(bytes: usize) -> Result<Reservation> {
-        let mut reservation = Reservation::default();
-        reservation.add(bytes).map(|()| reservation)
-    }
-
-    pub fn add(&mut self, bytes: usize) -> Result<()> {
-        self.bytes += bytes;
-        if self.charge.is_none() && self.bytes > Self::UNCHARGED_BYTES {
-            self.charge = request_charge();
-        }
-        Ok(self.charge.as_mut().map_or(Ok(()), |it| it.hold(self.bytes))?)
-    }
-
-    pub fn bytes(&self) -> usize {
-        self.bytes
-    }
 }

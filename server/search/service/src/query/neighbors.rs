@@ -1,7 +1,7 @@
 //! Nearest-neighbour search: estimates from the segments, re-scored exactly from the rows.
 
 use super::evaluator::Evaluator;
-use super::hits::{DocSet, Reservation, SearchHit};
+use super::hits::{DocSet, SearchHit};
 use super::plan::{Aggregate, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::extraction::{as_vector, column_name, vector_at, vector_mismatch};
@@ -101,11 +101,10 @@ impl<'a> NeighborQuery<'a> {
         .max(RESCORED_MIN);
         // A row's score depends on all of its nested vectors, so those are scanned.
         let width = self.candidates.filter(|_| self.per_row.is_none()).map(|it| it.max(rescored));
-        let (mut estimates, mut candidates, mut memory) =
-            (Vec::new(), Vec::new(), Reservation::default());
+        let mut estimates = Vec::new();
+        let mut candidates = Vec::new();
         for (number, part) in index.segments.iter().enumerate() {
             let mut found = self.estimates(index, number, rows, width)?;
-            memory.add(found.len() * (size_of::<Estimate>() + size_of::<Candidate>()))?;
             let roots = self.per_row.map(|_| scope::members(&part.segment, "")).transpose()?;
             if roots.is_some() {
                 found.sort_unstable_by_key(|it| it.doc);
@@ -114,6 +113,7 @@ impl<'a> NeighborQuery<'a> {
                 roots.as_ref().and_then(|roots| scope::ancestor(roots, it.doc)).unwrap_or(it.doc)
             };
             for group in found.chunk_by(|a, b| owner(a) == owner(b)) {
+                checkpoint()?;
                 let hit = SearchHit {
                     segment: number as u32,
                     doc: owner(&group[0]),
@@ -138,6 +138,7 @@ impl<'a> NeighborQuery<'a> {
             let first = candidates.len().saturating_sub(batch);
             candidates.select_nth_unstable_by(first, |a, b| order(&b.hit, &a.hit));
             for candidate in candidates.drain(first..) {
+                checkpoint()?;
                 if let Some(score) = self.rescore(
                     index,
                     candidate.hit.segment,

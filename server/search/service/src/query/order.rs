@@ -3,13 +3,13 @@
 //! Ties are broken by row key, so a token means the same on every member and after any merge.
 
 use super::columns::SortColumn;
-use super::hits::{Hits, Reservation, SearchHit};
+use super::hits::{Hits, SearchHit};
 use super::scope;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quire_analysis::options::{OptionValue, as_number};
 use quire_errors::Result;
 use quire_inverted_index::LiveSegment;
-use quire_query::interruption::checkpoint;
+use quire_query::interruption::{checkpoint, yield_point};
 use std::cmp::Ordering;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -126,12 +126,7 @@ impl HitOrder {
     }
 
     /// Loads the values to sort by.
-    pub fn bind(
-        &mut self,
-        segments: &Arc<[LiveSegment]>,
-        scope: &str,
-        memory: &mut Reservation,
-    ) -> Result<()> {
+    pub fn bind(&mut self, segments: &Arc<[LiveSegment]>, scope: &str) -> Result<()> {
         self.segments = segments.clone();
         for part in segments.iter() {
             if !scope.is_empty() {
@@ -144,8 +139,7 @@ impl HitOrder {
                 if let Source::Field { path, columns, .. } = &mut key.source {
                     let column =
                         SortColumn::of(&part.segment, path, key.is_descending != is_reversed)?;
-                    let is_cached = Arc::strong_count(&column) > 1;
-                    memory.add(if is_cached { 0 } else { column.bytes() })?;
+                    checkpoint()?;
                     columns.push(column);
                 }
             }
@@ -182,6 +176,7 @@ impl HitOrder {
     }
 
     fn compare(&self, a: &SearchHit, b: &SearchHit) -> Ordering {
+        yield_point();
         self.compare_to(a, self.keys.iter().map(|key| self.part(key, b)))
     }
 
@@ -230,11 +225,11 @@ impl HitRanking {
         HitRanking { order, hits: Vec::new(), capacity, cutoff: None, sorted: 0, returned: 0 }
     }
 
-    pub fn collect(&mut self, segment: u32, hits: &Hits, memory: &mut Reservation) -> Result<()> {
+    pub fn collect(&mut self, segment: u32, hits: &Hits) -> Result<()> {
         let by_relevance =
             matches!(self.order.keys[0], Key { source: Source::Score, is_descending: true });
-        let before = self.hits.capacity();
         for &(doc, score) in hits {
+            checkpoint()?;
             let hit = SearchHit { segment, doc, score };
             let is_cut = |cutoff: &SearchHit| {
                 (by_relevance && score < cutoff.score) || self.order.compare(&hit, cutoff).is_gt()
@@ -244,7 +239,6 @@ impl HitRanking {
             }
             self.hits.push(hit);
             if self.hits.len() / 2 > self.capacity {
-                checkpoint()?;
                 self.cutoff = Some(
                     *self
                         .hits
@@ -254,7 +248,7 @@ impl HitRanking {
                 self.hits.truncate(self.capacity);
             }
         }
-        memory.add((self.hits.capacity() - before) * size_of::<SearchHit>())
+        Ok(())
     }
 
     pub fn pop(&mut self) -> Option<SearchHit> {

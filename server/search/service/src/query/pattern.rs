@@ -30,7 +30,7 @@ fn bounded(text: &str) -> Result<&str> {
 
 fn compile(regex: &str) -> Result<Pattern> {
     bounded(regex)?;
-    let compiled = TermPattern::regex(regex, || checkpoint().is_ok());
+    let compiled = TermPattern::regex(regex);
     checkpoint()?;
     compiled.map(Pattern::Automaton).map_err(error)
 }
@@ -40,6 +40,7 @@ impl Pattern {
     pub fn wildcard(source: &str, normalize: impl Fn(&str) -> String) -> Result<Pattern> {
         let (mut regex, mut literal, mut chars) = (String::new(), String::new(), source.chars());
         while let Some(next) = chars.next() {
+            checkpoint()?;
             match next {
                 '*' | '?' => {
                     regex += &escape(bounded(&normalize(&std::mem::take(&mut literal)))?);

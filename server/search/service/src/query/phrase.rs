@@ -1,6 +1,6 @@
 //! Phrase matching. A sloppy match counts 1 / (1 + distance) towards the frequency, as in Lucene.
 
-use super::hits::{Hits, Reservation};
+use super::hits::Hits;
 use quire_errors::Result;
 use quire_inverted_index::{IndexSegment, Positions};
 use quire_query::interruption::checkpoint;
@@ -54,6 +54,7 @@ impl Phrase {
     pub fn frequencies(&self, segment: &IndexSegment) -> Result<Hits> {
         let mut cursors = Vec::new();
         for slot in &self.slots {
+            checkpoint()?;
             let terms = slot.terms.iter().filter_map(|it| segment.term(it).transpose());
             let postings = terms.map(|it| it?.positions()).collect::<Result<_>>()?;
             cursors.push(Cursor {
@@ -63,8 +64,9 @@ impl Phrase {
                 at: 0,
             });
         }
-        let (mut hits, mut doc, mut buffer, mut memory) =
-            (Vec::new(), 0, Vec::new(), Reservation::default());
+        let mut hits = Vec::new();
+        let mut doc = 0;
+        let mut buffer = Vec::new();
         'candidates: loop {
             checkpoint()?;
             for cursor in &mut cursors {
@@ -79,9 +81,7 @@ impl Phrase {
             }
             for cursor in &mut cursors {
                 checkpoint()?;
-                let before = cursor.positions.capacity();
                 cursor.load(doc, &mut buffer);
-                memory.add((cursor.positions.capacity() - before) * size_of::<u32>())?;
             }
             let frequency = if self.slop == 0 {
                 exact_frequency(&cursors)?

@@ -15,7 +15,6 @@ pub(super) use paths::TextPath;
 use super::bm25::Statistics;
 use super::function::ScoreOption;
 use super::geo::GeoQuery;
-use super::hits::Reservation;
 use super::neighbors::NeighborQuery;
 use super::plan::{Aggregate, Boolean, Plan};
 use super::{IndexSnapshot, Rows, scope};
@@ -71,7 +70,6 @@ pub(crate) const OPERATORS: &[OptionNames] = &[
 
 const CLAUSES_MAX: usize = 1024;
 const DEPTH_MAX: usize = 50;
-const PLAN_BYTES_MAX: usize = 128 << 20;
 
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
@@ -87,7 +85,6 @@ pub(super) struct Planner<'a> {
     statistics: HashMap<String, Rc<Statistics>>,
     clauses: usize,
     depth: usize,
-    memory: Reservation,
     /// The facets that some operator names in `doesNotAffect`.
     unaffected_facets: HashSet<&'a str>,
     current_facet: Option<&'a str>,
@@ -146,20 +143,11 @@ impl<'a> Planner<'a> {
         checkpoint()
     }
 
-    /// Accounts for a node or term of the plan.
-    fn charge(&mut self, bytes: usize) -> Result<()> {
-        self.memory.add(bytes + size_of::<Plan>())?;
-        if self.memory.bytes() > PLAN_BYTES_MAX {
-            return Err(invalid("query is too large: use fewer terms, patterns or expansions"));
-        }
-        checkpoint()
-    }
-
     fn nested<T>(&mut self, compile: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == DEPTH_MAX {
             return Err(invalid(format!("query is nested more than {DEPTH_MAX} levels deep")));
         }
-        self.charge(0)?;
+        checkpoint()?;
         self.depth += 1;
         let result = compile(self);
         self.depth -= 1;
@@ -317,6 +305,6 @@ impl<'a> Planner<'a> {
         (query.scope, query.filter) =
             (self.scope, options.optional("filter", |it| self.operator(it))?);
         let hits = self.target.map_or(Ok(Vec::new()), |it| query.search(it.index, it.rows))?;
-        self.charge(size_of_val(&hits[..])).map(|()| Plan::Neighbors(hits))
+        Ok(Plan::Neighbors(hits))
     }
 }

@@ -13,7 +13,6 @@ use quire_query::interruption::checkpoint;
 pub struct SearchResults {
     pub(super) metadata: DocBuf,
     pub(super) output: ResultSource,
-    pub(super) bytes: usize,
 }
 
 pub(super) enum ResultSource {
@@ -37,11 +36,7 @@ pub(super) struct Matches {
 impl SearchResults {
     pub(super) fn without_index(returns_metadata: bool) -> SearchResults {
         let output = if returns_metadata { ResultSource::Metadata } else { ResultSource::Nothing };
-        SearchResults {
-            metadata: DocBuf::from(&doc! {"count": {"total": 0_i64}}),
-            output,
-            bytes: 0,
-        }
+        SearchResults { metadata: DocBuf::from(&doc! {"count": {"total": 0_i64}}), output }
     }
 
     /// Returns `$$SEARCH_META`.
@@ -64,18 +59,18 @@ impl SearchResults {
                 };
                 let meta = matches.meta(hit, doc.as_raw())?;
                 Ok(Some((
-                    matches.projection.as_ref().map(|it| it.project(doc.as_raw())).unwrap_or(doc),
+                    matches
+                        .projection
+                        .as_ref()
+                        .map(|it| it.project(doc.as_raw()))
+                        .transpose()?
+                        .unwrap_or(doc),
                     meta,
                 )))
             }
             ResultSource::Neighbors(index, hits) => Ok(next_row(hits, index, "", rows)?
                 .map(|(hit, doc)| (doc, scores(hit, "vectorSearchScore").finish()))),
         }
-    }
-
-    /// Returns the memory held, apart from the segments.
-    pub fn bytes(&self) -> usize {
-        self.bytes + self.metadata.as_bytes().len()
     }
 }
 

@@ -4,7 +4,6 @@ use super::Demand;
 use super::evaluator::Evaluator;
 use super::facet::Facet;
 use super::highlight::Highlighter;
-use super::hits::Reservation;
 use super::order::{HitOrder, HitRanking};
 use super::plan::Plan;
 use super::planner::{OPERATORS, Planner, Target};
@@ -14,6 +13,7 @@ use crate::terms::TermKind;
 use quire_analysis::options::{INT_MAX, OptionNames, OptionValue, Options, invalid};
 use quire_bson::{DocBuilder, validate::USER_BYTES_MAX};
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 
 /// Each facet has its own plan if an operator names it in `doesNotAffect`.
 type Facets = Vec<(Facet, Option<Plan>)>;
@@ -87,23 +87,21 @@ impl<'a> SearchStage<'a> {
         if !returns_metadata && !demand.metadata {
             self.facets.clear();
         }
-        let (mut retained, mut facet_memory) = (Reservation::default(), Reservation::default());
-        self.order.bind(&index.segments, self.scope, &mut retained)?;
+        self.order.bind(&index.segments, self.scope)?;
         let (mut ranking, mut traces, mut count) =
             (HitRanking::new(self.order, demand.limit), Vec::new(), 0);
         for (number, part) in index.segments.iter().enumerate() {
             let mut evaluator = Evaluator::new(index, number, rows);
-            evaluator.tracing = self.has_score_details.then_some((Vec::new(), &mut retained));
+            evaluator.tracing = self.has_score_details.then(Vec::new);
             let hits = evaluator.matches(&self.plan, self.scope)?;
-            let _memory = Reservation::of(size_of_val(&hits[..]))?;
-            traces.extend(evaluator.tracing.take().map(|it| it.0));
+            traces.extend(evaluator.tracing.take());
             count += hits.len() as i64;
             for (facet, plan) in &mut self.facets {
                 let own = plan.as_ref().map(|it| evaluator.matches(it, self.scope)).transpose()?;
-                facet.count(&part.segment, own.as_ref().unwrap_or(&hits), &mut facet_memory)?;
+                facet.count(&part.segment, own.as_ref().unwrap_or(&hits))?;
             }
             if !returns_metadata {
-                ranking.collect(number as u32, &hits, &mut retained)?;
+                ranking.collect(number as u32, &hits)?;
             }
         }
         let mut metadata = DocBuilder::new();
@@ -125,7 +123,7 @@ impl<'a> SearchStage<'a> {
         } else {
             ResultSource::Matches(matches.into())
         };
-        Ok(SearchResults { metadata: metadata.finish(), output, bytes: retained.bytes() })
+        Ok(SearchResults { metadata: metadata.finish(), output })
     }
 }
 
@@ -180,6 +178,7 @@ fn facet_collector<'a>(
 fn write_facets(facets: &Facets, metadata: &mut DocBuilder) -> Result<()> {
     let mut out = DocBuilder::new();
     for (facet, _) in facets {
+        checkpoint()?;
         facet.write(&mut out);
         if out.len() > USER_BYTES_MAX {
             return Err(invalid("facet results exceed 16 MB; request fewer buckets"));

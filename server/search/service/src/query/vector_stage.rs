@@ -61,7 +61,6 @@ impl<'a> VectorStage<'a> {
         let hits = self.query.search(index, rows)?;
         Ok(SearchResults {
             metadata: DocBuf::new(),
-            bytes: size_of_val(&hits[..]),
             output: ResultSource::Neighbors(index.clone(), hits.into_iter()),
         })
     }

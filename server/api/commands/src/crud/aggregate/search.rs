@@ -1,17 +1,20 @@
 //! Plans a pipeline that starts with `$search`, `$searchMeta`, `$vectorSearch` or a hybrid search.
 
 use crate::crud::preparation::PreparedQuery;
-use crate::search_indexes::check_enabled;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{Collection, ReadView};
 use quire_errors::{Code, CommandError, Result};
+use quire_execution::wait::BoxedFuture;
 use quire_execution::{DocumentGenerator, find_again};
-use quire_query::Constants;
 use quire_query::pipeline::{Endpoint, Pipeline, SEARCH_STAGES};
-use quire_search::{Demand, SearchQuery, SearchResults, SearchService};
+use quire_query::{Constants, SearchState};
+use quire_search::{
+    CollectionRows, Demand, SearchOutcome, SearchQuery, SearchResults, SearchService,
+};
 use quire_server_state::Context;
 use quire_server_state::views::ResolvedNamespace;
 use std::sync::Arc;
+use std::time::Instant;
 
 pub fn prepare(
     context: &Context<'_>,
@@ -20,7 +23,7 @@ pub fn prepare(
     pipeline: Pipeline,
     constants: &Constants,
 ) -> Result<PreparedQuery> {
-    check_enabled(context)?;
+    context.server.search().check_enabled()?;
     let name = source.name();
     // An index has only its latest state.
     if context.transaction.is_some() {
@@ -57,15 +60,20 @@ pub fn prepare(
         metadata: state.is_metadata_used(),
         tokens: state.are_tokens_used(),
     };
-    let service = context.server.search().clone();
-    let results = service.search(collection.id, query, demand)?;
-    if demand.metadata {
-        let _ = state.metadata.set(results.metadata().as_raw().to_document().into());
-    }
-    Ok(PreparedQuery::of_search(
-        Some(Box::new(Hits { service, collection: collection.clone(), results })),
-        pipeline,
-    ))
+    let mut hits = Hits {
+        service: context.server.search().clone(),
+        collection: collection.clone(),
+        query,
+        demand,
+        state: state.clone(),
+        requested: Instant::now(),
+        blocker: None,
+        results: None,
+    };
+
+    // Report errors now if possible, even if the first batch is empty.
+    hits.try_search()?;
+    Ok(PreparedQuery::of_search(Some(Box::new(hits)), pipeline))
 }
 
 pub fn not_first(stage: &str) -> CommandError {
@@ -77,10 +85,34 @@ pub fn not_first(stage: &str) -> CommandError {
     )
 }
 
+/// The source of a search stage's documents. It is blocked until the index is up to date.
 struct Hits {
     service: Arc<SearchService>,
     collection: Arc<Collection>,
-    results: SearchResults,
+    query: SearchQuery,
+    demand: Demand,
+    state: Arc<SearchState>,
+    /// The search must see the writes that were applied before this time.
+    requested: Instant,
+    blocker: Option<BoxedFuture<'static, ()>>,
+    results: Option<SearchResults>,
+}
+
+impl Hits {
+    fn try_search(&mut self) -> Result<()> {
+        match self.service.search(self.collection.id, &self.query, self.demand, self.requested)? {
+            SearchOutcome::Blocked(blocker) => self.blocker = Some(blocker),
+            SearchOutcome::Results(results) => {
+                if self.demand.metadata {
+                    let _ =
+                        self.state.metadata.set(results.metadata().as_raw().to_document().into());
+                }
+                self.blocker = None;
+                self.results = Some(results);
+            }
+        }
+        Ok(())
+    }
 }
 
 impl DocumentGenerator for Hits {
@@ -88,12 +120,19 @@ impl DocumentGenerator for Hits {
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
         let Collection { id, namespace, uuid, .. } = &*self.collection;
         find_again(view.catalog(), *id, namespace, *uuid)?;
+        let rows = CollectionRows { view, collection: *id };
+
+        if self.results.is_none() {
+            self.try_search()?;
+        }
+        let Some(results) = &mut self.results else { return Ok(Vec::new()) };
+
         let pair = |(doc, meta): (DocBuf, DocBuf)| {
             let mut pair = DocBuilder::new();
             pair.append_doc("doc", doc.as_raw()).append_doc("meta", meta.as_raw());
             pair.finish()
         };
-        Ok(self.results.next(&self.service.rows(view, *id))?.map(pair).into_iter().collect())
+        Ok(results.next(&rows)?.map(pair).into_iter().collect())
     }
 
     fn as_row(&self) -> fn(RawDoc<'_>) -> quire_query::PipelineRow<'_> {
@@ -104,7 +143,11 @@ impl DocumentGenerator for Hits {
         }
     }
 
-    fn bytes(&self) -> usize {
-        self.results.bytes()
+    fn has_backlog(&self) -> bool {
+        self.results.is_none()
+    }
+
+    fn take_blocker(&mut self) -> Option<BoxedFuture<'static, ()>> {
+        self.blocker.take()
     }
 }

@@ -16,7 +16,7 @@ use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_compat::emulated_version::Behaviour;
 use quire_documents::{Namespace, NamespaceError, ReadView};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::{BoxedFuture, yield_now};
+use quire_execution::wait::BoxedFuture;
 use quire_execution::{Hint, Query, QueryStep, TimeSlice, Watch};
 use quire_query::pipeline::{Endpoint, Flow, Stopped};
 use quire_query::{Constants, PipelineRow};
@@ -120,7 +120,7 @@ impl<'a> PipelineDocuments<'a> {
             };
             match self.query.run(turn, slice, wanted, &mut keep)? {
                 Stopped::Full | Stopped::End => break,
-                Stopped::Yield => yield_now().await,
+                Stopped::Yield => self.query.pause().await,
             }
         }
         Ok(batch)

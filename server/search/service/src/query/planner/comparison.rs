@@ -7,6 +7,7 @@ use crate::terms::{self, TermKind};
 use quire_analysis::options::{OptionValue, Options};
 use quire_bson::RawValue;
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 fn scalar(value: OptionValue<'_>) -> Result<(TermKind, String)> {
@@ -30,7 +31,7 @@ impl<'a> Planner<'a> {
                 it.has(TermKind::Token) || (it.has(TermKind::Number) && it.text.is_none())
             })?;
         }
-        self.charge(path.len() + text.len()).map(|()| (kind, text))
+        checkpoint().map(|()| (kind, text))
     }
 
     pub(super) fn equals(&mut self, path: &str, value: OptionValue<'_>) -> Result<Plan> {

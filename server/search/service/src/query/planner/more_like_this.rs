@@ -4,7 +4,7 @@ use super::{Planner, TextPath};
 use crate::extraction::child_path;
 use crate::query::bm25::document_frequency;
 use crate::query::plan::Plan;
-use crate::terms::query_budget;
+use crate::terms::interruptible_budget;
 use crate::terms::{TermKind, truncated};
 use quire_analysis::options::{OptionValue, Options};
 use quire_bson::RawValue;
@@ -55,6 +55,7 @@ impl<'a> Planner<'a> {
         value: RawValue<'_>,
         counts: &mut Frequencies,
     ) -> Result<()> {
+        checkpoint()?;
         match value {
             RawValue::Document(doc) => doc.iter().try_for_each(|it| {
                 child_path(path, it.key())
@@ -67,10 +68,11 @@ impl<'a> Planner<'a> {
                 let Some(field) = self.field(path).and_then(|it| it.text.as_ref()) else {
                     return Ok(());
                 };
-                for token in
-                    field.analyzer.tokens(truncated(text, CHARS_PER_VALUE_MAX), &mut query_budget())
+                for token in field
+                    .analyzer
+                    .tokens(truncated(text, CHARS_PER_VALUE_MAX), &interruptible_budget())
                 {
-                    self.charge(path.len() + token.text.len())?;
+                    checkpoint()?;
                     *counts.entry((path.to_owned(), token.text)).or_default() += 1;
                 }
                 checkpoint()

@@ -7,7 +7,7 @@ use super::weights::Fuzzy;
 use super::{Planner, TextPath};
 use crate::query::function::ScoreFunction;
 use crate::query::plan::{Boolean, Plan};
-use crate::terms::truncated;
+use crate::terms::{interruptible_budget, truncated};
 use quire_analysis::options::{Options, invalid};
 use quire_errors::{CommandError, Result};
 use std::ops::Bound;
@@ -188,7 +188,12 @@ impl<'a> Planner<'a> {
             return self
                 .words(
                     &corpus,
-                    vec![corpus.field.search_analyzer.normalize(&unescape(word))],
+                    vec![
+                        corpus
+                            .field
+                            .search_analyzer
+                            .normalize(&unescape(word), &interruptible_budget()),
+                    ],
                     Some(fuzzy),
                 )
                 .map(Some);
@@ -212,10 +217,9 @@ impl<'a> Planner<'a> {
             return Err(input.expected("] or }"));
         }
         self.count_clause()?;
-        self.charge(path.path.len())?;
         let Some(field) = self.text_field(path) else { return Ok(Plan::NOTHING) };
-        let [lower, upper] = [lower, upper].map(|it| Some(field.search_analyzer.normalize(&it?)));
-        self.charge(lower.iter().chain(&upper).map(String::len).sum())?;
+        let [lower, upper] = [lower, upper]
+            .map(|it| Some(field.search_analyzer.normalize(&it?, &interruptible_budget())));
         let bound = |text: Option<String>, is_included| match text {
             None => Bound::Unbounded,
             Some(it) if is_included => Bound::Included(it),

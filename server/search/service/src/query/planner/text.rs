@@ -7,14 +7,13 @@ use crate::query::pattern::Pattern;
 use crate::query::phrase::Slot;
 use crate::query::plan::{Boolean, Plan};
 use crate::terms::TermKind;
-use crate::terms::query_budget;
+use crate::terms::interruptible_budget;
 use quire_analysis::options::{INT_MAX, OptionValue, Options, invalid};
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use std::sync::Arc;
 
 const QUERY_BYTES_MAX: usize = 1024 * 1024;
-/// A state takes 1 KB, and an automaton has at most 1,000.
-const AUTOMATON_BYTES: usize = 1024 * 1024;
 
 pub(super) fn query_text(value: OptionValue<'_>) -> Result<&str> {
     let text = value.nonempty_string()?;
@@ -42,7 +41,7 @@ pub(super) fn analyze(corpus: &Corpus<'_>, query: &str) -> Vec<Slot> {
         corpus
             .field
             .search_analyzer
-            .tokens(query, &mut query_budget())
+            .tokens(query, &interruptible_budget())
             .into_iter()
             .map(|it| (it.text, it.position)),
     )
@@ -60,7 +59,7 @@ fn with_synonyms(query: &[Slot], synonyms: &Synonyms) -> Result<Vec<Alternatives
     let (mut parts, mut at, mut total) = (Vec::new(), 0, 0);
     while let Some(slot) = query.get(at) {
         let (mut single, mut sequences, mut length) = (slot.terms.clone(), Vec::new(), 1);
-        if let Some((matched, replacements)) = synonyms.longest_match(&words[at..]) {
+        if let Some((matched, replacements)) = synonyms.longest_match(&words[at..])? {
             single =
                 replacements.iter().filter(|it| it.len() == 1).map(|it| it[0].0.clone()).collect();
             sequences = replacements
@@ -99,6 +98,7 @@ fn phrases(parts: &[Alternatives]) -> Result<Vec<Vec<Slot>>> {
         for phrase in &phrases {
             let base = phrase.last().map_or(0, |it| it.position).saturating_add(part.gap);
             for sequence in &part.sequences {
+                checkpoint()?;
                 total += phrase.len() + sequence.len();
                 check_expansion(total)?;
                 let shifted = |it: &Slot| Slot {
@@ -124,7 +124,7 @@ impl<'a> Planner<'a> {
         for path in self.text_paths(options.required("path")?)? {
             let Some(corpus) = self.text_corpus(&path)? else { continue };
             for query in &queries {
-                self.charge(query.len())?;
+                checkpoint()?;
                 plans.push(compile(self, &corpus, analyze(&corpus, query))?);
             }
         }
@@ -137,10 +137,11 @@ impl<'a> Planner<'a> {
         else {
             return Ok(None);
         };
-        let source = target.index.definition.synonyms.iter().find(|it| it.name == name);
-        let source =
-            source.ok_or_else(|| invalid(format!("unknown synonym mapping name \"{name}\"")))?;
-        source.compile(&target.rows.synonym_documents(&source.collection)?).map(Some)
+        let table = target.index.synonyms.get(name);
+        table
+            .ok_or_else(|| invalid(format!("unknown synonym mapping name \"{name}\"")))?
+            .clone()
+            .map(Some)
     }
 
     pub(super) fn each_word(
@@ -212,13 +213,13 @@ impl<'a> Planner<'a> {
         );
         let (mut matches, mut should) = (Vec::new(), Vec::new());
         for query in queries {
-            for gram in field.query_grams(query, is_sequential) {
+            for gram in field.query_grams(query, is_sequential)? {
                 matches.push(self.words(&grams, vec![gram], fuzzy)?);
             }
             if let Some(whole) = &whole {
                 should.push(self.words(
                     whole,
-                    vec![whole.field.search_analyzer.normalize(query)],
+                    vec![whole.field.search_analyzer.normalize(query, &interruptible_budget())],
                     None,
                 )?);
             }
@@ -250,16 +251,15 @@ impl<'a> Planner<'a> {
         let pattern = if is_regex {
             Pattern::regex(source)?
         } else {
-            Pattern::wildcard(source, |it| field.search_analyzer.normalize(it))?
+            Pattern::wildcard(source, |it| {
+                field.search_analyzer.normalize(it, &interruptible_budget())
+            })?
         };
-        self.charge(path.path.len() + source.len())?;
-        match pattern {
-            Pattern::Literal(text) => {
-                self.charge(text.len()).map(|()| Plan::Terms(vec![path.prefix() + &text]))
+        Ok(match pattern {
+            Pattern::Literal(text) => Plan::Terms(vec![path.prefix() + &text]),
+            Pattern::Automaton(automaton) => {
+                Plan::Pattern { prefix: path.prefix(), pattern: automaton.into() }
             }
-            Pattern::Automaton(it) => self
-                .charge(AUTOMATON_BYTES)
-                .map(|()| Plan::Pattern { prefix: path.prefix(), pattern: it.into() }),
-        }
+        })
     }
 }

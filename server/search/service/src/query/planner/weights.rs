@@ -60,7 +60,7 @@ impl<'a> Planner<'a> {
         if let Some(known) = self.statistics.get(&prefix) {
             return Ok(Corpus { field, statistics: known.clone() });
         }
-        self.charge(size_of::<Statistics>() + prefix.len())?;
+        checkpoint()?;
         let statistics = Rc::new(Statistics::gather(self.segments(), prefix.clone(), field)?);
         self.statistics.insert(prefix, statistics.clone());
         Ok(Corpus { field, statistics })
@@ -74,7 +74,7 @@ impl<'a> Planner<'a> {
     /// Replaces a word with its term, and returns the term's document frequency.
     fn resolve(&mut self, corpus: &Corpus<'_>, word: &mut String) -> Result<u64> {
         *word = corpus.term(word);
-        self.charge(word.len())?;
+        checkpoint()?;
         document_frequency(self.segments(), word)
     }
 
@@ -130,7 +130,6 @@ impl<'a> Planner<'a> {
             return self.words(corpus, vec![word], None);
         }
         self.count_clause()?;
-        let _automaton = crate::query::hits::Reservation::of(chars * chars * 1280)?;
         let fixed = truncated(&word, fuzzy.prefix as usize);
         let (prefix, pattern) =
             (corpus.term(fixed), TermPattern::fuzzy(&word[fixed.len()..], fuzzy.edits as u8));
@@ -157,7 +156,6 @@ impl<'a> Planner<'a> {
             )?;
         }
         let idf = corpus.statistics.idf(best.values().map(|it| it.1).max().unwrap_or(0));
-        self.charge(best.len() * (size_of::<Plan>() + prefix.len() + word.len()))?;
         Ok(Plan::any(
             best.into_iter()
                 .map(|((_, rest), (boost, _))| {

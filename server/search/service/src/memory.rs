@@ -1,0 +1,281 @@
+//! Limits the measured memory of each index, of each database's indexes, and of all indexes.
+//!
+//! An open index or a merge allocates under the account of its [`MemoryGrant`]. The ledger enforces
+//! a limit by revoking a grant, whose owner then frees its memory and drops the grant. Memory that
+//! remains after that, such as segments that a cursor still reads, keeps counting for its database.
+//!
+//! Max-min fairness: when all indexes together exceed their limit, the database that uses most loses
+//! a grant, regardless of which one allocated last.
+
+use parking_lot::Mutex;
+use quire_allocator::MemoryAccount;
+use quire_errors::{Code, CommandError, Result};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+/// The sizes, in bytes, that follow from the memory limit of the process.
+#[derive(Clone, Copy)]
+pub(crate) struct SearchLimits {
+    pub total: usize,
+    pub database: usize,
+    pub index: usize,
+    /// An indexing step ends with a new segment when it has allocated this much.
+    pub step: usize,
+    /// The largest segment that a merge produces. The merge needs several times as much.
+    pub segment: usize,
+    /// Applies once to the caches of all segments, and once to all journals.
+    pub discardable: usize,
+}
+
+impl SearchLimits {
+    pub fn of_process(process_bytes: usize) -> SearchLimits {
+        let total = process_bytes / 4;
+        SearchLimits {
+            total,
+            database: total / 4 * 3,
+            index: total / 2,
+            step: (total / 32).clamp(4 << 20, 32 << 20),
+            segment: (total / 16).clamp(4 << 20, 128 << 20),
+            discardable: total / 8,
+        }
+    }
+}
+
+/// The right to hold memory, until it is revoked.
+#[derive(Default)]
+pub(crate) struct MemoryGrant {
+    pub account: MemoryAccount,
+    is_expendable: AtomicBool,
+    revocation: OnceLock<CommandError>,
+}
+
+impl MemoryGrant {
+    /// Fails with the reason for the revocation, if there was one.
+    pub fn check(&self) -> Result<()> {
+        self.revocation.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Interrupts the owner's work. Only the first reason is kept.
+    pub fn revoke(&self, reason: CommandError) {
+        let _ = self.revocation.set(reason);
+    }
+
+    /// An expendable grant is revoked before the others of its database, because no search needs it.
+    pub fn set_expendable(&self, is_expendable: bool) {
+        self.is_expendable.store(is_expendable, Ordering::Relaxed);
+    }
+}
+
+struct Entry {
+    database: Arc<str>,
+    account: MemoryAccount,
+    grant: Weak<MemoryGrant>,
+}
+
+pub(crate) struct MemoryLedger {
+    pub limits: SearchLimits,
+    entries: Mutex<Vec<Entry>>,
+    is_overdrawn: AtomicBool,
+}
+
+/// A database's memory, without that of revoked grants.
+#[derive(Default)]
+struct DatabaseUsage {
+    bytes: usize,
+    revocable: Vec<Arc<MemoryGrant>>,
+}
+
+impl MemoryLedger {
+    pub fn new(limits: SearchLimits) -> MemoryLedger {
+        MemoryLedger { limits, entries: Mutex::default(), is_overdrawn: AtomicBool::new(false) }
+    }
+
+    pub fn grant(&self, database: &Arc<str>) -> Arc<MemoryGrant> {
+        let grant = Arc::new(MemoryGrant::default());
+        self.entries.lock().push(Entry {
+            database: database.clone(),
+            account: grant.account.clone(),
+            grant: Arc::downgrade(&grant),
+        });
+        grant
+    }
+
+    pub fn bytes(&self) -> usize {
+        total_bytes(&self.entries.lock())
+    }
+
+    /// Returns whether the total exceeded its limit at the last call of `enforce`. Work should then
+    /// pause until the owners of revoked grants have freed their memory.
+    pub fn is_overdrawn(&self) -> bool {
+        self.is_overdrawn.load(Ordering::Relaxed)
+    }
+
+    /// Revokes grants until the others are within all limits. Returns whether it revoked any.
+    pub fn enforce(&self) -> bool {
+        let mut entries = self.entries.lock();
+        entries.retain(|entry| entry.grant.strong_count() > 0 || entry.account.bytes() > 0);
+
+        let total = total_bytes(&entries);
+        self.is_overdrawn.store(total > self.limits.total, Ordering::Relaxed);
+
+        let mut has_revoked = false;
+        while total > self.limits.index
+            && let Some((victim, reason)) = self.next_victim(&entries)
+        {
+            victim.revoke(reason);
+            has_revoked = true;
+        }
+        has_revoked
+    }
+
+    fn next_victim(&self, entries: &[Entry]) -> Option<(Arc<MemoryGrant>, CommandError)> {
+        let mut databases: BTreeMap<&str, DatabaseUsage> = BTreeMap::new();
+        for entry in entries {
+            let bytes = entry.account.bytes();
+            match entry.grant.upgrade() {
+                Some(grant) if grant.check().is_err() => {}
+                Some(grant) if bytes > self.limits.index => {
+                    return Some((grant, exceeded("the index needs", self.limits.index)));
+                }
+                grant => {
+                    let usage = databases.entry(&entry.database).or_default();
+                    usage.bytes += bytes;
+                    usage.revocable.extend(grant);
+                }
+            }
+        }
+
+        let total: usize = databases.values().map(|usage| usage.bytes).sum();
+        let candidates = databases.into_values().filter(|usage| !usage.revocable.is_empty());
+        let largest = candidates.max_by_key(|usage| usage.bytes)?;
+        let reason = if largest.bytes > self.limits.database {
+            exceeded("the search indexes of this database need", self.limits.database)
+        } else if total > self.limits.total {
+            exceeded("the search indexes of all databases need", self.limits.total)
+        } else {
+            return None;
+        };
+
+        let victim = largest.revocable.into_iter().max_by_key(|grant| {
+            (grant.is_expendable.load(Ordering::Relaxed), grant.account.bytes())
+        })?;
+        Some((victim, reason))
+    }
+}
+
+fn total_bytes(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.account.bytes()).sum()
+}
+
+fn exceeded(subject: &str, limit: usize) -> CommandError {
+    let message = format!(
+        "{subject} more than {} MB of memory; reduce the definitions, synonyms or indexed text, \
+         or raise --memoryLimitGB",
+        limit >> 20
+    );
+    CommandError::new(Code::ExceededMemoryLimit, message)
+}
+
+/// Discards the content of the largest items until the rest fit into `limit`.
+pub(crate) fn discard_largest<T>(
+    items: impl Iterator<Item = T>,
+    limit: usize,
+    bytes_of: impl Fn(&T) -> usize,
+    discard: impl Fn(&T),
+) {
+    let mut sized: Vec<_> = items.map(|item| (bytes_of(&item), item)).collect();
+    sized.sort_unstable_by_key(|(bytes, _)| *bytes);
+
+    let mut total = 0;
+    for (bytes, item) in sized {
+        total += bytes;
+        if total > limit {
+            discard(&item);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MemoryGrant, MemoryLedger, SearchLimits, discard_largest};
+    use quire_allocator::TrackingAllocator;
+    use std::alloc::System;
+    use std::cell::Cell;
+    use std::hint::black_box;
+    use std::sync::Arc;
+
+    #[global_allocator]
+    static ALLOCATOR: TrackingAllocator<System> = TrackingAllocator(System);
+
+    struct Owner {
+        grant: Arc<MemoryGrant>,
+        _memory: Vec<u8>,
+    }
+
+    /// Allows 50 MB for an index, 75 MB for a database and 100 MB in total.
+    fn ledger() -> MemoryLedger {
+        MemoryLedger::new(SearchLimits::of_process(400 << 20))
+    }
+
+    fn allocate(ledger: &MemoryLedger, database: &str, megabytes: usize) -> Owner {
+        let grant = ledger.grant(&database.into());
+        let memory = grant.account.enter(|| black_box(Vec::with_capacity(megabytes << 20)));
+        ledger.enforce();
+        Owner { grant, _memory: memory }
+    }
+
+    #[test]
+    fn largest_index_of_largest_database_is_revoked() {
+        for (indexes, expected) in [
+            (vec![("a", 50), ("a", 25), ("b", 25)], vec![]),
+            (vec![("a", 1), ("a", 51)], vec![1]),
+            (vec![("a", 40), ("a", 35), ("a", 1)], vec![0]),
+            (vec![("a", 45), ("b", 25), ("b", 30), ("c", 1), ("c", 1)], vec![2]),
+            (vec![("a", 24), ("a", 25), ("a", 26), ("b", 26)], vec![2]),
+        ] {
+            let ledger = ledger();
+            let owners: Vec<_> =
+                indexes.iter().map(|(database, size)| allocate(&ledger, database, *size)).collect();
+            let revoked = (0..owners.len()).filter(|at| owners[*at].grant.check().is_err());
+            assert_eq!(revoked.collect::<Vec<_>>(), expected, "{indexes:?}");
+        }
+    }
+
+    #[test]
+    fn expendable_grant_is_revoked_first() {
+        let ledger = ledger();
+        let merge = allocate(&ledger, "a", 30);
+        merge.grant.set_expendable(true);
+        let index = allocate(&ledger, "a", 50);
+        assert!(merge.grant.check().is_err() && index.grant.check().is_ok());
+    }
+
+    #[test]
+    fn memory_counts_until_it_is_freed() {
+        let ledger = ledger();
+        let Owner { grant, _memory: pinned } = allocate(&ledger, "a", 50);
+        drop(grant);
+        assert!(allocate(&ledger, "a", 30).grant.check().is_err());
+        assert!(allocate(&ledger, "b", 30).grant.check().is_ok());
+
+        drop(pinned);
+        assert!(allocate(&ledger, "a", 30).grant.check().is_ok());
+    }
+
+    #[test]
+    fn overdraft_lasts_until_the_victim_frees_its_memory() {
+        let ledger = ledger();
+        let victim = allocate(&ledger, "a", 101);
+        assert!(!ledger.enforce() && ledger.is_overdrawn());
+        drop(victim);
+        assert!(!ledger.enforce() && !ledger.is_overdrawn());
+    }
+
+    #[test]
+    fn largest_items_are_discarded() {
+        let items = [5, 1, 9, 4].map(Cell::new);
+        discard_largest(items.iter(), 9, |item| item.get(), |item| item.set(0));
+        assert_eq!(items.map(Cell::into_inner), [0, 1, 0, 4]);
+    }
+}

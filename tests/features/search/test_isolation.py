@@ -1,0 +1,256 @@
+"""Expensive definitions, documents and queries affect neither the process nor other databases."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from pymongo.collection import Collection
+from pymongo.database import Database
+from pymongo.errors import ExecutionTimeout, OperationFailure
+
+from harness.programs import http, reserve_port
+from harness.server import TEST_COMMANDS, Client, Server
+from harness.waiting import TIMEOUT, eventually
+
+INDEX_FAILED = 7500001
+DYNAMIC = {"mappings": {"dynamic": True}}
+TEA = {"$search": {"text": {"query": "tea", "path": "t"}}}
+
+QUADRATIC_FILTER = {"type": "regex", "pattern": ".*b|a", "replacement": "a", "matches": "all"}
+SLOW_STRING = {"type": "string", "analyzer": "slow"}
+SLOW_ANALYZERS = {
+    "analyzers": [{"name": "slow", "tokenizer": {"type": "keyword"}, "tokenFilters": [QUADRATIC_FILTER] * 16}],
+    "mappings": {"fields": {"t": {**SLOW_STRING, "multi": {f"m{n}": SLOW_STRING for n in range(64)}}}},
+}
+ALL_GRAMS = {
+    "type": "autocomplete",
+    "analyzer": "lucene.keyword",
+    "tokenization": "nGram",
+    "minGrams": 1,
+    "maxGrams": 255,
+}
+REPEATED_GRAMS = {"mappings": {"fields": {"t": ALL_GRAMS, "n": {"type": "number"}}}}
+
+
+@pytest.fixture
+def metrics_port() -> int:
+    return reserve_port()
+
+
+@pytest.fixture
+def server(metrics_port: int) -> Iterator[Server]:
+    """A server with 512 MB, which allows 64 MB for an index and 128 MB for all of them."""
+    with Server("--memoryLimitGB=0.5", f"--httpPort={metrics_port}", *TEST_COMMANDS) as started:
+        yield started
+        assert process_status(started, "VmHWM") < 512 << 10
+        assert not [line for line in started.lines if "panicked" in line]
+
+
+@pytest.fixture
+def client(server: Server) -> Iterator[Client]:
+    with server.client(maxPoolSize=None, socketTimeoutMS=TIMEOUT * 1000) as connected:
+        yield connected
+
+
+def process_status(server: Server, name: str) -> int:
+    return int(re.search(rf"{name}:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1])
+
+
+def metric(port: int, name: str) -> int:
+    return int(
+        re.search(rf"^quire_search_{name} (\d+)", http(f"http://127.0.0.1:{port}/metrics").decode(), re.MULTILINE)[1]
+    )
+
+
+def deep_paths(count: int) -> dict:
+    """A definition that needs about 40 kB of memory for each path."""
+    return {"mappings": {"fields": {f"f{n}" + ".a" * 48: {"type": "date"} for n in range(count)}}}
+
+
+def indexed(collection: Collection, definition: dict) -> Collection:
+    collection.insert_one({"t": "tea"})
+    collection.create_search_index({"definition": definition})
+    return collection
+
+
+def statuses(collection: Collection) -> set[str]:
+    return {index["status"] for index in collection.list_search_indexes()}
+
+
+def failure_of(collection: Collection) -> str:
+    eventually(lambda: statuses(collection) == {"FAILED"}, "the index to fail")
+    return next(collection.list_search_indexes())["message"]
+
+
+def assert_search_works(database: Database) -> None:
+    collection = indexed(database.c, DYNAMIC)
+    collection.insert_many({"t": "tea"} for _ in range(100))
+    assert len(list(collection.aggregate([TEA]))) == collection.count_documents({})
+
+
+def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
+    server: Server, client: Client, metrics_port: int
+) -> None:
+    collection = indexed(client.hostile.c, deep_paths(2000))
+    assert "the index needs more than 64 MB" in failure_of(collection)
+    assert "64 MB" in server.wait_for_log(INDEX_FAILED)["attr"]["error"]
+    assert metric(metrics_port, "failed_indexes") == 1
+    with pytest.raises(OperationFailure, match="64 MB"):
+        collection.aggregate([TEA])
+
+    collection.update_search_index("default", DYNAMIC)
+    assert len(list(collection.aggregate([TEA]))) == 1
+
+    # If an update fails, the previous version keeps serving.
+    collection.update_search_index("default", deep_paths(2000))
+    assert failure_of(collection)
+    assert len(list(collection.aggregate([TEA]))) == 1
+
+    collection.drop_search_index("default")
+    eventually(lambda: metric(metrics_port, "failed_indexes") == 0, "the index to be removed")
+    eventually(lambda: metric(metrics_port, "memory_bytes") < 4 << 20, "its memory to be freed")
+
+
+def test_many_large_indexes_spare_small_ones_and_allow_a_restart(server: Server, client: Client) -> None:
+    assert_search_works(client.before)
+    hostile = [client[f"hostile{n}"].create_collection("c") for n in range(3)]
+    for collection in hostile:
+        indexes = [{"name": f"i{n}", "definition": deep_paths(1000)} for n in range(6)]
+        collection.database.command("createSearchIndexes", "c", indexes=indexes)
+
+    for is_restarted in (False, True):
+        if is_restarted:
+            server.kill()
+            server.start()
+        eventually(lambda: all("BUILDING" not in statuses(collection) for collection in hostile), "the builds")
+        assert all("FAILED" in statuses(collection) for collection in hostile)
+        assert_search_works(client.before)
+        assert_search_works(client.after)
+        assert process_status(server, "VmHWM") < 512 << 10
+
+
+def test_definitions_of_a_database_are_limited(client: Client) -> None:
+    padded = {**DYNAMIC, "storedSource": {"include": ["a" * 1_000_000]}}
+    for n in range(8):
+        indexed(client.hostile[f"c{n}"], padded)
+    with pytest.raises(OperationFailure, match="a database can have at most"):
+        indexed(client.hostile.last, padded)
+    indexed(client.other.c, padded)
+
+
+def test_synonyms_count_for_their_index(client: Client) -> None:
+    expansion = {"type": "mapping", "mappings": {"a": "b" * 2000}}
+    definition = {
+        **DYNAMIC,
+        "analyzers": [{"name": "long", "tokenizer": {"type": "keyword"}, "charFilters": [expansion]}],
+        "synonyms": [{"name": "s", "analyzer": "long", "source": {"collection": "words"}}],
+    }
+    collection = indexed(client.hostile.c, definition)
+    client.hostile.words.insert_many({"mappingType": "equivalent", "synonyms": ["a" * 15] * 1000} for _ in range(100))
+    with pytest.raises(OperationFailure, match="64 MB"):
+        collection.aggregate([{"$search": {"text": {"query": "a", "path": "t", "synonyms": "s"}}}])
+
+    client.hostile.words.drop()
+    eventually(lambda: statuses(collection) == {"READY"}, "a retry")
+
+
+def test_terms_of_one_document_count_for_their_index(client: Client) -> None:
+    collection = indexed(client.hostile.c, DYNAMIC)
+    collection.insert_one({"t": " ".join(map(str, range(1_000_000)))})
+    assert "64 MB" in failure_of(collection)
+
+
+def test_disabled_search_derives_nothing(server: Server, client: Client, metrics_port: int) -> None:
+    collection = indexed(client.shop.c, deep_paths(500))
+    eventually(lambda: metric(metrics_port, "memory_bytes") > 8 << 20, "the build")
+    client.admin.command("setParameter", quireSearchEnabled=False)
+    eventually(lambda: metric(metrics_port, "memory_bytes") < 1 << 20, "the index to be closed")
+
+    server.stop()
+    server.start("--setParameter", "quireSearchEnabled=false")
+    eventually(lambda: task_status(client, "search-maintenance")["successes"] > 2, "maintenance")
+    assert metric(metrics_port, "indexes") == metric(metrics_port, "memory_bytes") == 0
+
+    client.admin.command("setParameter", quireSearchEnabled=True)
+    eventually(lambda: statuses(collection) == {"READY"}, "the build")
+
+
+def task_status(client: Client, name: str) -> dict:
+    return client.admin.command("serverStatus")["backgroundTasks"][name]
+
+
+@pytest.mark.parametrize(
+    ("definition", "text"), [(SLOW_ANALYZERS, "a" * 4000), (REPEATED_GRAMS, "a" * 32000)], ids=["regex", "grams"]
+)
+def test_expensive_documents_delay_only_their_database(
+    server: Server, client: Client, definition: dict, text: str
+) -> None:
+    hostile = [indexed(client.hostile[f"c{n}"], definition) for n in range(5)]
+    for collection in hostile:
+        collection.insert_many({"t": [text] * 2} for _ in range(60))
+        with pytest.raises(ExecutionTimeout):
+            collection.aggregate([TEA], maxTimeMS=50)
+
+    assert_search_works(client.other)
+    assert server.stop() == 0
+    assert not [line for line in server.lines if "still running" in line]
+    server.start()
+    assert_search_works(client.other)
+
+    client.drop_database("hostile")
+    assert_search_works(client.hostile)
+
+
+def test_work_for_one_document_is_limited_and_reported(client: Client) -> None:
+    collection = indexed(client.hostile.c, REPEATED_GRAMS)
+    collection.insert_one({"t": ["a" * 32000] * 480, "n": 1})
+    assert next(collection.aggregate([{"$search": {"equals": {"path": "n", "value": 1}}}, {"$count": "n"}])) == {"n": 1}
+    assert "partly indexed: 1" in next(collection.list_search_indexes())["message"]
+
+
+def test_waiting_searches_hold_no_thread(server: Server, client: Client) -> None:
+    shop = client.shop
+    indexed(shop.c, DYNAMIC)
+    shop.one.insert_one({"t": "tea"})
+    shop.create_collection("view", viewOn="c", pipeline=[TEA])
+    joined = [{"$lookup": {"from": "view", "localField": "t", "foreignField": "t", "as": "a"}}, {"$unwind": "$a"}]
+    graph = {"from": "view", "startWith": "$t", "connectFromField": "x", "connectToField": "t", "as": "a"}
+    searches = [
+        lambda: shop.c.aggregate([TEA, {"$match": {"$expr": {"$eq": ["$$SEARCH_META.count.lowerBound", 2]}}}]),
+        lambda: shop.c.aggregate([TEA], batchSize=0),
+        lambda: shop.c.aggregate([{"$rankFusion": {"input": {"pipelines": {"a": [TEA]}}}}]),
+        lambda: shop.view.find(),
+        lambda: shop.view.distinct("_id"),
+        lambda: shop.one.aggregate(joined),
+        lambda: shop.one.aggregate([{"$lookup": {"from": "c", "as": "a", "pipeline": [TEA]}}, {"$unwind": "$a"}]),
+        lambda: shop.one.aggregate([{"$graphLookup": graph}, {"$unwind": "$a"}]),
+        lambda: shop.one.aggregate([{"$facet": {"f": joined}}, {"$unwind": "$f"}]),
+        lambda: shop.one.aggregate([{"$unionWith": {"coll": "c", "pipeline": [TEA]}}, {"$skip": 1}]),
+    ] * 30
+
+    def waiting() -> int:
+        return len(client.admin.command("currentOp", active=True, ns={"$regex": "^shop"})["inprog"])
+
+    # Stop the indexing of writes, so that every search must wait.
+    assert len(list(shop.view.find())) == 1
+    client.admin.command(
+        "configureFailPoint", "quireTask", mode="alwaysOn", data={"task": "search-updates", "action": "fail"}
+    )
+    shop.c.insert_one({"t": "tea"})
+    threads = process_status(server, "Threads")
+    with ThreadPoolExecutor(len(searches)) as pool:
+        results = [pool.submit(lambda search: list(search()), search) for search in searches]
+        try:
+            eventually(
+                lambda: waiting() == len(searches) or any(result.done() for result in results), "the searches to wait"
+            )
+            assert [result.result() for result in results if result.done()] == []
+            assert process_status(server, "Threads") < threads + 100
+            client.other.c.insert_many({"n": n} for n in range(5000))
+        finally:
+            client.admin.command("configureFailPoint", "quireTask", mode="off")
+        assert {len(result.result()) for result in results} == {2}
