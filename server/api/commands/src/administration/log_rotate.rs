@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "logRotate",
     "Rotates the log files",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::LogRotate]),
-    Audit::Command,
+    Audit::None,
     DataUse::None,
     Handler::Sync(run),
 )
