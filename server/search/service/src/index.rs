@@ -17,7 +17,7 @@ pub(crate) use open_index::OpenIndex;
 
 use crate::catalog::{IndexKey, StoredIndex};
 use crate::definition::SearchDefinition;
-use crate::memory::{MemoryGrant, MemoryLedger, SearchLimits};
+use crate::memory::{IndexingLimits, MemoryGrant, MemoryLedger};
 use crate::query::IndexSnapshot;
 use parking_lot::Mutex;
 use quire_documents::{Collection, Documents};
@@ -139,7 +139,7 @@ impl LocalIndex {
         grant: &Arc<MemoryGrant>,
         documents: &Arc<Documents>,
         root: Option<&Path>,
-        limits: SearchLimits,
+        limits: IndexingLimits,
     ) -> Result<()> {
         let open = match self.opened() {
             Some(open) => open,

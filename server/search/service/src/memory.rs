@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 /// The sizes, in bytes, that follow from the memory limit of the process.
 #[derive(Clone, Copy)]
-pub(crate) struct SearchLimits {
+pub(crate) struct IndexingLimits {
     pub total: usize,
     pub database: usize,
     pub index: usize,
@@ -28,10 +28,10 @@ pub(crate) struct SearchLimits {
     pub discardable: usize,
 }
 
-impl SearchLimits {
-    pub fn of_process(process_bytes: usize) -> SearchLimits {
+impl IndexingLimits {
+    pub fn of_process(process_bytes: usize) -> IndexingLimits {
         let total = process_bytes / 4;
-        SearchLimits {
+        IndexingLimits {
             total,
             database: total / 4 * 3,
             index: total / 2,
@@ -74,7 +74,7 @@ struct Entry {
 }
 
 pub(crate) struct MemoryLedger {
-    pub limits: SearchLimits,
+    pub limits: IndexingLimits,
     entries: Mutex<Vec<Entry>>,
     is_overdrawn: AtomicBool,
 }
@@ -87,7 +87,7 @@ struct DatabaseUsage {
 }
 
 impl MemoryLedger {
-    pub fn new(limits: SearchLimits) -> MemoryLedger {
+    pub fn new(limits: IndexingLimits) -> MemoryLedger {
         MemoryLedger { limits, entries: Mutex::default(), is_overdrawn: AtomicBool::new(false) }
     }
 
@@ -198,7 +198,7 @@ pub(crate) fn discard_largest<T>(
 
 #[cfg(test)]
 mod tests {
-    use super::{MemoryGrant, MemoryLedger, SearchLimits, discard_largest};
+    use super::{IndexingLimits, MemoryGrant, MemoryLedger, discard_largest};
     use quire_allocator::TrackingAllocator;
     use std::alloc::System;
     use std::cell::Cell;
@@ -215,7 +215,7 @@ mod tests {
 
     /// Allows 50 MB for an index, 75 MB for a database and 100 MB in total.
     fn ledger() -> MemoryLedger {
-        MemoryLedger::new(SearchLimits::of_process(400 << 20))
+        MemoryLedger::new(IndexingLimits::of_process(400 << 20))
     }
 
     fn allocate(ledger: &MemoryLedger, database: &str, megabytes: usize) -> Owner {

@@ -12,7 +12,7 @@ pub use status::SearchStats;
 use crate::catalog::StoredIndex;
 use crate::fair_queue::FairQueue;
 use crate::index::{LocalIndex, storage_error};
-use crate::memory::{MemoryLedger, SearchLimits, discard_largest};
+use crate::memory::{IndexingLimits, MemoryLedger, discard_largest};
 use crate::query::{Demand, Rows, SearchQuery, SearchResults};
 use crate::registry::IndexRegistry;
 use quire_bson::DocBuf;
@@ -53,7 +53,7 @@ impl SearchService {
             documents,
             directory,
             registry: IndexRegistry::default(),
-            ledger: MemoryLedger::new(SearchLimits::of_process(memory_limit)),
+            ledger: MemoryLedger::new(IndexingLimits::of_process(memory_limit)),
             queues: Default::default(),
             is_enabled: Box::new(is_enabled),
             is_stopped: AtomicBool::new(false),

@@ -12,7 +12,7 @@ use super::synonyms::CompiledSynonyms;
 use super::writer::Writer;
 use crate::catalog::IndexKey;
 use crate::definition::SearchDefinition;
-use crate::memory::{MemoryGrant, SearchLimits};
+use crate::memory::{IndexingLimits, MemoryGrant};
 use crate::query::IndexSnapshot;
 use parking_lot::Mutex;
 use quire_documents::{CollectionId, Documents, RowJournal};
@@ -32,7 +32,7 @@ pub(crate) struct OpenIndex {
     pub(super) collection: CollectionId,
     pub(super) documents: Arc<Documents>,
     pub(super) files: SegmentDirectory,
-    pub(super) limits: SearchLimits,
+    pub(super) limits: IndexingLimits,
     /// Counts the full passes, each of which invalidates running merges by reviving documents.
     pub(super) generation: AtomicU64,
     pub(super) merges: Mutex<MergeState>,
@@ -60,7 +60,7 @@ impl OpenIndex {
         definition: SearchDefinition,
         documents: &Arc<Documents>,
         root: Option<&Path>,
-        limits: SearchLimits,
+        limits: IndexingLimits,
         grant: &Arc<MemoryGrant>,
     ) -> OpenIndex {
         OpenIndex {
