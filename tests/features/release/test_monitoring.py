@@ -9,8 +9,10 @@ from urllib.parse import urlencode
 
 import yaml
 
+from harness.fail_points import configure
 from harness.programs import REPOSITORY, Programs, http, reserve_port, tool
 from harness.replica_set import ReplicaSet
+from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
 
 MONITORING, DOCS = REPOSITORY / "deploy/monitoring", REPOSITORY / "docs/src"
@@ -65,3 +67,15 @@ def test_queries_and_alerts(tmp_path, certificates):
         wait_for_alerts("QuireBucketUnreachable", "QuireTaskFailing")
         cluster.primary().kill()
         wait_for_alerts("QuireMemberDown", "QuireNoPrimary")
+
+
+def test_heap_profile_contains_a_leak(tmp_path, monkeypatch):
+    monkeypatch.setenv("MALLOC_CONF", f"prof:true,prof_prefix:{tmp_path}/heap,lg_prof_interval:24")
+    leak_bytes = 20 << 20
+
+    with Server(*TEST_COMMANDS) as server, server.client() as client:
+        configure(client, "quireTask", {"times": 3}, {"task": "disk-space", "leakBytes": leak_bytes})
+
+        # A profile lists the number and the total size of the live allocations of each call stack.
+        entry = f"t*: 1: {leak_bytes} "
+        eventually(lambda: any(entry in profile.read_text() for profile in tmp_path.glob("heap.*.heap")), "a profile with the leak")
