@@ -26,7 +26,6 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/daemon/src/host.rs", 1, "the blocking work of a command"),
     ("server/daemon/src/replication.rs", 1, "probes a host"),
     ("server/daemon/src/shutdown.rs", 1, "the final flush"),
-    ("server/network/clients/src/intake.rs", 1, "releases a memory charge after a delay"),
     ("server/network/clients/src/script_threads.rs", 1, "a request that runs JavaScript"),
     ("server/network/peers/src/dial.rs", 1, "resolves a host name"),
     ("server/network/transport/src/http_client.rs", 1, "loads the trusted certificates"),

@@ -12,5 +12,8 @@ pub mod jemalloc;
 mod samples;
 mod tracking;
 
-pub use account::{ExternalMemory, MemoryAccount, has_allocated_step, start_step, unattributed};
+pub use account::{
+    ExternalMemory, MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook, start_step,
+    unattributed,
+};
 pub use tracking::TrackingAllocator;

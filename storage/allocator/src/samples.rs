@@ -5,7 +5,7 @@
 //! address. Freeing memory repeats that decision, and so needs neither a header nor a lookup for
 //! the allocations that were not sampled.
 
-use crate::account::MemoryAccount;
+use crate::account::{MemoryAccount, report_overrun};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -47,6 +47,10 @@ pub(crate) fn insert(address: usize, size: usize) {
         owner.add(size.max(PERIOD_BYTES));
         owners.insert(address, owner)
     });
+
+    if !IN_TABLE.get() {
+        report_overrun();
+    }
 }
 
 /// Credits a sampled allocation to its owner. Call it before the address can be reused.

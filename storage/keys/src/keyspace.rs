@@ -286,7 +286,7 @@ mod tests {
     #[test]
     fn encoding_matches_documented_layout() {
         let part = [&[7; SESSION_BYTES][..], &[0, 0, 1, 2]].concat();
-        let cases: [(Key<'_>, u8, &[u8]); 15] = [
+        let cases: [(Key<'_>, u8, &[u8]); 16] = [
             (Key::FormatVersion, 0, &[0x00]),
             (Key::Applied, 0, &[0x01]),
             (Key::Counters, 0, &[0x02]),

@@ -52,7 +52,9 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let root = rig.connect_as("root", "secret");
     root.ok("db", doc! { "insert": "c", "documents": [{ "text": SECRET }] });
-    block_on(rig.server.security().provider_keys().fetch_all(&*rig.host));
+    for issuer in rig.server.security().provider_keys().issuers() {
+        assert!(block_on(issuer.clone().fetch(rig.host.clone())).is_err());
+    }
     rig
 });
 

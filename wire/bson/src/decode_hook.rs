@@ -2,7 +2,6 @@
 //!
 //! A decoded document can be 56 times larger than its encoding, and decoding cannot fail.
 
-use crate::raw::{RawDoc, RawElement};
 use std::sync::OnceLock;
 
 static HOOK: OnceLock<fn()> = OnceLock::new();
@@ -14,10 +13,12 @@ pub fn set_decode_hook(hook: fn()) {
     HOOK.get_or_init(|| hook);
 }
 
-/// Returns the elements of a document that is being decoded.
-pub(crate) fn elements_to_decode(doc: RawDoc<'_>) -> impl Iterator<Item = RawElement<'_>> {
+/// Calls the hook before each of the elements.
+pub(crate) fn elements_to_decode<T>(
+    elements: impl IntoIterator<Item = T>,
+) -> impl Iterator<Item = T> {
     let hook = HOOK.get();
-    doc.iter().inspect(move |_| {
+    elements.into_iter().inspect(move |_| {
         if let Some(hook) = hook {
             hook();
         }

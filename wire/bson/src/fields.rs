@@ -4,6 +4,7 @@
 //! [`FieldReader::finish`], which rejects the rest. Parsers that match on field names themselves
 //! build the same errors with [`wrong_type`], [`missing`], [`unknown`] and [`duplicate`].
 
+use crate::decode_hook::elements_to_decode;
 use crate::{Number, RawDoc, RawElement, RawValue, first_duplicate};
 use quire_errors::{CommandError, Result};
 use std::fmt::Display;
@@ -50,7 +51,8 @@ impl<'a> FieldReader<'a> {
         path: &'static str,
         fields: impl IntoIterator<Item = RawElement<'a>>,
     ) -> FieldReader<'a> {
-        let fields = fields.into_iter().map(|field| (field.key_bytes(), field.value())).collect();
+        let fields =
+            elements_to_decode(fields).map(|field| (field.key_bytes(), field.value())).collect();
         FieldReader { path, fields, is_in_command: false }
     }
 

@@ -64,7 +64,6 @@ pub fn cursor_reply(
                 await_data: false,
                 originating: Arc::new(context.operation.body.clone()),
                 query_record: None,
-                comment: context.generic.comment.clone(),
                 plan_summary: String::new(),
                 usage: CursorUse::opened(context.server.now_millis(), documents.len() as u64),
                 time_left: None,

@@ -18,7 +18,6 @@ use quire_request::client::Client;
 use quire_request::command::{
     Admission, CommandProperties, DatabaseScope, LatencyClass, OperationClass,
 };
-use quire_request::compute_pool::compute;
 use quire_request::generic_arguments::GenericArguments;
 use quire_request::lsid::session_key;
 use quire_request::operations;
@@ -87,7 +86,7 @@ async fn respond(
     };
     let injected = injected.as_deref();
     let checks = || admit(server, command, request, &generic, operation, injected);
-    let (concerns, rejection) = match operation.enter(|| compute(operation.clone(), checks)) {
+    let (concerns, rejection) = match operation.compute(checks) {
         Ok(concerns) => (concerns, None),
         Err(error) => (Concerns::default(), Some(error)),
     };
@@ -181,7 +180,6 @@ fn new_operation(
     new.namespace = namespace_of(command, request.database(), body);
     new.tenant = tenant_of(server.security(), client, request.database());
     new.memory = Some(server.workspace().memory.clone());
-    new.comment = generic.comment.clone();
     new.lsid = generic.lsid.clone();
     new.started_millis = server.now_millis();
     new

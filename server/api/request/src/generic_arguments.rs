@@ -5,7 +5,7 @@
 
 use crate::arguments::{integer, is_true};
 use quire_bson::fields::is_absent;
-use quire_bson::{Bson, DocBuf, RawDoc, RawValue, Timestamp, as_exact_i64, fields};
+use quire_bson::{DocBuf, RawDoc, RawValue, Timestamp, as_exact_i64, fields};
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{CommandError, Result};
 use quire_replset::read_preference::ReadPreference;
@@ -71,7 +71,6 @@ pub struct GenericArguments {
     pub has_statement_ids: bool,
     /// `maxTimeMS` as sent; zero means no limit.
     pub max_time_millis: Option<u64>,
-    pub comment: Option<Bson>,
     /// `collectionUUID`: the UUID that the named collection is expected to have.
     pub collection_uuid: Option<[u8; 16]>,
     /// `help: true`: return the command's help text instead of running it.
@@ -99,10 +98,6 @@ impl GenericArguments {
             let value = element.value();
             generic.has_statement_ids |= matches!(element.key_bytes(), b"stmtId" | b"stmtIds");
             if is_absent(value) {
-                // Null counts as absent, except for `comment`, which can have any type.
-                if element.key_bytes() == b"comment" {
-                    generic.comment = Some(Bson::Null);
-                }
                 continue;
             }
             match element.key_bytes() {
@@ -113,7 +108,6 @@ impl GenericArguments {
                     generic.transaction_number = Some(number.ok_or_else(wrong)?);
                 }
                 b"maxTimeMS" => generic.max_time_millis = Some(max_time(value)?),
-                b"comment" => generic.comment = Some(value.to_bson()),
                 b"collectionUUID" => {
                     let wrong = || fields::wrong_type("collectionUUID", value, "binData");
                     generic.collection_uuid = Some(uuid(value).ok_or_else(wrong)?);
@@ -310,6 +304,5 @@ mod tests {
         let generic = GenericArguments::read(DocBuf::from(&body).as_raw()).unwrap();
         assert!(generic.lsid.is_none() && !generic.is_retryable_write());
         assert!(generic.read_concern.is_none() && generic.write_concern.is_none());
-        assert_eq!(generic.comment, Some(Bson::Null), "a null comment is kept");
     }
 }

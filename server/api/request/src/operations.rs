@@ -12,7 +12,7 @@ use crate::query_settings::QuerySettings;
 use crate::redaction;
 use crate::transaction_info::TransactionInfo;
 use parking_lot::Mutex;
-use quire_bson::{Bson, DocBuf, RawDoc};
+use quire_bson::{DocBuf, RawDoc};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryAccount, MemoryBudget, Tenant};
@@ -50,7 +50,6 @@ pub struct Operation {
     pub namespace: String,
     /// The command, redacted and possibly truncated.
     pub body: DocBuf,
-    pub comment: Option<Bson>,
     pub lsid: Option<DocBuf>,
     /// The privileges that the operation was authorised with. Unset without access control, and for
     /// commands that need no authentication.
@@ -73,6 +72,8 @@ pub struct Operation {
     survives_step_down: AtomicBool,
     /// Set once local execution has finished; the operation may still wait for replication.
     is_executed: AtomicBool,
+    /// Set when the operation leaves the registry.
+    is_finished: AtomicBool,
     pool: Arc<dyn ComputePool>,
     pub tenant: Tenant,
     /// The memory that the operation has allocated.
@@ -123,7 +124,6 @@ impl Operation {
             is_write: false,
             namespace: String::new(),
             body,
-            comment: None,
             lsid: None,
             rights: OnceLock::new(),
             used_privileges: Mutex::default(),
@@ -138,6 +138,7 @@ impl Operation {
             wrote: AtomicBool::new(false),
             survives_step_down: AtomicBool::new(false),
             is_executed: AtomicBool::new(false),
+            is_finished: AtomicBool::new(false),
             pool,
             tenant: Tenant::ANONYMOUS,
             account: MemoryAccount::default(),

@@ -104,14 +104,26 @@ fn value(raw: RawValue<'_>, budget: &mut usize, depth: usize) -> Bson {
         RawValue::Document(doc) => Bson::Document(document(doc, budget, depth)),
         RawValue::Array(items) => Bson::Array(array(items, budget, depth)),
         RawValue::String(text) => Bson::String(truncate_text(text, budget)),
-        RawValue::Binary { bytes, .. } if bytes.len() > TEXT_BYTES_MAX => {
+        other if content_bytes(other) > TEXT_BYTES_MAX => {
             spend(budget, 32);
-            Bson::String(format!("<{} bytes>", bytes.len()))
+            Bson::String(format!("<{} bytes>", content_bytes(other)))
         }
         other => {
             spend(budget, 16);
             other.to_bson()
         }
+    }
+}
+
+/// Returns the size of a value that cannot be truncated, or zero if its type has a fixed size.
+fn content_bytes(raw: RawValue<'_>) -> usize {
+    match raw {
+        RawValue::Binary { bytes, .. } => bytes.len(),
+        RawValue::Code(text) | RawValue::Symbol(text) => text.len(),
+        RawValue::DbPointer { namespace, .. } => namespace.len(),
+        RawValue::Regex { pattern, options } => pattern.len() + options.len(),
+        RawValue::CodeWithScope { code, scope } => code.len() + scope.as_bytes().len(),
+        _ => 0,
     }
 }
 

@@ -7,6 +7,5 @@ pub mod operation_report;
 pub mod profiling;
 pub mod query_stats;
 pub mod recording;
-mod reported_shape;
 pub mod slow_query_log;
 pub mod top;

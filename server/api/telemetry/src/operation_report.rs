@@ -3,12 +3,12 @@
 //! The statements of an `update` or `delete` command are reported individually, because each has
 //! its own plan. The enclosing command is logged but not profiled.
 
-use crate::reported_shape;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::Namespace;
 use quire_errors::CommandError;
 use quire_execution::EXPRESS;
 use quire_protocol::Request;
+use quire_query::QueryShape;
 use quire_request::command::{CommandProperties, DataUse, OperationClass};
 use quire_request::operations::{Operation, OperationStats};
 use std::borrow::Cow;
@@ -26,6 +26,10 @@ const COUNTED: [&str; 8] = [
     "ndeleted",
     "nreturned",
 ];
+
+/// The shape of a larger command is computed under the operation's limits, so it is missing if the
+/// operation was interrupted.
+const SMALL_COMMAND_BYTES: usize = 64 << 10;
 
 /// The work done by an operation: one counter for each name in `COUNTED`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,6 +92,7 @@ impl<'a> FinishedStatement<'a> {
 }
 
 pub struct OperationReport<'a> {
+    source: &'a Operation,
     /// The operation type, as reported by `currentOp` and the profiler.
     pub operation: &'static str,
     pub log_type: &'static str,
@@ -134,6 +139,7 @@ impl<'a> OperationReport<'a> {
             matches!(command.class, OperationClass::Query | OperationClass::GetMore);
         let plan = operation.stats.plan.lock().clone();
         OperationReport {
+            source: operation,
             operation: kind,
             log_type: "command",
             namespace,
@@ -170,6 +176,7 @@ impl<'a> OperationReport<'a> {
             (None, false) => &["keysExamined", "docsExamined", "ndeleted"],
         };
         OperationReport {
+            source: operation,
             operation: kind,
             log_type: kind,
             namespace: statement.namespace.to_string().into(),
@@ -196,8 +203,13 @@ impl<'a> OperationReport<'a> {
     /// Returns the query shape hash. For `getMore`, it is that of the originating command.
     pub fn shape_hash(&self) -> Option<String> {
         let (database, _) = self.namespace.split_once('.')?;
-        let shape = reported_shape::of(self.originating.unwrap_or(self.body), database)?;
-        Some(shape.hash().to_owned())
+        let command = self.originating.unwrap_or(self.body);
+        let hash = || Some(QueryShape::of(command, database)?.hash().to_owned());
+        if command.as_bytes().len() <= SMALL_COMMAND_BYTES {
+            return hash();
+        }
+        self.source.check().ok()?;
+        self.source.compute(|| Ok(hash())).ok()?
     }
 
     /// Returns the counters to report: non-zero ones and those that are always reported.

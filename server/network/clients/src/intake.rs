@@ -31,11 +31,6 @@ const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a message may take to arrive while memory is short.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Messages this large stay charged to the budget briefly after they are freed, while the allocator
-/// returns the memory to the system.
-const LONG_BYTES: usize = 4 << 20;
-const RELEASE_DELAY: Duration = Duration::from_secs(1);
-
 /// The memory that one connection has reserved from the server's budget.
 pub(crate) struct Intake {
     memory: MemoryCharge,
@@ -111,27 +106,15 @@ impl Intake {
     /// Releases the memory and permit of a processed message.
     pub(crate) fn release(&mut self) {
         self.permit = None;
-        let held = self.memory.bytes();
-        if held <= IDLE_BYTES && self.deadline.is_none() {
-            return;
-        }
-        self.memory.hold_anyway(IDLE_BYTES);
-        let overdraft = self.overdraft.take();
+        self.overdraft = None;
         self.deadline = None;
-        if held >= LONG_BYTES {
-            let mut freed = MemoryCharge::new(self.memory.budget(), MemoryUser::Connections);
-            freed.hold_anyway(held);
-            tokio::spawn(async move {
-                tokio::time::sleep(RELEASE_DELAY).await;
-                drop((freed, overdraft));
-            });
-        }
+        self.memory.hold_anyway(IDLE_BYTES);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{IDLE_BYTES, Intake, LONG_BYTES, POLL_EVERY};
+    use super::{IDLE_BYTES, Intake, POLL_EVERY};
     use quire_memory::MemoryBudget;
     use std::sync::Arc;
 
@@ -150,18 +133,6 @@ mod tests {
         assert!(second.reserve(80_000).await.is_ok());
         drop((first, second, third));
         assert_eq!(budget.used(), 0);
-    }
-
-    #[tokio::test]
-    async fn large_message_stays_charged_briefly() {
-        let budget = Arc::new(MemoryBudget::new(3 * LONG_BYTES));
-        let mut intake = Intake::new(&budget);
-        assert!(intake.reserve(2 * LONG_BYTES).await.is_ok());
-        intake.release();
-        assert!(budget.used() > 2 * LONG_BYTES);
-        while budget.used() > IDLE_BYTES {
-            tokio::time::sleep(POLL_EVERY).await;
-        }
     }
 
     #[tokio::test]

@@ -1,13 +1,65 @@
 //! Validates a catalog change before it is proposed.
 
-use quire_documents::{Catalog, CatalogError, Effect};
+use quire_documents::{Catalog, CatalogError, Collection, Effect};
 use quire_errors::{Code, CommandError, Result};
+use quire_query::interruption::current_budget;
+use std::sync::Arc;
+
+/// The definitions of one database, and of all databases, may use the memory limit divided by these.
+const DATABASE_DIVISOR: usize = 32;
+const TOTAL_DIVISOR: usize = 8;
+
+/// The memory of a collection or index, apart from its options.
+const ENTRY_BYTES: usize = 1 << 10;
 
 /// Validates catalog changes. Must be called before proposing them to the log, because applying an
 /// invalid change would stop every member.
 pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Result<()> {
-    catalog.check(effects).map_err(|error| match error {
+    let changed = catalog.check(effects).map_err(|error| match error {
         CatalogError::TooLarge => CommandError::new(Code::BSONObjectTooLarge, error.to_string()),
         _ => CommandError::internal(format!("invalid catalog change: {error}")),
-    })
+    })?;
+
+    match current_budget() {
+        Some(budget) => check_growth(catalog, &changed, budget.process.limit_bytes()),
+        None => Ok(()),
+    }
+}
+
+/// Limits the catalog, which every member must load to start. A change that does not enlarge it is
+/// always allowed.
+fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Result<()> {
+    let mut total = 0;
+    let database_max = memory_limit / DATABASE_DIVISOR;
+    for database in after.databases() {
+        let bytes = memory_of(after.collections_of(database));
+        if bytes > database_max && bytes > memory_of(before.collections_of(database)) {
+            return Err(too_large(&format!("database {database}"), database_max));
+        }
+        total += bytes;
+    }
+
+    let total_max = memory_limit / TOTAL_DIVISOR;
+    if total > total_max && total > memory_of(before.collections()) {
+        return Err(too_large("all databases", total_max));
+    }
+    Ok(())
+}
+
+fn memory_of<'a>(collections: impl Iterator<Item = &'a Arc<Collection>>) -> usize {
+    collections
+        .map(|collection| {
+            collection.definition_bytes() + ENTRY_BYTES * (1 + collection.indexes.len())
+        })
+        .sum()
+}
+
+fn too_large(scope: &str, bytes_max: usize) -> CommandError {
+    CommandError::new(
+        Code::ExceededMemoryLimit,
+        format!(
+            "the definitions of the collections, views and indexes of {scope} would exceed \
+             {bytes_max} bytes; drop some of them, or raise memory.limitGB"
+        ),
+    )
 }

@@ -1,24 +1,81 @@
 //! Per-collection cache of parsed index descriptions, document rules and plan statistics.
 //!
-//! The cache is attached to the catalog entry ([`quire_documents::DerivedCache`]), so it needs no lock
-//! and always matches the entry's version.
+//! The cache is attached to the catalog entry ([`quire_documents::DerivedCache`]), so it
+//! always matches the entry's version.
 
 use crate::planning::{PlanCache, UsableIndexes};
 use crate::rules::DocumentRules;
+use parking_lot::Mutex;
+use quire_cache::BudgetedCache;
 use quire_documents::Collection;
-use quire_errors::Result;
-use std::sync::{Arc, OnceLock};
+use quire_errors::CommandError;
+use quire_memory::MemoryAccount;
+use quire_query::interruption::checkpoint;
+use std::sync::{Arc, LazyLock, OnceLock, Weak};
+
+/// A parsed definition up to this size is kept as long as its catalog entry.
+const SMALL_BYTES: usize = 128 << 10;
+
+/// Keeps the larger definitions that were parsed last alive, by address. A short validator can parse
+/// into a huge value, so their total needs a limit.
+static LARGE_DEFINITIONS: LazyLock<BudgetedCache<usize, Arc<dyn Send + Sync>>> =
+    LazyLock::new(|| BudgetedCache::new(32 << 20));
 
 #[derive(Default)]
 struct CollectionCache {
-    indexes: OnceLock<Arc<UsableIndexes>>,
-    rules: OnceLock<Arc<DocumentRules>>,
+    indexes: Parsed<UsableIndexes>,
+    rules: Parsed<DocumentRules>,
     plans: Arc<PlanCache>,
 }
 
+/// A value that is parsed from a catalog entry on demand.
+struct Parsed<T> {
+    small: OnceLock<Arc<T>>,
+    large: Mutex<Weak<T>>,
+}
+
+impl<T> Default for Parsed<T> {
+    fn default() -> Parsed<T> {
+        Parsed { small: OnceLock::new(), large: Mutex::default() }
+    }
+}
+
+impl<T: Send + Sync + 'static> Parsed<T> {
+    /// Errors are not cached, because the cause may be this caller's timeout. No lock is held while
+    /// parsing, which can wait for a CPU.
+    fn get_or_parse<E>(&self, parse: impl FnOnce() -> Result<T, E>) -> Result<Arc<T>, E> {
+        if let Some(cached) = self.small.get().cloned().or_else(|| self.large.lock().upgrade()) {
+            return Ok(cached);
+        }
+
+        let account = MemoryAccount::current().unwrap_or_default();
+        let bytes_before = account.bytes();
+        let parsed = Arc::new(account.enter(parse)?);
+        let bytes = account.bytes().saturating_sub(bytes_before);
+        if bytes <= SMALL_BYTES {
+            return Ok(self.small.get_or_init(|| parsed).clone());
+        }
+
+        *self.large.lock() = Arc::downgrade(&parsed);
+        if bytes <= LARGE_DEFINITIONS.budget_bytes() {
+            LARGE_DEFINITIONS.insert(Arc::as_ptr(&parsed).addr(), parsed.clone(), bytes);
+        }
+        Ok(parsed)
+    }
+}
+
 pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {
-    let cache = collection.derived.value::<CollectionCache>();
-    cache.indexes.get_or_init(|| Arc::new(UsableIndexes::of(collection))).clone()
+    // An interruption omits partial indexes, which must not affect later queries.
+    let parse = || {
+        let indexes = UsableIndexes::of(collection);
+        if checkpoint().is_ok() { Ok(indexes) } else { Err(indexes) }
+    };
+    collection
+        .derived
+        .value::<CollectionCache>()
+        .indexes
+        .get_or_parse(parse)
+        .unwrap_or_else(Arc::new)
 }
 
 pub fn plans_of(collection: &Collection) -> Arc<PlanCache> {
@@ -27,12 +84,7 @@ pub fn plans_of(collection: &Collection) -> Arc<PlanCache> {
 
 /// Returns the collection's cached rules (such as its validator) for inserted and updated
 /// documents.
-pub fn rules_of(collection: &Collection) -> Result<Arc<DocumentRules>> {
+pub fn rules_of(collection: &Collection) -> Result<Arc<DocumentRules>, CommandError> {
     let cache = collection.derived.value::<CollectionCache>();
-    if let Some(rules) = cache.rules.get() {
-        return Ok(rules.clone());
-    }
-    // Do not cache errors: the failure may be this caller's timeout.
-    let rules = Arc::new(DocumentRules::parse(collection)?);
-    Ok(cache.rules.get_or_init(|| rules).clone())
+    cache.rules.get_or_parse(|| DocumentRules::parse(collection))
 }

@@ -223,7 +223,7 @@ impl ConcurrencyControl {
         draft: &mut Draft,
     ) -> Result<bool, BatchRejection> {
         let mut failed = false;
-        for PreparedWrites { collection, changes, deferred, row_logging } in batch {
+        for PreparedWrites { collection, rules, changes, deferred, row_logging } in batch {
             if *deferred > 0 && mode == BatchMode::Atomic {
                 return Err(key_error(&KeyError::TooLarge).into());
             }
@@ -244,7 +244,7 @@ impl ConcurrencyControl {
             let verdict = if is_stopped { ChangeVerdict::Skipped } else { ChangeVerdict::Deferred };
             draft.verdicts.extend(std::iter::repeat_n(verdict, *deferred));
             if collection.capped().is_some() {
-                self.evict(read, collection, *row_logging, first, draft)?;
+                self.evict(read, collection, rules, *row_logging, first, draft)?;
             }
         }
         Ok(true)

@@ -4,7 +4,7 @@
 //! it.
 
 use parking_lot::Mutex;
-use quire_bson::{Bson, DocBuf};
+use quire_bson::DocBuf;
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
@@ -42,7 +42,6 @@ pub struct Cursor {
     pub originating: Arc<DocBuf>,
     /// The query statistics record to update, if statistics are collected.
     pub query_record: Option<Arc<QueryRecord>>,
-    pub comment: Option<Bson>,
     pub plan_summary: String,
     pub usage: CursorUse,
     /// Remaining `maxTimeMS` budget across all batches; `None` means no limit.

@@ -16,6 +16,7 @@ use crate::timers::ReplicaTimers;
 use crate::watchdog::{ClientProbe, Stall};
 use crate::work_meter::WorkMeter;
 use parking_lot::{Condvar, Mutex};
+use quire_allocator::unattributed;
 use quire_log::{FatalKind, LogIndex, PrefetchJob, StateMachine};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -339,8 +340,13 @@ impl ReplicaShared {
             && !self.wants_retry.load(Ordering::Relaxed)
     }
 
-    /// Commits a proposal on the proposer's thread.
+    /// Commits a proposal on the proposer's thread. This work belongs to the member, so the memory
+    /// limit must neither charge it to the proposer nor abort it.
     fn commit_inline(&self, proposal: Proposal) -> Ticket {
+        unattributed(|| self.propose_and_process(proposal))
+    }
+
+    fn propose_and_process(&self, proposal: Proposal) -> Ticket {
         let (waiter, ticket) = Waiter::pair();
         let started = Instant::now();
         let mut member = self.member.lock();

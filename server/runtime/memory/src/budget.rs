@@ -411,7 +411,7 @@ mod tests {
         assert_eq!(error.labels(), ["SystemOverloadedError", "RetryableError"]);
         assert_eq!((new.bytes(), budget.used()), (10, 100));
         let rejected: Vec<u64> = budget.shares().map(|share| share.rejected).collect();
-        assert_eq!(rejected, [0, 1, 0, 0, 0, 0]);
+        assert_eq!(rejected, [0, 1, 0, 0, 0]);
         new.hold_anyway(50);
         assert_eq!(budget.used(), 140, "a forced charge must count beyond the limit");
         assert!(!old.try_hold(91) && old.try_hold(80), "shrinking must always succeed");

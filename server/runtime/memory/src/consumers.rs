@@ -18,7 +18,7 @@ pub const CONSUMER_BYTES_MIN: usize = 1 << 20;
 pub trait MemoryConsumer: Send + Sync {
     fn tenant(&self) -> Tenant;
 
-    /// Returns the operation's memory, or `None` once it has finished executing.
+    /// Returns the operation's memory, or `None` once it has finished.
     fn memory_bytes(&self) -> Option<usize>;
 
     /// Returns whether the operation has been interrupted, for any reason.
@@ -87,12 +87,16 @@ impl MemoryConsumers {
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
         // count as used, but no longer as ending.
-        process.measure(MemoryPressure::Spill);
-        let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel());
+        let largest = running.iter().map(|measured| measured.bytes).max().unwrap_or(0);
+        process.measure(|process| {
+            process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
+        });
 
         let ending = running.extract_if(.., |measured| measured.consumer.is_ending());
         let mut freed: usize = ending.map(|measured| measured.bytes).sum();
         running.retain(|measured| measured.bytes >= CONSUMER_BYTES_MIN);
+
+        let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel(largest));
         while freed < excess {
             let Some(victim) = take_victim(&mut running) else { break };
             self.cancel(victim.consumer.as_ref());
@@ -204,8 +208,15 @@ mod tests {
     }
 
     #[test]
+    fn largest_operation_needs_room_to_double() {
+        let process = measured(300 * MIB, 220 * MIB, 0);
+        assert_eq!(victims(&process, &[("a", 5), ("a", 90)]), [90]);
+        assert!(victims(&process, &[("a", 25), ("a", 70)]).is_empty());
+    }
+
+    #[test]
     fn no_operation_grows_beyond_the_process_limit() {
-        let sizes = [("b", 2), ("b", 3), ("a", 60), ("a", 0)];
-        assert_eq!(victims(&measured(200 * MIB, 201 * MIB, 0), &sizes), [2, 60]);
+        let sizes = [("b", 2), ("b", 3), ("a", 50), ("a", 60), ("a", 0)];
+        assert_eq!(victims(&measured(590 * MIB, 591 * MIB, 0), &sizes), [2, 50, 60]);
     }
 }

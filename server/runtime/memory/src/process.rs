@@ -12,6 +12,8 @@ const SHRINK_CACHES_PERCENT: usize = 75;
 const SPILL_PERCENT: usize = 85;
 const CANCEL_PERCENT: usize = 90;
 
+const SCARCE_BYTES: usize = 1 << 30;
+
 /// The caches keep one part in this many, without which reads would almost stop.
 const CACHE_PARTS: usize = 4;
 
@@ -80,13 +82,13 @@ impl ProcessMemory {
         }
     }
 
-    /// Measures the process. If the pressure reaches `release_from`, returns the allocator's free
+    /// Measures the process. If `needs_reaction` holds, returns the allocator's free
     /// pages and measures again, so that the caller does not react to memory that is already free.
-    pub fn measure(&self, release_from: MemoryPressure) {
+    pub fn measure(&self, needs_reaction: impl FnOnce(&ProcessMemory) -> bool) {
         let Some(probe) = &self.probe else { return };
         self.resident_bytes.store(probe.resident_bytes(), Ordering::Relaxed);
 
-        if self.pressure() >= release_from {
+        if needs_reaction(self) {
             probe.release_free_pages();
             self.resident_bytes.store(probe.resident_bytes(), Ordering::Relaxed);
         }
@@ -105,9 +107,17 @@ impl ProcessMemory {
         current.min(self.limit_bytes).saturating_sub(excess).max(minimum)
     }
 
-    /// Returns how much memory cancellations must free.
-    pub(crate) fn bytes_to_cancel(&self) -> usize {
-        self.used_bytes().saturating_sub(self.part(CANCEL_PERCENT))
+    /// Returns whether a few operations could exhaust the remaining memory between two checks.
+    pub fn is_scarce(&self) -> bool {
+        self.limit_bytes.saturating_sub(self.used_bytes()) < SCARCE_BYTES
+    }
+
+    /// Returns how much memory cancellations must free. The largest operation must have room to
+    /// double, which it can do between two checks by copying its data.
+    pub(crate) fn bytes_to_cancel(&self, largest_bytes: usize) -> usize {
+        let bytes_max =
+            self.part(CANCEL_PERCENT).min(self.limit_bytes.saturating_sub(largest_bytes));
+        self.used_bytes().saturating_sub(bytes_max)
     }
 
     fn part(&self, percent: usize) -> usize {
@@ -168,7 +178,7 @@ pub(crate) mod tests {
 
     pub(crate) fn measured(limit: usize, live: usize, free: usize) -> ProcessMemory {
         let process = ProcessMemory::new(limit, Box::new(FakeProbe { live, free: free.into() }));
-        process.measure(MemoryPressure::ShrinkCaches);
+        process.measure(|process| process.pressure() >= MemoryPressure::ShrinkCaches);
         process
     }
 

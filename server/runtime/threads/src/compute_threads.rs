@@ -39,9 +39,9 @@ const TICK: Duration = Duration::from_millis(2);
 /// compute pool. The move takes tens of microseconds.
 const TICKS_SERVING: u32 = 4;
 
-/// Number of ticks after which a computation yields the CPU to a waiting one. This equals the time
-/// slice of a computation that can suspend, so that both kinds get the same share.
-const TICKS_PER_PERMIT: u32 = 10;
+/// Number of ticks after which a computation yields the CPU to a waiting one. It is a little
+/// longer than the time slice of a computation that can suspend, which therefore needs no thread.
+const TICKS_PER_PERMIT: u32 = 13;
 
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 
@@ -184,7 +184,10 @@ impl ComputePool for ComputeThreads {
         let ticks = self.ticker.now().wrapping_sub(since);
         if has_permit {
             let others_wait = self.cpu_permits.has_waiters();
-            if ticks >= TICKS_PER_PERMIT && others_wait && self.holds_thread() {
+            if ticks >= TICKS_PER_PERMIT && others_wait {
+                if !self.holds_thread() {
+                    return Ok(false);
+                }
                 let over = COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take());
                 drop(over);
                 self.wait_for_permit(check)?;

@@ -47,7 +47,7 @@ impl MemoryMonitor {
         let budget = &self.server.workspace().memory;
         let process = &budget.process;
 
-        process.measure(MemoryPressure::ShrinkCaches);
+        process.measure(|process| process.pressure() >= MemoryPressure::ShrinkCaches);
         let cache_bytes =
             process.next_cache_capacity(self.cache_bytes, self.configured_cache_bytes);
         if cache_bytes != self.cache_bytes {

@@ -36,8 +36,8 @@ pub enum CatalogError {
 }
 
 impl Catalog {
-    /// Checks that the given log operations can be applied to this catalog, without changing it.
-    pub fn check(&self, effects: &[Effect]) -> Result<(), CatalogError> {
+    /// Checks that the given log operations can be applied to this catalog, and returns a changed copy.
+    pub fn check(&self, effects: &[Effect]) -> Result<Catalog, CatalogError> {
         let mut copy = self.clone();
         effects.iter().try_for_each(|effect| match effect {
             Effect::CreateSnapshot { name, collections, free } => {
@@ -55,18 +55,19 @@ impl Catalog {
                 copy.check_record_size(*id)
             }
             effect => copy.change(effect),
-        })
+        })?;
+        Ok(copy)
     }
 
     /// Rejects a collection whose options and index specifications are too large, because every
     /// change to it, even a new multikey flag, rewrites its whole catalog record.
     fn check_record_size(&self, id: CollectionId) -> Result<(), CatalogError> {
         let collection = self.collection(id).ok_or(CatalogError::NoCollection)?;
-        let specs = collection.indexes.iter().map(|index| index.spec.document.as_bytes().len());
-        let bytes = specs.sum::<usize>()
-            + collection.options.as_bytes().len()
-            + collection.search_indexes.as_bytes().len();
-        if bytes <= BYTES_MAX { Ok(()) } else { Err(CatalogError::TooLarge) }
+        if collection.definition_bytes() <= BYTES_MAX {
+            Ok(())
+        } else {
+            Err(CatalogError::TooLarge)
+        }
     }
 
     /// Applies one log operation to the catalog. Operations on rows, sessions and named snapshots

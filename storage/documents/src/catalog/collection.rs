@@ -76,6 +76,12 @@ impl Collection {
     /// The collection option that enables change stream pre-images.
     pub const IMAGES: &str = "changeStreamPreAndPostImages";
 
+    /// Returns the size of the options and of all index definitions.
+    pub fn definition_bytes(&self) -> usize {
+        let specs = self.indexes.iter().map(|index| index.spec.document.as_bytes().len());
+        specs.sum::<usize>() + self.options.as_bytes().len() + self.search_indexes.as_bytes().len()
+    }
+
     /// Increments the catalog entry's version and clears the values cached from the entry. Must be
     /// called on every change that can affect a query plan.
     pub(super) fn bump_version(&mut self) {

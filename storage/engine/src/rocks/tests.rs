@@ -356,3 +356,33 @@ fn insert_hints_only_for_hot_key_spaces() {
         .collect();
     assert_eq!(remembering, ["marks"]);
 }
+
+#[test]
+fn limiting_the_caches_evicts_without_further_reads() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = large_engine(&directory);
+    let mut batch = Batch::new();
+    for number in 0_u32..24_000 {
+        batch.put(ROWS, &number.to_be_bytes(), &[7; 1024]);
+    }
+    engine.write(&batch, Durability::Unsynced).unwrap();
+    engine.flush().unwrap();
+    let count_rows = || {
+        let mut rows = 0;
+        let mut count = |_: &[u8], _: &[u8]| {
+            rows += 1;
+            ControlFlow::Continue(())
+        };
+        engine.scan(ROWS, KeyRange::ALL, Direction::Forward, &mut count).unwrap();
+        rows
+    };
+    let rows = count_rows();
+    assert!(engine.stats().cache_bytes > 20 << 20);
+
+    engine.limit_caches(8 << 20);
+    assert!(engine.stats().cache_bytes < 12 << 20);
+
+    engine.limit_caches(usize::MAX);
+    assert_eq!(count_rows(), rows);
+    assert!(engine.stats().cache_bytes > 20 << 20);
+}

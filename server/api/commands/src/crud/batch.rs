@@ -239,7 +239,6 @@ pub async fn open_cursor(
             await_data: options.await_data,
             originating: Arc::new(operation.body.clone()),
             query_record: context.query_record.get().cloned(),
-            comment: operation.comment.clone(),
             plan_summary,
             usage: CursorUse::opened(context.server.now_millis(), batch.count()),
             time_left: operation.time_left(),

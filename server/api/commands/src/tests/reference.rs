@@ -50,7 +50,8 @@ fn reference_page_is_up_to_date() {
     let (before, rest) = page.split_once(BEGIN).unwrap();
     let (listed, after) = rest.split_once(END).unwrap();
     let rig = Rig::new();
-    let wanted = format!("{}{}{}", commands(&rig), query_language(&rig), indexes(&rig));
+    let wanted =
+        format!("{}{}{}{}", commands(&rig), query_language(&rig), indexes(&rig), search_options());
     if std::env::var_os("QUIRE_UPDATE").is_some() {
         fs::write(&path, format!("{before}{BEGIN}{wanted}{END}{after}")).unwrap();
         return;
@@ -205,6 +206,25 @@ fn expression_stage(name: &str) -> Document {
 
 fn accumulator_stage(name: &str) -> Document {
     doc! {"$group": {"_id": 1, "a": {name: 1}}}
+}
+
+fn search_options() -> String {
+    let tables = quire_search::option_names();
+    let mut text = String::from("\n## Search\n");
+    for (title, rows) in [
+        ("Search operators", tables.operators),
+        ("Field types", tables.field_types),
+        ("Tokenizers", tables.tokenizers),
+        ("Token filters", tables.token_filters),
+        ("Character filters", tables.char_filters),
+    ] {
+        text += &format!("\n### {title}\n\n| Name | Options |\n|---|---|\n");
+        for row in rows {
+            let options: String = row.options.iter().map(|name| format!("`{name}` ")).collect();
+            text += &format!("| `{}` | {options}|\n", row.name);
+        }
+    }
+    text
 }
 
 fn indexes(rig: &Rig) -> String {

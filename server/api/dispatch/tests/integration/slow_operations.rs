@@ -127,12 +127,13 @@ fn get_more_record_includes_originating_command() {
 }
 
 #[test]
-fn large_command_is_profiled_without_its_shape() {
+fn large_command_is_profiled_with_its_shape() {
     let rig = rig();
-    for (bytes, has_shape) in [(1_000_000, true), (1_100_000, false)] {
+    let hash_of = |bytes: usize| {
         rig.ok("test", doc! {"find": "c", "filter": {"b": "x".repeat(bytes)}});
-        assert_eq!(records(&rig)[0].contains_key("queryShapeHash"), has_shape, "{bytes} bytes");
-    }
+        records(&rig)[0].get_str("queryShapeHash").unwrap().to_owned()
+    };
+    assert_eq!(hash_of(2_000_000), hash_of(1));
 }
 
 #[test]

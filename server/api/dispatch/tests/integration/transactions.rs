@@ -4,7 +4,7 @@ mod monitoring;
 
 use quire_bson::{Bson, Document, doc};
 use quire_in_process::{Rig, block_on, first_batch, lsid};
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser, Tenant};
 use quire_query::Workspace;
 use std::sync::Arc;
 use std::time::Duration;
@@ -484,9 +484,13 @@ fn transaction_expires_after_lifetime_limit() {
 
 #[test]
 fn memory_shortage_is_transient_error() {
-    let rig = rig();
-    let mut others = MemoryCharge::new(&rig.server.workspace().memory, MemoryUser::Stages);
-    others.hold(usize::MAX - 100).unwrap();
+    let memory = Arc::new(MemoryBudget::new(1 << 20));
+    let rig = Rig::primary_with(Workspace { memory: memory.clone(), ..Workspace::default() })
+        .with_documents([doc! {"_id": 1, "n": 0}]);
+
+    // Exhaust the budget, and the database's allowance beyond it.
+    let mut others = MemoryCharge::new(&memory, MemoryUser::Stages);
+    Tenant::of_database("db").enter(|| while others.try_hold(others.bytes() + 64) {});
     let mut session = Session::new(&rig, 1);
     assert_eq!(session.rejected(increment(1)), (112, true));
     drop(others);

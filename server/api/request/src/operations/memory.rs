@@ -2,6 +2,7 @@
 
 use super::{Operation, Stop};
 use crate::command::Admission;
+use crate::compute_pool::compute;
 use quire_errors::{CommandError, Result};
 use quire_memory::{CONSUMER_BYTES_MIN, MemoryConsumer, Tenant};
 use std::sync::atomic::Ordering;
@@ -11,6 +12,13 @@ impl Operation {
     #[inline]
     pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
         self.tenant.enter(|| self.account.enter(work))
+    }
+
+    /// Runs synchronous work under this operation's limits, before or after its handler.
+    pub fn compute<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let unregistered = || CommandError::internal("the operation is not registered");
+        let supervisor = self.this.upgrade().ok_or_else(unregistered)?;
+        self.enter(|| compute(supervisor, work))
     }
 
     /// Makes the operation a candidate for cancellation if it uses significant memory. Returns
@@ -33,13 +41,14 @@ impl Operation {
             return Ok(());
         }
 
+        self.check()?;
         budget.enforce(Some(self));
         self.check()
     }
 
     /// Removes a finished operation from the total, so that the next one does not spill because of it.
     pub(super) fn release_memory(&self) {
-        self.is_executed.store(true, Ordering::Relaxed);
+        self.is_finished.store(true, Ordering::Relaxed);
         if let Some(budget) = self.memory.as_ref().filter(|_| self.registration.is_completed()) {
             budget.enforce(None);
         }
@@ -60,7 +69,7 @@ impl MemoryConsumer for Operation {
     }
 
     fn memory_bytes(&self) -> Option<usize> {
-        (!self.is_executed.load(Ordering::Relaxed)).then(|| self.account.bytes())
+        (!self.is_finished.load(Ordering::Relaxed)).then(|| self.account.bytes())
     }
 
     fn is_ending(&self) -> bool {

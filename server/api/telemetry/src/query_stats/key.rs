@@ -1,7 +1,6 @@
 //! The query statistics key: query shape, client metadata and collection type.
 
 use super::IdentifierHasher;
-use crate::reported_shape;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
@@ -30,7 +29,7 @@ impl QueryKey {
         client: Option<RawDoc<'_>>,
         collection_type: &'static str,
     ) -> Option<QueryKey> {
-        let shape = reported_shape::of(command, database)?;
+        let shape = QueryShape::of(command, database)?;
         let client = client.unwrap_or(RawDoc::EMPTY);
         let field = |name: &str| Some((name.to_owned(), client.get(name)?.to_bson()));
         let client = CLIENT_FIELDS.into_iter().filter_map(field).collect();

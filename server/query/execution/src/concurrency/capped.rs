@@ -10,7 +10,7 @@ use super::{
     ApplyCost, BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, RowChange,
     unique,
 };
-use crate::collection_cache::rules_of;
+use crate::rules::DocumentRules;
 use quire_bson::DocBuf;
 use quire_documents::{
     Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, Range, ReadView,
@@ -144,6 +144,7 @@ impl ConcurrencyControl {
         &mut self,
         view: &ReadView,
         collection: &Collection,
+        rules: &DocumentRules,
         row_logging: RowLogging,
         first: usize,
         draft: &mut Draft,
@@ -159,10 +160,9 @@ impl ConcurrencyControl {
         let count = rows.len();
         let changes =
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
-        let rules = rules_of(collection)?;
         // Do not allow key generation to yield, because this thread holds the sequencer's lock.
         let prepare =
-            || unique::prepare(collection, &rules, changes, row_logging, ApplyCost::UNLIMITED);
+            || unique::prepare(collection, rules, changes, row_logging, ApplyCost::UNLIMITED);
         let changes = supervised(&mut None, prepare)?;
         draft.leaves_surplus |= oldest.is_partial || changes.len() < count;
         if !oldest.leaves_one {

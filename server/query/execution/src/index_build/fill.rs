@@ -14,7 +14,7 @@ use quire_documents::{
 };
 use quire_errors::{CommandError, Result};
 use quire_log::Timestamp;
-use quire_query::interruption::{checkpoint, is_memory_tight};
+use quire_query::interruption::{checkpoint, current_budget};
 use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 
@@ -84,6 +84,7 @@ impl<'a> FillPhase<'a> {
             let stop = self.scan_slice(&Range { lower, upper: Bound::Unbounded }, &mut scan)?;
             let Some(last) = &scan.last else { return Ok(None) };
             let bytes = scan.entries.bytes();
+            let is_memory_tight = current_budget().is_some_and(|budget| budget.is_tight());
             match stop {
                 ScanStop::EndOfCollection => break true,
                 ScanStop::Paused => yield_now().await,
@@ -91,7 +92,7 @@ impl<'a> FillPhase<'a> {
                     self.check_unindexable(last, revision, error).await?;
                 }
             }
-            if bytes >= RUN_BYTES_MAX || is_memory_tight() || tracker.ends_before(last).is_some() {
+            if bytes >= RUN_BYTES_MAX || is_memory_tight || tracker.ends_before(last).is_some() {
                 break false;
             }
         };

@@ -25,6 +25,9 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_millis(100);
 /// The memory limit. It applies separately to the turns, which one entry can exceed, and to the rest.
 const QUEUED_COST_MAX: ApplyCost = ApplyCost::of_bytes(16 << 20);
 
+/// The limit for the turns of writers that must not wait. It admits a batch of 100,000 small documents.
+const OVERDUE_COST_MAX: ApplyCost = ApplyCost::of_bytes(128 << 20);
+
 /// The estimates are compared with the measured apply time after this much work.
 const CALIBRATION_COST: ApplyCost = ApplyCost(4_000_000);
 /// The range of measured time over estimated time. It limits the influence of outliers.
@@ -189,11 +192,12 @@ impl LogWindow {
         }
 
         // Double buffering: one entry is replicated while another is applied.
-        self.has_memory_for_turn() && (self.turns.cost < self.size() || self.turns.items.len() < 2)
+        self.turns.cost < QUEUED_COST_MAX
+            && (self.turns.cost < self.size() || self.turns.items.len() < 2)
     }
 
-    pub(super) fn has_memory_for_turn(&self) -> bool {
-        self.turns.cost < QUEUED_COST_MAX
+    pub(super) fn has_memory_for_overdue_turn(&self) -> bool {
+        self.turns.cost < OVERDUE_COST_MAX
     }
 
     /// Returns whether an entry may be proposed without a turn.

@@ -115,7 +115,8 @@ impl LogTurn<'_> {
         // wait for the log before it can report the timeout.
         let is_overdue =
             || window.is_stalled() && deadline.left().is_some_and(|left| left.is_zero());
-        (is_first && window.has_room_for_turn()) || (is_overdue() && window.has_memory_for_turn())
+        (is_first && window.has_room_for_turn())
+            || (is_overdue() && window.has_memory_for_overdue_turn())
     }
 }
 

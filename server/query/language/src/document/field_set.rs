@@ -4,6 +4,7 @@
 //! may be an array or may not have been a document.
 
 use crate::document::row::PipelineRow;
+use crate::limits::interruption::yield_point;
 use quire_bson::{DocBuilder, FieldName, RawDoc, RawElement, ScratchBuffer};
 use std::collections::BTreeSet;
 
@@ -27,6 +28,7 @@ impl FieldSet {
     }
 
     pub(crate) fn add(&mut self, name: &str) {
+        yield_point();
         match self {
             FieldSet::Of(names) if names.contains(name) => {}
             FieldSet::Of(names) => _ = names.insert(name.into()),

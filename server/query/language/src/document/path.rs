@@ -17,6 +17,7 @@
 pub use quire_keys::array_position;
 
 use crate::document::field_set::FieldSet;
+use crate::limits::abort::abort_point;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use std::sync::Arc;
 
@@ -50,7 +51,7 @@ impl FieldPath {
     pub fn new(text: &str) -> FieldPath {
         let part = |name: &str| Part { name: name.into(), position: array_position(name) };
         let parts: Arc<[Part]> = match text.contains('.') {
-            true => text.split('.').map(part).collect(),
+            true => text.split('.').inspect(|_| abort_point()).map(part).collect(),
             false => Arc::new([part(text)]),
         };
         FieldPath { text: text.into(), parts }

@@ -109,6 +109,7 @@ impl Conjunction {
         let mut fields = Vec::new();
         let mut others = Vec::new();
         for node in nodes {
+            checkpoint()?;
             match node {
                 FilterNode::Field(field) => fields.push(field),
                 FilterNode::And(inner) => {
@@ -121,6 +122,9 @@ impl Conjunction {
         let mut fields = sorted(fields, |a, b| a.path.first().cmp(b.path.first()))?;
         let mut groups: Vec<Group> = Vec::new();
         for (at, field) in fields.iter().enumerate() {
+            if groups.len() > GROUPS_MAX {
+                break;
+            }
             let name = field.path.first();
             let missing = field.predicate.matches_missing();
             match groups.last_mut().filter(|group| group.name.as_str() == name) {

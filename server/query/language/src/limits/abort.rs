@@ -3,10 +3,12 @@
 //! [`abort_point`] unwinds to the enclosing [`catch_abort`], which returns the operation's error. This
 //! is not a panic: nothing is logged, and the effect is that of a `?` at the same place. The BSON decoder
 //! is an abort point, so code that must not stop between two updates of shared state, and that decodes
-//! in between, holds an [`AbortShield`].
+//! in between, holds an [`AbortShield`]. Work that runs under no account, such as applying a log entry
+//! on the proposer's thread, is never aborted.
 
-use super::interruption::current_supervisor;
-use quire_allocator::{has_allocated_step, start_step};
+use super::interruption::{check_growth, current_budget, current_supervisor};
+use super::unchecked_growth::{end_turn, take_turn};
+use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
 use quire_errors::{CommandError, Result};
 use std::cell::Cell;
 use std::marker::PhantomData;
@@ -25,10 +27,17 @@ struct Aborted(CommandError);
 #[inline]
 pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
     quire_bson::set_decode_hook(abort_point);
+    set_overrun_hook(on_overrun);
+
+    // Do not attribute the unchecked allocations of this thread's previous work to `work`.
+    if CATCHERS.get() == 0 {
+        clear_overrun();
+    }
 
     CATCHERS.set(CATCHERS.get() + 1);
     let outcome = panic::catch_unwind(AssertUnwindSafe(work));
     CATCHERS.set(CATCHERS.get() - 1);
+    end_turn();
 
     outcome.map_err(|payload| match payload.downcast::<Aborted>() {
         Ok(aborted) => aborted.0,
@@ -47,15 +56,24 @@ pub fn abort_point() {
 
 #[cold]
 fn abort_if_out_of_memory() {
-    if CATCHERS.get() == 0 || SHIELDS.get() > 0 || thread::panicking() {
-        return;
-    }
-    let Some(supervisor) = current_supervisor() else { return };
-
-    start_step();
-    if let Err(error) = supervisor.on_growth() {
+    if may_stop_here()
+        && let Some(supervisor) = current_supervisor()
+        && let Err(error) = check_growth(supervisor.as_ref())
+    {
         panic::resume_unwind(Box::new(Aborted(error)));
     }
+}
+
+/// Called by the allocator when a thread has allocated much without reaching an abort point.
+extern "C" fn on_overrun() {
+    if may_stop_here() && current_budget().is_some_and(|budget| budget.process.is_scarce()) {
+        take_turn();
+    }
+}
+
+fn may_stop_here() -> bool {
+    let is_protected = SHIELDS.get() > 0 || MemoryAccount::current().is_none();
+    CATCHERS.get() > 0 && !is_protected && !thread::panicking()
 }
 
 /// Prevents aborts on this thread until it is dropped.

@@ -9,6 +9,7 @@
 //! allocated another MiB, a call to [`checkpoint`] costs only three loads.
 
 use super::abort::abort_point;
+use super::unchecked_growth::end_turn;
 use quire_allocator::{has_allocated_step, start_step};
 use quire_errors::Result;
 use quire_memory::{MemoryBudget, Tenant};
@@ -113,20 +114,28 @@ fn poll_supervisor(epoch: u32) -> Result<()> {
         return Ok(());
     };
 
-    let mut answer = match LAST_EPOCH.get() {
+    // Check the memory first, because the supervisor may block.
+    let answer = check_growth(supervisor.as_ref()).and_then(|()| match LAST_EPOCH.get() {
         NOT_STARTED => supervisor.on_start(),
         last_epoch if last_epoch != epoch => supervisor.on_tick(),
         _ => Ok(()),
-    };
-    if answer.is_ok() && has_allocated_step() {
-        start_step();
-        answer = supervisor.on_growth();
-    }
+    });
 
     // After an interruption, force the next checkpoint to poll again, in case this error is
     // ignored.
     LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
     answer
+}
+
+/// Fails if the computation has allocated another MiB, and may not keep it. The step continues after a
+/// failure, so that the next abort point stops code that ignores the error.
+pub(super) fn check_growth(supervisor: &dyn Supervisor) -> Result<()> {
+    if has_allocated_step() {
+        supervisor.on_growth()?;
+        start_step();
+    }
+    end_turn();
+    Ok(())
 }
 
 /// Reports a spill to disk to the [`Supervisor`] of the request that runs on this thread.
@@ -142,10 +151,9 @@ pub fn note_blocked() {
     }
 }
 
-/// Returns whether the computation on this thread should use less memory if it can.
-pub fn is_memory_tight() -> bool {
-    current_supervisor()
-        .is_some_and(|supervisor| supervisor.memory().is_some_and(|budget| budget.is_tight()))
+/// Returns the memory budget of the request that runs on this thread.
+pub fn current_budget() -> Option<Arc<MemoryBudget>> {
+    current_supervisor()?.memory().cloned()
 }
 
 /// Returns the supervisor of the request that runs on this thread.

@@ -10,6 +10,7 @@ use super::parsed::Pipeline;
 use super::sort_key::attach_sort_keys;
 use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
+use crate::limits::interruption::checkpoint;
 use crate::{Constants, MetadataKind};
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
@@ -62,6 +63,7 @@ pub(super) fn pipeline_on_view(
             view.constants.metadata.remove(MetadataKind::IndexKey);
             view.constants.metadata.remove(MetadataKind::SortKey);
         }
+        checkpoint()?;
         let (name, spec) = single_field(element.value())?;
         let entry = table::find(name).ok_or_else(|| unrecognized(name))?;
         let follows_no_op = at == 1 && name == "$geoNear" && is_no_op(&pipeline);

@@ -5,6 +5,7 @@ use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Expression, Variables, show};
+use crate::limits::interruption::checkpoint;
 use quire_bson::{Bson, DocBuf, Document, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -76,6 +77,7 @@ impl Redact {
     }
 
     fn value(&self, env: Env<'_>, value: Bson) -> Result<Option<Bson>> {
+        checkpoint()?;
         match value {
             Bson::Document(doc) => Ok(self.level(env, doc)?.map(Bson::Document)),
             Bson::Array(items) => {

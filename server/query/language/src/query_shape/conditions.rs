@@ -3,12 +3,14 @@
 use super::expressions::expression;
 use super::literals::placeholder;
 use crate::filter::is_operator_document;
+use crate::limits::interruption::yield_point;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue, doc};
 
 /// Operators that modify a sibling operator and must stay with it.
 const MODIFIERS: &[&str] = &["$options", "$maxDistance", "$minDistance"];
 
 pub(super) fn filter(conditions: RawDoc<'_>) -> Document {
+    yield_point();
     let mut predicates = Vec::new();
     for condition in conditions {
         split_predicate(condition, &mut predicates);
@@ -20,6 +22,7 @@ pub(super) fn filter(conditions: RawDoc<'_>) -> Document {
 }
 
 fn split_predicate(condition: RawElement<'_>, predicates: &mut Vec<Document>) {
+    yield_point();
     let (name, value) = (condition.key(), condition.value());
     match value {
         // `$comment` does not affect matching.
@@ -55,6 +58,7 @@ fn operators(all: RawDoc<'_>) -> Document {
 }
 
 fn operator(one: RawElement<'_>) -> Bson {
+    yield_point();
     match (one.key(), one.value()) {
         ("$not", RawValue::Document(inner)) => operators(inner).into(),
         ("$not", _) => pattern().into(),

@@ -4,9 +4,11 @@
 use super::conditions::filter;
 use super::literals::placeholder;
 use crate::filter::is_operator_document;
+use crate::limits::interruption::yield_point;
 use quire_bson::{Bson, Document, RawDoc, RawValue, doc};
 
 pub(super) fn expression(value: RawValue<'_>) -> Bson {
+    yield_point();
     match value {
         value if is_constant(value) => placeholder(value),
         RawValue::Document(fields) => match fields.nth(0) {
@@ -57,5 +59,9 @@ pub(super) fn of_each_field(
     fields: RawDoc<'_>,
     mut shape_of: impl FnMut(RawValue<'_>) -> Bson,
 ) -> Document {
-    fields.iter().map(|field| (field.key().to_owned(), shape_of(field.value()))).collect()
+    fields
+        .iter()
+        .inspect(|_| yield_point())
+        .map(|field| (field.key().to_owned(), shape_of(field.value())))
+        .collect()
 }

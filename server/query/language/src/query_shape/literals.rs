@@ -1,9 +1,11 @@
 //! Type placeholders that replace literal values in a query shape.
 
+use crate::limits::interruption::yield_point;
 use quire_bson::{Bson, RawDoc, RawValue};
 
 /// Returns the placeholder for a value, such as `"?number"`.
 pub(super) fn placeholder(value: RawValue<'_>) -> Bson {
+    yield_point();
     Bson::String(match value {
         RawValue::Array(items) => of_array(items),
         other => type_text(other),

@@ -3,6 +3,7 @@
 use super::conditions::filter;
 use super::expressions::{expression, of_each_field, projection};
 use super::literals::placeholder;
+use crate::limits::interruption::yield_point;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
 
 /// Stage options whose strings are identifiers or keywords rather than literals.
@@ -66,6 +67,7 @@ pub(super) fn pipeline(stages: RawDoc<'_>) -> Bson {
 }
 
 fn stage_shape(stage: RawElement<'_>) -> (String, Bson) {
+    yield_point();
     let name = stage.key();
     let shaped = match (name, stage.value()) {
         ("$match", RawValue::Document(conditions)) => filter(conditions).into(),
@@ -87,6 +89,7 @@ fn stage_shape(stage: RawElement<'_>) -> (String, Bson) {
 /// Returns the shape of a search stage's options. They contain no expressions, so a string that
 /// starts with `$` is a literal like any other.
 fn search_options(value: RawValue<'_>) -> Bson {
+    yield_point();
     let Some(options) = value.as_document() else { return placeholder(value) };
     let option = |option: RawElement<'_>| {
         let shaped = match (option.key(), option.value()) {
@@ -100,6 +103,7 @@ fn search_options(value: RawValue<'_>) -> Bson {
 
 /// Keeps the structure of nested documents, and replaces all other values with placeholders.
 fn without_literals(value: RawValue<'_>) -> Bson {
+    yield_point();
     match value {
         RawValue::Document(fields) => of_each_field(fields, without_literals).into(),
         RawValue::Array(items) if items.iter().any(|item| item.value().as_document().is_some()) => {
@@ -136,6 +140,7 @@ fn options(stage_options: RawDoc<'_>) -> Document {
 /// Returns the shape of an option whose value is a name, a list of names, or a document like `{db,
 /// coll}`.
 fn named(value: RawValue<'_>) -> Bson {
+    yield_point();
     match value {
         RawValue::String(_) => value.to_bson(),
         RawValue::Array(names) if names.iter().all(|name| name.value().as_str().is_some()) => {

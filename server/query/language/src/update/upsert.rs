@@ -1,6 +1,8 @@
 //! Builds the initial document of an upsert from the filter's equality predicates.
 
 use crate::filter::Filter;
+use crate::limits::interruption::checkpoint;
+use crate::limits::merge_sort::sorted;
 use quire_bson::{Bson, DocBuf, DocBuilder, Document};
 use quire_errors::{Code, CommandError, Result};
 
@@ -13,6 +15,7 @@ pub(super) fn base(filter: &Filter) -> Result<DocBuf> {
     reject_conflicts(&equalities)?;
     let mut base = Document::new();
     for (path, value) in equalities {
+        checkpoint()?;
         put(&mut base, &path, value);
     }
     Ok(DocBuf::from(&base))
@@ -44,9 +47,9 @@ fn reject_partial_id(path: &str) -> Result<()> {
 }
 
 fn reject_conflicts(equalities: &[(String, Bson)]) -> Result<()> {
-    let mut paths: Vec<&str> = equalities.iter().map(|(path, _)| path.as_str()).collect();
+    let paths: Vec<&str> = equalities.iter().map(|(path, _)| path.as_str()).collect();
     // Sort by component, so that a path directly precedes its subpaths.
-    paths.sort_by(|a, b| a.split('.').cmp(b.split('.')));
+    let paths = sorted(paths, |a, b| a.split('.').cmp(b.split('.')))?;
     for pair in paths.windows(2) {
         let [above, path] = pair else {
             continue;

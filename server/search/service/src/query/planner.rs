@@ -20,6 +20,7 @@ use super::plan::{Aggregate, Boolean, Plan};
 use super::{IndexSnapshot, Rows, scope};
 use crate::definition::{Embedded, FieldMapping, SearchDefinition};
 use crate::terms::TermKind;
+use quire_allocator::MemoryAccount;
 use quire_analysis::options::{OptionNames, OptionValue, Options, invalid};
 use quire_errors::Result;
 use quire_inverted_index::LiveSegment;
@@ -70,6 +71,7 @@ pub(crate) const OPERATORS: &[OptionNames] = &[
 
 const CLAUSES_MAX: usize = 1024;
 const DEPTH_MAX: usize = 50;
+const PLAN_BYTES_MAX: usize = 128 << 20;
 
 #[derive(Clone, Copy)]
 pub(super) struct Target<'a> {
@@ -83,6 +85,8 @@ pub(super) struct Planner<'a> {
     /// The scope of the documents that the current operator matches.
     pub scope: &'a str,
     statistics: HashMap<String, Rc<Statistics>>,
+    /// The operation's memory before planning.
+    initial_bytes: usize,
     clauses: usize,
     depth: usize,
     /// The facets that some operator names in `doesNotAffect`.
@@ -90,9 +94,13 @@ pub(super) struct Planner<'a> {
     current_facet: Option<&'a str>,
 }
 
+fn operation_bytes() -> usize {
+    MemoryAccount::current().map_or(0, |account| account.bytes())
+}
+
 impl<'a> Planner<'a> {
     pub fn new(target: Option<Target<'a>>) -> Planner<'a> {
-        Planner { target, ..Planner::default() }
+        Planner { target, initial_bytes: operation_bytes(), ..Planner::default() }
     }
 
     pub fn definition(&self) -> Option<&'a SearchDefinition> {
@@ -139,6 +147,9 @@ impl<'a> Planner<'a> {
             return Err(invalid(format!(
                 "query has too many clauses: maxClauseCount is set to {CLAUSES_MAX}"
             )));
+        }
+        if operation_bytes().saturating_sub(self.initial_bytes) > PLAN_BYTES_MAX {
+            return Err(invalid("query is too large: use fewer terms, patterns or expansions"));
         }
         checkpoint()
     }

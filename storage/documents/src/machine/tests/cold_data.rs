@@ -217,8 +217,8 @@ fn dropping_a_series_deletes_its_blocks_and_deferred_changes() {
     then(&documents, vec![Effect::DropCollection { id: COLLECTION }]);
     merge_all(&documents);
 
-    assert_eq!(dump(&*engine.stored, KeySpace::Rows), []);
-    assert!(dump(&*engine.stored, KeySpace::Meta).len() < 10);
+    assert_eq!(dump(&engine.stored, KeySpace::Rows), []);
+    assert!(dump(&engine.stored, KeySpace::Meta).len() < 10);
 }
 
 #[test]

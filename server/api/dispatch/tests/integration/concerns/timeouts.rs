@@ -21,8 +21,8 @@ pub(super) fn stall(rig: &Rig) -> Sequenced {
     for n in 0..100 {
         let doc = Arc::new(DocBuf::from(&doc! {"_id": format!("stalled {n}"), "stalled": true}));
         let change = RowChange::Insert { doc, partial: Vec::new() };
-        let stalled =
-            sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
+        let stalled = block_on(sequencer.sequence(&collection, vec![change], true))
+            .expect("the write is sequenced");
         if stalled.blocks_commits() {
             return stalled;
         }

@@ -2,6 +2,7 @@
 
 use super::calendar::{Civil, MILLIS_PER_DAY, first_iso_monday};
 use super::zone::{Zone, named_offset, parse_offset};
+use crate::limits::interruption::checkpoint;
 use quire_errors::{CommandError, Result};
 
 pub(super) const MONTHS: [&str; 12] = [
@@ -24,6 +25,7 @@ fn pieces(format: &str, known: &str) -> Result<Vec<Piece>> {
     let mut pieces = Vec::new();
     let mut chars = format.chars();
     while let Some(c) = chars.next() {
+        checkpoint()?;
         if c != '%' {
             pieces.push(Piece::Literal(c));
             continue;
@@ -67,6 +69,7 @@ impl DateWriter {
         let civil = Civil::from_millis(utc.saturating_add(offset));
         let mut out = String::new();
         for piece in &self.0 {
+            checkpoint()?;
             match piece {
                 Piece::Literal(c) => out.push(*c),
                 Piece::Specifier(specifier) => out.push_str(&written(*specifier, civil, offset)?),

@@ -1,0 +1,141 @@
+//! Checks that code without any accounting stops near a limit on its measured memory.
+//!
+//! These tests have their own program, because they replace the global allocator.
+
+use quire_allocator::{MemoryAccount, TrackingAllocator, unattributed};
+use quire_bson::{Bson, DocBuf, doc};
+use quire_errors::{Code, CommandError, Result};
+use quire_memory::{MemoryBudget, MemoryProbe, ProcessMemory};
+use quire_query::abort::{AbortShield, catch_abort};
+use quire_query::interruption::{Supervisor, checkpoint, supervised};
+use std::alloc::System;
+use std::hint::black_box;
+use std::sync::{Arc, LazyLock};
+use std::thread;
+use std::time::Duration;
+
+#[global_allocator]
+static ALLOCATOR: TrackingAllocator<System> = TrackingAllocator(System);
+
+const LIMIT: usize = 8 << 20;
+
+#[derive(Debug)]
+struct EmptyProcess;
+
+impl MemoryProbe for EmptyProcess {
+    fn resident_bytes(&self) -> usize {
+        0
+    }
+
+    fn release_free_pages(&self) {}
+}
+
+static SMALL_BUDGET: LazyLock<Arc<MemoryBudget>> = LazyLock::new(|| {
+    Arc::new(MemoryBudget::in_process(LIMIT, ProcessMemory::new(LIMIT, Box::new(EmptyProcess))))
+});
+
+struct Limited(MemoryAccount);
+
+impl Supervisor for Limited {
+    fn on_start(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn on_tick(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn on_end(&self) {}
+
+    fn memory(&self) -> Option<&Arc<MemoryBudget>> {
+        Some(&SMALL_BUDGET)
+    }
+
+    fn on_growth(&self) -> Result<()> {
+        match self.0.bytes() <= LIMIT {
+            true => Ok(()),
+            false => Err(CommandError::new(Code::ExceededMemoryLimit, "over the limit")),
+        }
+    }
+}
+
+fn run_limited(account: &MemoryAccount, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    let mut supervisor = Some(Arc::new(Limited(account.clone())) as Arc<dyn Supervisor>);
+    account.enter(|| supervised(&mut supervisor, work))
+}
+
+#[track_caller]
+fn assert_stops_near_limit(work: impl FnOnce() -> Result<()>) {
+    let account = MemoryAccount::default();
+    let outcome = run_limited(&account, work).map_err(|error| error.code());
+
+    assert_eq!(outcome, Err(Code::ExceededMemoryLimit));
+    assert!(account.peak_bytes() < LIMIT + (2 << 20), "{}", account.peak_bytes());
+    assert_eq!(account.bytes(), 0);
+}
+
+/// Returns a function that decodes a document into about 30 MB.
+fn decoding() -> impl Fn() {
+    let document = DocBuf::from(&doc! { "a": vec![vec![Bson::Null; 500]; 500] });
+    move || drop(black_box(document.as_raw().to_document()))
+}
+
+#[test]
+fn checkpoint_notices_growth_without_a_timer_tick() {
+    assert_stops_near_limit(|| {
+        let mut buffers = Vec::new();
+        for _ in 0..10_000 {
+            buffers.push(black_box(vec![1_u8; 10_000]));
+            checkpoint()?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn decoding_is_aborted() {
+    let decode = decoding();
+    assert_stops_near_limit(|| catch_abort(decode));
+}
+
+#[test]
+fn without_an_abort_the_next_checkpoint_fails() {
+    let decode = decoding();
+    let outcome = run_limited(&MemoryAccount::default(), || {
+        // Nothing would catch an abort here.
+        decode();
+
+        let _held = black_box(vec![1_u8; 2 * LIMIT]);
+        assert!(catch_abort(|| unattributed(&decode)).is_ok());
+
+        let _shield = AbortShield::raise();
+        assert!(catch_abort(&decode).is_ok());
+        checkpoint()
+    });
+    assert!(outcome.is_err());
+}
+
+#[test]
+fn threads_that_never_check_allocate_one_at_a_time() {
+    const THREADS: usize = 8;
+    const MEBIBYTES: usize = 100;
+    let hoard = || {
+        let buffers = Vec::from_iter((0..MEBIBYTES).map(|_| Vec::<u8>::with_capacity(1 << 20)));
+        thread::sleep(Duration::from_millis(20));
+        drop(black_box(buffers));
+    };
+
+    let account = MemoryAccount::default();
+    thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(|| run_limited(&account, || catch_abort(hoard)));
+        }
+    });
+    assert!(account.peak_bytes() >> 20 <= MEBIBYTES + THREADS * 9, "{}", account.peak_bytes());
+}
+
+#[test]
+#[should_panic(expected = "planted")]
+fn panics_are_not_mistaken_for_aborts() {
+    let _ = catch_abort(|| panic!("planted"));
+}
