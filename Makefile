@@ -172,7 +172,7 @@ fmt: prepare-build ## Format the code
 
 test-long: prepare-long build next-format ## Tier 3: packages, containers and advisories, and a search for bugs with fresh seeds
 	@$(ALL_OF) suite-packages test-deploy audit fresh-differential fresh-security long-scaling long-backup long-migration \
-		long-search long-bucket long-release evicted-suites models sim chaos fuzz \
+		long-hostile long-search long-bucket long-release evicted-suites models sim chaos fuzz \
 		QUIRE_BIN="$(QUIRED)" SIM_SECONDS=$(LONG_SECONDS) CHAOS_SECONDS=$(LONG_SECONDS) MEMBERS=5 SECURED=yes
 
 test-deploy: prepare-packages build ## Test the image and the Compose cluster on a Docker engine
@@ -227,7 +227,7 @@ tool = $(shell QUIRE_TOOLS="$(QUIRE_TOOLS)" deploy/tool $(1))
 MONGOD ?= $(addsuffix /mongod,$(call tool,mongodb-7.0.34))
 
 bench: build ## Benchmark against mongod (WORKLOAD=find-by-id, MONGOD=, BENCH_ARGS=--help)
-ifneq ($(filter migration search bucket console,$(WORKLOAD)),)
+ifneq ($(filter migration search bucket console hostile,$(WORKLOAD)),)
 	QUIRE_BIN="$(QUIRED)" tests/run $(WORKLOAD) benchmark.py -s
 else
 	set -o pipefail; PATH="$$PATH$(if $(filter backup,$(WORKLOAD)),:$(call tool,mongo-tools))" \

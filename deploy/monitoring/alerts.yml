@@ -52,8 +52,14 @@ groups:
         annotations:
           summary: "Compactions on {{ $labels.instance }} cannot keep up with the writes."
           runbook_url: "{{ $externalLabels.quire_docs }}/operations/monitoring.html#a-member-is-overloaded"
+      - alert: QuireCpuStall
+        expr: increase(quire_cpu_stalls_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Work on {{ $labels.instance }} has blocked a thread without yielding."
+          runbook_url: "{{ $externalLabels.quire_docs }}/operations/memory.html#cpu-stalls"
       - alert: QuireRequestMemoryExhausted
-        expr: rate(quire_request_memory_refused_total[5m]) > 0
+        expr: rate(quire_request_memory_refused_total[5m]) > 0 or rate(quire_memory_cancellations_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

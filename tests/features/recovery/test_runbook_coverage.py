@@ -28,6 +28,13 @@ ELSEWHERE = {
     "The bucket is unreachable": ["features/bucket/test_failures.py::test_outage_fails_only_cold_operations"],
     "A table object is damaged": ["features/bucket/test_failures.py::test_damage_is_repaired_from_another_member"],
     "The server rejects the bucket": ["features/bucket/test_failures.py::test_wrong_bucket_or_credentials_stop_the_start"],
+    "A background task is failing": ["features/release/test_background_tasks.py::test_every_task_recovers_from_a_panic"],
+    "What happens near the limit": ["features/hostile/test_mechanisms.py::test_concurrent_expressions_share_one_limit"],
+    "Find the operation that uses memory": ["features/hostile/test_mechanisms.py::test_current_op_shows_measured_memory"],
+    "How CPUs are shared": ["features/hostile/test_mechanisms.py::test_one_database_cannot_take_all_threads"],
+    "CPU stalls": ["features/hostile/test_mechanisms.py::test_planted_loop_is_reported_and_fails_the_test"],
+    "Login throttling": ["features/security/test_lockout.py::test_disconnecting_gives_no_more_guesses_or_log_lines"],
+    "Take a heap profile": ["features/release/test_monitoring.py::test_heap_profile_contains_a_leak"],
     "Safety rules": [
         "system/operators/log_damage.rs::restored_backup_cannot_elect_stale_primary"
     ],

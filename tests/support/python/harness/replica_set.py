@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tempfile
 from collections.abc import Callable, Collection
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -99,9 +100,10 @@ class ReplicaSet:
 
     def destroy(self) -> None:
         self.forget_clients()
-        for server in self._servers:
-            server.destroy()
-        self._directory.cleanup()
+        # Destroying a server can fail the test, which must not leave the others running.
+        with self._directory, ExitStack() as cleanup:
+            for server in self._servers:
+                cleanup.callback(server.destroy)
 
     def __enter__(self) -> ReplicaSet:
         return self

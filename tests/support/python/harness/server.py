@@ -23,6 +23,7 @@ from harness.waiting import TIMEOUT
 Client = MongoClient[dict[str, Any]]
 
 WAITING_FOR_CONNECTIONS = 23016
+CPU_STALL = 7148001
 TEST_COMMANDS = ("--setParameter", "enableTestCommands=1")
 
 # Default listen flags: loopback only, no Unix socket.
@@ -141,10 +142,14 @@ class Server:
         return code
 
     def destroy(self) -> None:
+        """Kills the server and removes its data. Fails if it has reported a CPU stall."""
         if self._process is not None:
             self.kill()
         if self._temporary_directory:
             shutil.rmtree(self._temporary_directory, ignore_errors=True)
+
+        stalls = [line for line in self.lines if f'"id":{CPU_STALL},' in line]
+        assert not stalls, "the server stalled a CPU:\n" + "\n".join(stalls)
 
     def log(self, last: int = 50) -> str:
         return "\n".join(self.lines[-last:])

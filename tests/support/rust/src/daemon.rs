@@ -1,6 +1,6 @@
 //! Starts, signals and stops a `quired` process.
 //!
-//! Dropping a [`Daemon`] kills its process.
+//! Dropping a [`Daemon`] kills its process, and fails the test if the server has reported a CPU stall.
 
 use crate::connection::Connection;
 use crate::log::Log;
@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 const WAITING_FOR_CONNECTIONS: i64 = 23016;
 
 const PANIC: &str = "\"id\":7100050,";
+const CPU_STALL: &str = "\"id\":7148001,";
 
 /// The server to test: `QUIRE_BIN` if it is set, otherwise the binary that Cargo built for this test.
 ///
@@ -300,6 +301,10 @@ impl Drop for Daemon {
             use std::io::Write as _;
             let (log, errors) = (self.log.tail(), self.errors.tail());
             let _ = writeln!(std::io::stderr(), "--- the server's log\n{log}\n{errors}\n---");
+            return;
         }
+
+        let stall = self.log.lines().into_iter().find(|line| line.contains(CPU_STALL));
+        assert!(stall.is_none(), "the server stalled a CPU: {stall:#?}");
     }
 }

@@ -1,0 +1,83 @@
+"""Makes one part of a valid request enormous, without knowing what the request means.
+
+Most amplifiers keep the type and the form of the part, so that the request stays valid and reaches the expensive code.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from types import NoneType
+from typing import Any
+
+import bson
+
+# The encoded size of an amplified part.
+BYTES = 6_000_000
+
+Position = tuple[str | int, ...]
+
+
+@dataclass(frozen=True)
+class Amplifier:
+    name: str
+    types: tuple[type, ...]
+    apply: Callable[[Any], Any]
+    # Whether the request stays small, and multiplies the cost of large stored documents instead.
+    reads_large_data: bool = False
+
+
+def repetitions(value: Any) -> int:
+    return BYTES // (len(bson.encode({"": value})) + 6)
+
+
+def distinct_items(items: list[Any]) -> list[Any]:
+    last = items[-1] if items else 0
+    count = repetitions(last)
+    if type(last) is int:
+        return items + list(range(last + 1, last + count))
+    if type(last) is str:
+        return items + [f"{last}{number}" for number in range(count)]
+    return items + [last] * count
+
+
+def distinct_fields(document: dict[str, Any], count: int | None = None, suffix: str = "") -> dict[str, Any]:
+    value = next(reversed(document.values()), 1)
+    return document | {f"f{number}{suffix}": value for number in range(count or repetitions({suffix: value}))}
+
+
+AMPLIFIERS = [
+    Amplifier("long", (str,), lambda text: text + "a" * BYTES),
+    Amplifier("words", (str,), lambda text: " ".join([text, *map(str, range(BYTES // 7))])),
+    Amplifier("dotted", (str,), lambda text: text + ".a" * (BYTES // 2)),
+    Amplifier("million", (int, float), lambda _: 2_000_000, reads_large_data=True),
+    Amplifier("maximum", (int, float), lambda _: 2**31 - 1, reads_large_data=True),
+    Amplifier("items", (list,), distinct_items),
+    Amplifier("repeated items", (list,), lambda items: items + items[-1:] * 900, reads_large_data=True),
+    Amplifier("fields", (dict,), distinct_fields),
+    Amplifier("paths", (dict,), lambda document: distinct_fields(document, suffix=".a" * 40)),
+    Amplifier("repeated fields", (dict,), lambda document: distinct_fields(document, 900), reads_large_data=True),
+    # Of all values, these grow most when they are decoded.
+    Amplifier("nulls", (int, list, NoneType), lambda _: [[None] * 10] * (BYTES // 42)),
+    Amplifier("scope", (NoneType,), lambda _: bson.Code("", {"a": [[None] * 10] * (BYTES // 42)})),
+]
+
+
+def parts(value: Any, position: Position = ()) -> Iterator[tuple[Position, Any]]:
+    """Yields a value and the values nested in it. The first three items of an array stand for all."""
+    yield position, value
+    if type(value) is dict:
+        for key, inner in value.items():
+            yield from parts(inner, (*position, key))
+    elif type(value) is list:
+        for index, inner in enumerate(value[:3]):
+            yield from parts(inner, (*position, index))
+
+
+def replaced(value: Any, position: Position, change: Callable[[Any], Any]) -> Any:
+    """Returns a copy of `value` in which the part at `position` is changed."""
+    if not position:
+        return change(value)
+    copy = value.copy()
+    copy[position[0]] = replaced(value[position[0]], position[1:], change)
+    return copy

@@ -1,0 +1,128 @@
+"""The hostile tenant, which owns one database. It uses raw connections, so that a request is encoded only once."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import itertools
+import socket
+import struct
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache
+
+import bson
+from bson.raw_bson import RawBSONDocument
+from generator import Attack, Example, Target
+from operands import DATABASE, SEARCH_FIELDS, Document, stored
+from pymongo import WriteConcern
+
+from harness.server import Client, Server
+
+USER = PASSWORD = "hostile"
+OP_MSG = 2013
+HEADER_BYTES = 21
+REPLY_TIMEOUT_SECONDS = 300
+
+SMALL = RawBSONDocument(bson.encode(stored(2)))
+LARGE = RawBSONDocument(bson.encode(stored(150_000)))
+
+derive_key = cache(hashlib.pbkdf2_hmac)
+collection_numbers = itertools.count()
+
+
+def prepare(root: Client, members: int) -> None:
+    """Creates the attacker's user and the shared collections."""
+    database = root.get_database(DATABASE, write_concern=WriteConcern(w=members))
+    database.command("createUser", USER, pwd=PASSWORD, roles=["dbOwner"])
+    for collection, document in [(database.small, SMALL), (database.large, LARGE)]:
+        collection.create_index({"point": "2dsphere"})
+        collection.create_index({"title": "text"})
+        collection.create_search_index({"definition": {"mappings": {"fields": SEARCH_FIELDS}}})
+        for number in range(2):
+            collection.insert_one({"_id": number, **document})
+
+
+def encode(command: Document) -> bytes:
+    defaults = {"$db": DATABASE, "$readPreference": {"mode": "nearest"}}
+    body = bson.encode(command | {name: value for name, value in defaults.items() if name not in command})
+    return struct.pack("<iiiiIB", HEADER_BYTES + len(body), 1, 0, OP_MSG, 0, 0) + body
+
+
+def error_of(reply: RawBSONDocument) -> RawBSONDocument | None:
+    return next(iter(reply.get("writeErrors", [])), None) if reply["ok"] else reply
+
+
+class Connection:
+    def __init__(self, server: Server) -> None:
+        self._socket = socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS)
+        self._input = self._socket.makefile("rb")
+        self._log_in()
+
+    def _log_in(self) -> None:
+        """SCRAM-SHA-256, as in RFC 7677."""
+        first = f"n={USER},r=nonce"
+        start = {"mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode(), "options": {"skipEmptyExchange": True}}
+        challenge = self.run({"saslStart": 1} | start)["payload"].decode()
+        fields = dict(part.split("=", 1) for part in challenge.split(","))
+
+        salted = derive_key("sha256", PASSWORD.encode(), base64.b64decode(fields["s"]), int(fields["i"]))
+        key = hmac.digest(salted, b"Client Key", "sha256")
+        final = f"c=biws,r={fields['r']}"
+        signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{final}".encode(), "sha256")
+        proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature, strict=True)))
+        assert self.run({"saslContinue": 1, "conversationId": 1, "payload": f"{final},p=".encode() + proof})["done"]
+
+    def run(self, command: Document) -> RawBSONDocument:
+        return self.exchange(encode(command))
+
+    def exchange(self, message: bytes) -> RawBSONDocument:
+        self._socket.sendall(message)
+        header = self._input.read(HEADER_BYTES)
+        if len(header) < HEADER_BYTES:
+            raise ConnectionResetError("the server closed the connection")
+        return RawBSONDocument(self._input.read(struct.unpack_from("<i", header)[0] - HEADER_BYTES))
+
+    def close(self) -> None:
+        self._input.close()
+        self._socket.close()
+
+
+class Attacker:
+    """Sends one attack at a time on several connections. It never cleans up its cursors, collections or indexes."""
+
+    def __init__(self, servers: list[Server]) -> None:
+        """Opens one connection for each of `servers`, of which the first is the primary."""
+        self._connections = [Connection(server) for server in servers]
+        self._threads = ThreadPoolExecutor(len(servers))
+        self.current: Attack | None = None
+
+    def _collection(self, target: Target, is_large: bool) -> str:
+        if target == Target.SHARED:
+            return "large" if is_large else "small"
+        name = f"c{next(collection_numbers)}"
+        if target == Target.OWN:
+            self._connections[0].run({"insert": name, "documents": [LARGE if is_large else SMALL]})
+        return name
+
+    def try_example(self, example: Example) -> str | None:
+        """Runs an example unchanged, and returns its error message."""
+        primary = self._connections[0]
+        collection = self._collection(example.target, is_large=False)
+        error = error_of(primary.run(example.build(collection, example.operand)))
+        if example.target != Target.SHARED:
+            primary.run({"drop": collection})
+        return error and error["errmsg"]
+
+    def send(self, attack: Attack, millis: int) -> list[int]:
+        """Returns the error code of each connection's reply, or zero for a success."""
+        self.current = attack
+        collection = self._collection(attack.example.target, attack.amplifier.reads_large_data)
+        message = encode(attack.command(collection) | {"maxTimeMS": millis})
+        errors = self._threads.map(lambda connection: error_of(connection.exchange(message)), self._connections)
+        return [error["code"] if error else 0 for error in errors]
+
+    def close(self) -> None:
+        self._threads.shutdown()
+        for connection in self._connections:
+            connection.close()

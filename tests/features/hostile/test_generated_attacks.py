@@ -1,0 +1,123 @@
+"""A hostile tenant sends amplified requests to three members, while another tenant works.
+
+QUIRE_LONG=1 sends every attack, and QUIRE_SEED selects another sample. QUIRE_ATTACKS=REGEX selects attacks by their description.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import re
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import generator
+import pytest
+from attacker import Attacker, prepare
+from generator import Attack, Example
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating
+
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+
+IS_LONG = os.environ.get("QUIRE_LONG") == "1"
+SEED = int(os.environ.get("QUIRE_SEED", "1"))
+SELECTION = os.environ.get("QUIRE_ATTACKS", "")
+
+FLAGS = (*LIMIT, "--emulateVersion", "9.0")
+ATTACKERS = 4
+CONNECTIONS_TO_PRIMARY = 6
+MAX_TIME_MILLIS = 1000
+INTERNAL_ERROR = 1
+
+# Many commands need privileges that the attacker lacks, and a search option may reject the generic value.
+TABLES_WITH_REJECTIONS = {"command", "search option"}
+# These need another operator beside them, or privileges that the attacker lacks.
+ALWAYS_REJECTED = {
+    *(f"field_filter {name}" for name in ["$maxDistance", "$minDistance", "$options"]),
+    *(f"stage {name}" for name in ["$changeStreamSplitLargeEvent", "$indexStats", "$listSessions", "$querySettings", "$queryStats"]),
+    *(f"Search operators {name}" for name in ["hasAncestor", "hasRoot"]),
+}
+
+
+@pytest.fixture(scope="module")
+def examples() -> list[Example]:
+    """Returns the valid examples, after checking that every entry has one."""
+    chosen, rejected = [], {}
+    with ReplicaSet(auth=True).start(1, *FLAGS) as cluster:
+        prepare(cluster.direct(cluster.primary()), members=1)
+        with closing(Attacker(cluster.members)) as attacker:
+            for entry, candidates in generator.candidates().items():
+                errors = [attacker.try_example(example) for example in candidates]
+                valid = [example for example, error in zip(candidates, errors, strict=True) if error is None]
+                chosen += generator.choose(candidates, valid)
+                if not valid and candidates[0].table not in TABLES_WITH_REJECTIONS and entry not in ALWAYS_REJECTED:
+                    rejected[entry] = errors[0]
+
+    assert not rejected, "these entries need a valid operand in operands.py"
+    return chosen
+
+
+def term(cluster: ReplicaSet) -> int:
+    return cluster.admin("replSetGetStatus")["term"]
+
+
+def send_attacks(attacker: Attacker, queue: Iterator[Attack]) -> Counter[int]:
+    outcomes: Counter[int] = Counter()
+    with closing(attacker):
+        for attack in queue:
+            outcomes.update(attacker.send(attack, MAX_TIME_MILLIS))
+            assert INTERNAL_ERROR not in outcomes, str(attack)
+    return outcomes
+
+
+def check_memory(members: list[Server], attackers: list[Attacker]) -> None:
+    used = [round(memory_mib(member)) for member in members]
+    assert max(used) <= TOLERATED_MIB, "\n".join([f"{used} MiB during:", *(str(attacker.current) for attacker in attackers)])
+
+
+def attack_and_restart(attacks: list[Attack]) -> None:
+    with ReplicaSet(auth=True).start(3, *FLAGS) as cluster, cluster.client(retryReads=False, retryWrites=False) as client:
+        prepare(client, members=3)
+        bystander = Bystander(client.bystander)
+        first_term = term(cluster)
+        targets = [cluster.primary()] * CONNECTIONS_TO_PRIMARY + cluster.secondaries()
+        attackers = [Attacker(targets) for _ in range(ATTACKERS)]
+
+        queue = iter(attacks)
+        with repeating(bystander.work), repeating(lambda: check_memory(cluster.members, attackers)), ThreadPoolExecutor(ATTACKERS) as threads:
+            outcomes = sum(threads.map(lambda attacker: send_attacks(attacker, queue), attackers), Counter())
+        peaks = [round(memory_mib(member)) for member in cluster.members]
+        print(f"{len(attacks)} attacks, replies {outcomes.most_common(6)}, peaks {peaks} MiB, {bystander.rounds} rounds of the bystander")
+        check_memory(cluster.members, attackers)
+        assert term(cluster) == first_term, "an election occurred"
+
+        # A kill makes the members replay their logs, and rebuild everything that derives from the data.
+        cluster.forget_clients()
+        for member in cluster.members:
+            member.kill()
+        for member in cluster.members:
+            member.start()
+        cluster.wait_until_healthy()
+        bystander.items = cluster.direct(cluster.primary()).bystander.items
+        bystander.work()
+        check_memory(cluster.members, [])
+
+
+def shuffled_attacks(examples: list[Example]) -> list[Attack]:
+    attacks = [attack for example in examples for attack in generator.attacks(example) if re.search(SELECTION, str(attack))]
+    random.Random(SEED).shuffle(attacks)
+    return attacks
+
+
+def test_sample_of_attacks(examples: list[Example]) -> None:
+    attack_and_restart(shuffled_attacks(examples)[:80])
+
+
+@pytest.mark.tier2
+def test_attacks_on_every_entry(examples: list[Example]) -> None:
+    attacks = shuffled_attacks(examples)
+    one_for_each_entry = {attack.example.entry: attack for attack in attacks}
+    attack_and_restart(attacks if IS_LONG else list(one_for_each_entry.values()))

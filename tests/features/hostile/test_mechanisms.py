@@ -1,0 +1,183 @@
+"""The memory limit, the fair shares and the stall detector, each with a planted defect or a known attack."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
+from operands import Document
+from pymongo.errors import OperationFailure
+
+from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
+from harness.waiting import eventually
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server(*LIMIT, *TEST_COMMANDS) as started:
+        yield started
+        assert memory_mib(started) <= TOLERATED_MIB
+
+
+@pytest.fixture
+def client(server: Server) -> Iterator[Client]:
+    with server.client(maxPoolSize=400, retryReads=False, retryWrites=False) as connected:
+        yield connected
+
+
+def isolation(client: Client) -> Document:
+    return client.admin.command("serverStatus")["isolation"]
+
+
+def hostile_operations(client: Client) -> list[Document]:
+    return client.admin.command({"currentOp": 1, "command.comment": "hostile"})["inprog"]
+
+
+@contextmanager
+def running(client: Client, command: Document, connections: int, database: str = "hostile") -> Iterator[list[int]]:
+    """Sends a command on many connections, and kills it after the block. Yields the error codes so far."""
+    codes = []
+
+    def run() -> None:
+        try:
+            client[database].command(command, comment="hostile")
+        except OperationFailure as error:
+            codes.append(error.code)
+
+    def kill_all() -> bool:
+        for operation in hostile_operations(client):
+            client.admin.command("killOp", op=operation["opid"])
+        return all(request.done() for request in requests)
+
+    with ThreadPoolExecutor(connections) as threads:
+        requests = [threads.submit(run) for _ in range(connections)]
+        try:
+            yield codes
+        finally:
+            eventually(kill_all, "the hostile operations to end")
+
+
+def computing(expression: Document, n: int = 0) -> Document:
+    return {"aggregate": 1, "pipeline": [{"$documents": [{"n": n}]}, {"$project": {"x": expression}}], "cursor": {}}
+
+
+def endless(elements: int) -> Document:
+    """Holds an array of this length, and computes for hours."""
+    step: Document = {"$add": ["$$value", 1]}
+    for length in [1000, 1000, "$n"]:
+        step = {"$reduce": {"input": {"$range": [0, length]}, "initialValue": "$n", "in": step}}
+    return computing(step, elements)
+
+
+def script(body: str) -> Document:
+    return computing({"$function": {"body": f"function () {{ {body} }}", "args": [], "lang": "js"}})
+
+
+def test_planted_allocation_is_cancelled(client: Client) -> None:
+    with running(client, {"quireDefect": "allocate"}, 10, "admin") as codes:
+        eventually(lambda: len(codes) == 10, "all requests to fail")
+    assert set(codes) == {OVERLOADED}
+    assert isolation(client)["operationsCancelled"] == 10
+
+
+def test_planted_loop_is_reported_and_fails_the_test() -> None:
+    flags = (*TEST_COMMANDS, "--setParameter", "quireCpuStallMillis=200")
+    with pytest.raises(AssertionError, match="stalled a CPU"), Server(*flags) as server, server.client() as client:
+        with running(client, {"quireDefect": "spin"}, 1, "admin"):
+            reported = server.wait_for_log(CPU_STALL, timeout=120)["attr"]
+            (operation,) = hostile_operations(client)
+        stalls = isolation(client)["cpuStalls"]
+    assert (reported["command"], reported["opId"], stalls) == ("quireDefect", operation["opid"], 1)
+
+
+def test_concurrent_expressions_share_one_limit(client: Client) -> None:
+    bystander = Bystander(client.bystander)
+    with running(client, endless(1_000_000), 40) as codes:
+        eventually(lambda: len(codes) >= 35, "most requests to be cancelled")
+        assert set(codes) == {OVERLOADED}
+        bystander.work()
+
+
+def test_current_op_shows_measured_memory(client: Client) -> None:
+    def holds_array() -> bool:
+        return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))
+
+    with running(client, endless(1_000_000), 1):
+        eventually(holds_array, "the array to be measured")
+
+
+def test_one_database_cannot_take_all_threads(client: Client) -> None:
+    with running(client, endless(1000), 280) as codes:
+        eventually(lambda: codes, "the hostile database to run out of threads")
+        total = {"$sum": {"$map": {"input": {"$range": [0, "$n"]}, "in": {"$size": {"$range": [0, "$$this"]}}}}}
+        assert client.other.command(computing(total, 3000))["cursor"]["firstBatch"] == [{"x": sum(range(3000))}]
+
+
+def test_sleeping_scripts_leave_memory_and_threads_for_others(client: Client) -> None:
+    client.other.items.insert_many({"text": "x" * 8000} for _ in range(1000))
+    with running(client, script("sleep(50000)"), 70):
+        eventually(lambda: len(hostile_operations(client)) >= 40, "the scripts to start")
+        (group,) = client.other.items.aggregate([{"$group": {"_id": None, "all": {"$push": "$text"}}}])
+        assert len(group["all"]) == 1000
+        assert client.other.command(script("return 7"))["cursor"]["firstBatch"] == [{"x": 7}]
+
+
+def test_scripts_count_towards_the_limit(server: Server, client: Client) -> None:
+    peaks = []
+    hoarding = script("const held = new Uint8Array(50e6).fill(1); sleep(50000)")
+    with repeating(lambda: peaks.append(memory_mib(server))), running(client, hoarding, 20) as codes:
+        eventually(lambda: codes.count(OVERLOADED) >= 16, "most scripts to be cancelled")
+    assert max(peaks) <= TOLERATED_MIB
+
+
+def test_idle_cursors_are_measured(client: Client) -> None:
+    bystander = Bystander(client.bystander)
+    client.hostile.items.insert_one({})
+    with pytest.raises(OperationFailure, match="memory.requestsGB"):
+        for _ in range(100):
+            client.hostile.command("find", "items", projection={"x": {"$range": [0, 100_000]}}, batchSize=0)
+    bystander.work()
+
+
+def test_parsed_validators_do_not_accumulate(client: Client) -> None:
+    for number in range(60):
+        collection = client.hostile.create_collection(f"c{number}", validator={"$expr": {"$in": ["$n", {"$range": [0, 100_000]}]}})
+        collection.insert_one({"n": 1})
+    with pytest.raises(OperationFailure, match="failed validation"):
+        client.hostile.c0.insert_one({"n": -1})
+
+
+def test_definitions_of_one_database_are_limited(client: Client) -> None:
+    view = {"viewOn": "items", "pipeline": [{"$match": {"text": "x" * 3_000_000}}]}
+    with pytest.raises(OperationFailure, match="definitions .* of database hostile"):
+        for number in range(10):
+            client.hostile.command("create", f"v{number}", **view)
+
+    client.other.command("create", "v0", **view)
+    client.hostile.v0.drop()
+    client.hostile.command("create", "v0", **view)
+
+
+@pytest.mark.tier2
+def test_cache_shrinks_below_its_configured_size() -> None:
+    with Server(*LIMIT, "--wiredTigerCacheSizeGB", "2") as server, server.client() as client:
+        for _ in range(170):
+            client.db.items.insert_many({"data": os.urandom(2000)} for _ in range(2000))
+        assert client.db.items.count_documents({"data": {"$ne": 1}}) == 340_000
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.mark.tier2
+def test_large_ordinary_work_fits_the_limit(client: Client) -> None:
+    items = client.db.items
+    items.insert_many({"key": n * 7919 % 200_000, "text": f"{n:0800}"} for n in range(200_000))
+    items.create_index("text")
+    assert items.update_many({}, [{"$set": {"text": {"$concat": ["x", "$text"]}}}]).modified_count == 200_000
+
+    assert [item["key"] for item in items.find().sort("key")] == list(range(200_000))
+    assert list(items.aggregate([{"$group": {"_id": "$text", "keys": {"$push": "$key"}}}, {"$count": "n"}])) == [{"n": 200_000}]
+    assert items.delete_many({}).deleted_count == 200_000
