@@ -52,7 +52,8 @@ def own() -> Iterator[Server]:
         server.start(timeout=120)
         assert peak_memory(server) < MEMORY_MAX
         with server.client() as client:
-            for name in client.test.list_collection_names():
+            # A time series collection is validated under its own name.
+            for name in client.test.list_collection_names(filter={"name": {"$ne": "system.buckets.things"}}):
                 assert client.test.command("validate", name)["valid"]
         assert peak_memory(server) < MEMORY_MAX
 

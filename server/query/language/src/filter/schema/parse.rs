@@ -83,6 +83,8 @@ pub(super) fn rules(schema: RawDoc<'_>) -> Result<Rules> {
             Test::Nothing => {}
             test => parsed.rules.push(Rule { keyword, specified: Operand::from(element), test }),
         }
+        // Each level copies all schemas below it, after they have been parsed.
+        checkpoint()?;
     }
     Ok(parsed)
 }
