@@ -11,10 +11,8 @@ use quire_in_process::{Rig, block_on};
 use quire_protocol::{DecodeLimits, decode};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Maximum requests per fuzz input. It is below the number of failed logins that triggers
-/// throttling.
+/// Maximum requests per fuzz input.
 const REQUESTS_MAX: usize = 8;
 
 /// A value stored in a document that the client must never see.
@@ -48,6 +46,8 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
         ("oidcIdentityProviders", PROVIDER),
         // The identity provider is unreachable, so avoid refetching the provider's keys.
         ("JWKSMinimumQuiescePeriodSecs", "2147483647"),
+        // Every login fails, and would otherwise wait for its turn.
+        ("quireFailedLoginsPerSec", "2147483647"),
     ]);
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let root = rig.connect_as("root", "secret");
@@ -58,13 +58,9 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     rig
 });
 
-/// Each input connects from a new address, so that failed logins of earlier inputs do not throttle
-/// it.
-static NEXT_ADDRESS: AtomicU32 = AtomicU32::new(0x0A00_0000);
-
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
-    let address = Ipv4Addr::from(NEXT_ADDRESS.fetch_add(1, Ordering::Relaxed));
+    let address = Ipv4Addr::new(10, 0, 0, 1);
     let connection = SERVER.connect_from(Some(SocketAddr::from((address, 1))));
     let mut nonce = String::new();
     for _ in 0..REQUESTS_MAX {

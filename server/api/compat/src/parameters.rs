@@ -290,6 +290,10 @@ impl Parameters {
         self.flag(&table::SEARCH_ENABLED)
     }
 
+    pub fn failed_logins_per_second(&self) -> f64 {
+        self.count(&table::FAILED_LOGIN_RATE) as f64
+    }
+
     pub fn cpu_stall_threshold(&self) -> Duration {
         Duration::from_millis(self.count(&table::CPU_STALL_THRESHOLD))
     }

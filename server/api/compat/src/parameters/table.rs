@@ -380,6 +380,13 @@ pub(super) static REQUIRE_API_VERSION: Parameter =
     Parameter::new("requireApiVersion", Settable::Anytime, ParameterKind::Bool(false))
         .with(Behaviour::StableApi);
 
+/// How many wrong credentials the whole server verifies per second. Further logins wait.
+pub(super) static FAILED_LOGIN_RATE: Parameter = Parameter::new(
+    "quireFailedLoginsPerSec",
+    Settable::AtStart,
+    ParameterKind::Int { default: 10, min: 2, max: INT_MAX },
+);
+
 /// How much CPU time work may use without yielding before it is reported as a stall.
 pub(super) static CPU_STALL_THRESHOLD: Parameter = Parameter::new(
     "quireCpuStallMillis",
@@ -470,6 +477,7 @@ static ALL: &[&Parameter] = &[
     &PROCESS_UMASK,
     &QUIET,
     &CPU_STALL_THRESHOLD,
+    &FAILED_LOGIN_RATE,
     &RETAINED_ENTRIES,
     &ingress::PRE_AUTH_IDLE_TIMEOUT,
     &ingress::IN_FLIGHT_MAX,

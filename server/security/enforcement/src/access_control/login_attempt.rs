@@ -39,13 +39,14 @@ impl<'a> LoginAttempt<'a> {
         mechanism: &'static str,
     ) -> Result<LoginAttempt<'a>> {
         let queue = &security.access.logins;
+        let rate = security.parameters.failed_logins_per_second();
         let source = LoginSource::new(client, &user, mechanism);
         let signal = Arc::new(Signal::default());
         let entry = QueueEntry { queue, id: queue.lock().join(source, signal.clone()) };
 
         loop {
             let notified = signal.changed_since(signal.generation());
-            let turn = queue.lock().poll(entry.id, Instant::now());
+            let turn = queue.lock().poll(entry.id, rate, Instant::now());
             match turn {
                 LoginTurn::Granted => break,
                 LoginTurn::Queued => notified.await,

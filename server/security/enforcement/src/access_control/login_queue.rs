@@ -26,8 +26,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The rate of failed logins, for the whole server.
-const FAILURE_RATE: TokenRate = TokenRate { per_second: 10.0, burst_seconds: 0.5 };
+/// The failures of this much time may occur at once.
+const BURST_SECONDS: f64 = 0.5;
 
 const FAMILIAR_CLIENTS_MAX: usize = 10_000;
 
@@ -133,17 +133,23 @@ impl LoginQueue {
     }
 
     /// Grants a token to the login if it is first in the queue and one is available.
-    pub(super) fn poll(&mut self, id: WaiterId, now: Instant) -> LoginTurn {
+    pub(super) fn poll(
+        &mut self,
+        id: WaiterId,
+        failures_per_second: f64,
+        now: Instant,
+    ) -> LoginTurn {
         if self.order.first().is_none_or(|first| first.id != id) {
             return LoginTurn::Queued;
         }
-        if self.tokens.take(FAILURE_RATE, now, false) == TakenToken::Now {
+        let rate = TokenRate { per_second: failures_per_second, burst_seconds: BURST_SECONDS };
+        if self.tokens.take(rate, now, false) == TakenToken::Now {
             self.leave(id);
             return LoginTurn::Granted;
         }
 
-        let missing = 1.0 - self.tokens.available(FAILURE_RATE, now);
-        LoginTurn::After(Duration::from_secs_f64(missing / FAILURE_RATE.per_second))
+        let missing = 1.0 - self.tokens.available(rate, now);
+        LoginTurn::After(Duration::from_secs_f64(missing / rate.per_second))
     }
 
     /// Removes a login, if it is still waiting.
@@ -166,7 +172,7 @@ impl LoginQueue {
     }
 
     /// Moves the logins that resemble a failed one backwards. This visits all waiters, but runs at
-    /// most at [`FAILURE_RATE`].
+    /// most at the permitted rate of failures.
     pub(super) fn record_failure(&mut self, failed: LoginSource) {
         self.familiar.pop(&failed);
         self.clock += 1;

@@ -2,6 +2,7 @@
 
 use super::*;
 
+const RATE: f64 = 10.0;
 const TOKEN_INTERVAL: Duration = Duration::from_millis(101);
 
 fn source(address: u32, user: u8, client: u8) -> LoginSource {
@@ -26,7 +27,7 @@ fn failures_before(
     while !pool.is_empty() {
         let first = queue.order.first().unwrap().id;
         let source = queue.waiters[&first].source;
-        assert_eq!(queue.poll(first, now), LoginTurn::Granted);
+        assert_eq!(queue.poll(first, RATE, now), LoginTurn::Granted);
 
         if pool.remove(&first) {
             queue.record_success(source);
@@ -50,7 +51,8 @@ fn failures_are_limited_across_addresses_and_disconnects() {
     for millis in 0..10_050 {
         let attacker = source(millis, 1, 1);
         let id = queue.join(attacker, Arc::default());
-        if queue.poll(id, start + Duration::from_millis(millis.into())) == LoginTurn::Granted {
+        if queue.poll(id, RATE, start + Duration::from_millis(millis.into())) == LoginTurn::Granted
+        {
             queue.record_failure(attacker);
             guesses += 1;
         }
@@ -101,7 +103,7 @@ fn next_waiter_is_notified_when_the_first_leaves() {
     let signal = Arc::new(Signal::default());
     let first = queue.join(source(0, 0, 0), Arc::default());
     let second = queue.join(source(0, 0, 0), signal.clone());
-    assert_eq!(queue.poll(second, Instant::now()), LoginTurn::Queued);
+    assert_eq!(queue.poll(second, RATE, Instant::now()), LoginTurn::Queued);
 
     queue.leave(first);
     assert_eq!(signal.generation(), 1);
