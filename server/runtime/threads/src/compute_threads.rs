@@ -195,10 +195,7 @@ impl ComputePool for ComputeThreads {
             return Ok(true);
         }
 
-        // A tenant that already waits for CPUs must not get more of them on the Tokio workers.
-        let is_backlogged = self.cpu_permits.is_awaited_by(current_tenant());
-        let ticks_max = if is_backlogged { TICKS_SERVING / 2 } else { TICKS_SERVING };
-        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < ticks_max {
+        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < TICKS_SERVING {
             return Ok(true);
         }
         if !self.holds_thread() {

@@ -73,10 +73,6 @@ impl FairSemaphore {
     pub fn has_waiters(&self) -> bool {
         self.0.lock().tenants.values().any(|queue| !queue.waiting.is_empty())
     }
-
-    pub fn is_awaited_by(&self, tenant: Tenant) -> bool {
-        self.0.lock().tenants.get(&tenant).is_some_and(|queue| !queue.waiting.is_empty())
-    }
 }
 
 impl State {

@@ -4,7 +4,7 @@ use super::{Operation, Stop};
 use crate::command::Admission;
 use crate::compute_pool::compute;
 use quire_errors::{CommandError, Result};
-use quire_memory::{CONSUMER_BYTES_MIN, MemoryConsumer, Tenant};
+use quire_memory::{CONSUMER_BYTES_MIN, MemoryConsumer, Tenant, unattributed};
 use std::sync::atomic::Ordering;
 
 impl Operation {
@@ -42,7 +42,8 @@ impl Operation {
         }
 
         self.check()?;
-        budget.enforce(Some(self));
+        // The allocator must not make this thread wait while it holds the budget's lock.
+        unattributed(|| budget.enforce(Some(self)));
         self.check()
     }
 
