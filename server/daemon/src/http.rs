@@ -10,6 +10,7 @@ use quire_logging::Logging;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
 use quire_server_state::Server;
+use quire_tasks::run_essential;
 use quire_transport::tls::TlsContext;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -58,7 +59,8 @@ pub(crate) fn serve_http(
     };
     let shutdown = shutdown.clone();
     let http_runtime = http_server.runtime.clone();
-    http_runtime
-        .spawn(http_server.serve(Arc::new(metrics), async move { shutdown.started().await }));
+    http_runtime.spawn(run_essential(
+        http_server.serve(Arc::new(metrics), async move { shutdown.started().await }),
+    ));
     Ok(())
 }

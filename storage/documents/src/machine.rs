@@ -208,7 +208,11 @@ impl Documents {
             true => stored.into_reader(),
             false => {
                 let recent = Arc::clone(&self.recent_blocks);
-                let deferred = Arc::clone(&visible.deferred_layers);
+                let deferred = match stored {
+                    StoredKeys::Snapshot(_) => Arc::clone(&visible.deferred_layers),
+                    // Any layer can gain deferred changes while the reader exists.
+                    StoredKeys::Live(_) => Arc::clone(packed),
+                };
                 Arc::new(ColumnBlockReader::new(stored, Arc::clone(packed), deferred, recent))
             }
         }

@@ -58,6 +58,12 @@ pub(crate) struct WeightedText<'d> {
 type VisitText<'v> = dyn FnMut(WeightedText<'_>) -> ControlFlow<()> + 'v;
 
 impl TextRules {
+    /// Returns the paths on which a document's terms depend, or `None` if they depend on all.
+    pub fn source_paths(&self) -> Option<impl Iterator<Item = &str>> {
+        let paths = self.weights.keys().chain([&self.language_field]);
+        (!self.is_wildcard).then(|| paths.map(String::as_str))
+    }
+
     /// Parses a stored index specification, in which `weights` lists all indexed fields.
     pub fn of_index(spec: RawDoc<'_>) -> TextRules {
         let text = |name: &str| spec.get(name).and_then(RawValue::as_str);

@@ -14,6 +14,8 @@ import bson
 
 # The encoded size of an amplified part.
 BYTES = 6_000_000
+# The depth of a nested request, which is below the limit for BSON.
+DEPTH = 140
 
 Position = tuple[str | int, ...]
 
@@ -81,3 +83,20 @@ def replaced(value: Any, position: Position, change: Callable[[Any], Any]) -> An
     copy = value.copy()
     copy[position[0]] = replaced(value[position[0]], position[1:], change)
     return copy
+
+
+def nesting(operator: str, position: Position) -> Amplifier:
+    """Nests an operand in itself at `position`, under `operator` unless that is empty. The innermost copy has a long string."""
+
+    def lengthened(value: Any) -> Any:
+        leaves = [leaf for leaf, part in parts(value) if type(part) in (str, int)]
+        return replaced(value, leaves[-1], lambda _: "a" * BYTES) if leaves else value
+
+    def nest(operand: Any) -> Any:
+        nested = lengthened(operand)
+        for _ in range(DEPTH // (len(position) + 1)):
+            inner = {operator: nested} if operator else nested
+            nested = replaced(operand, position, lambda _: inner)
+        return nested
+
+    return Amplifier(f"nesting {operator} in {list(position)}", (), nest)

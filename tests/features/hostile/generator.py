@@ -14,11 +14,14 @@ from typing import Any
 
 import operands
 import tables
-from amplifiers import AMPLIFIERS, Amplifier, Position, parts, replaced
+from amplifiers import AMPLIFIERS, Amplifier, Position, nesting, parts, replaced
 from operands import Document
 
 # These would end the attacker's access, or remove the data that the other attacks use.
 SELF_DEFEATING_COMMANDS = {"logout", "dropDatabase", "dropAllUsersFromDatabase"}
+
+# The operators of these tables can contain themselves.
+RECURSIVE_TABLES = {"expression", "field_filter", "top_level_filter", "Search operators"}
 
 
 class Target(Enum):
@@ -62,6 +65,13 @@ def attacks(example: Example) -> Iterator[Attack]:
         if isinstance(part, str) and part.startswith("$") and example.table != "stage":
             continue
         yield from (Attack(example, position, amplifier) for amplifier in AMPLIFIERS if type(part) in amplifier.types)
+
+    # A parser that copies its input at each level multiplies the size by the depth.
+    for position, part in parts(example.operand):
+        if position and type(part) is type(example.operand):
+            yield Attack(example, (), nesting("", position))
+        if example.table in RECURSIVE_TABLES and type(part) in (dict, str):
+            yield Attack(example, (), nesting(example.name, position))
 
 
 def aggregate(collection: str | int, *stages: Document) -> Document:

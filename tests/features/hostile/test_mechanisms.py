@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import itertools
 import os
-from collections.abc import Iterator
+import socket
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
+from attacker import encode
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
+from pymongo import IndexModel
 from pymongo.errors import OperationFailure
 
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
@@ -134,13 +138,55 @@ def test_scripts_count_towards_the_limit(server: Server, client: Client) -> None
     assert max(peaks) <= TOLERATED_MIB
 
 
-def test_idle_cursors_are_measured(client: Client) -> None:
-    bystander = Bystander(client.bystander)
+def send_without_reading(server: Server, sockets: ExitStack, command: Document) -> socket.socket:
+    connection = sockets.enter_context(socket.create_connection(("127.0.0.1", server.port)))
+    connection.sendall(encode(command))
+    return connection
+
+
+def hoard_cursors(server: Server, client: Client, held: ExitStack) -> None:
+    for length in [100_000, 5000, 1]:
+        with pytest.raises(OperationFailure, match="memory.requestsGB"):
+            for _ in range(5000):
+                client.hostile.command("find", "items", projection={"x": {"$range": [0, length]}}, batchSize=0)
+
+
+def hoard_replies(server: Server, client: Client, held: ExitStack) -> None:
+    client.hostile.items.update_one({}, {"$set": {"text": "x" * 15_000_000}})
+    for _ in range(50):
+        send_without_reading(server, held, {"findAndModify": "items", "update": {"$set": {"n": 1}}}).recv(1)
+
+
+def hoard_messages(server: Server, client: Client, held: ExitStack) -> None:
+    session = held.enter_context(client.start_session())
+    session.start_transaction()
+    client.hostile.items.update_one({}, {"$set": {"n": 1}}, session=session)
+    for size in [2_000_000] * 22 + [200_000] * 25 + [70_000] * 30:
+        send_without_reading(server, held, {"update": "items", "updates": [{"q": {}, "u": {"n": 2}}], "comment": "x" * size})
+
+
+def hoard_transactions(server: Server, client: Client, held: ExitStack) -> None:
+    client.admin.command("setParameter", transactionLifetimeLimitSeconds=3600)
+    with pytest.raises(OperationFailure, match="too many open transactions"):
+        for _ in range(10_001):
+            session = held.enter_context(client.start_session())
+            session.start_transaction()
+            client.hostile.items.find_one(session=session)
+
+
+@pytest.mark.parametrize("hoard", [hoard_cursors, hoard_replies, hoard_messages, hoard_transactions])
+def test_idle_database_leaves_a_share_for_others(server: Server, client: Client, hoard: Callable[..., None]) -> None:
+    other = client.other
+    other.items.insert_many({"n": -n, "text": "x" * 1000} for n in range(30_000))
+    other.large.insert_one({"text": "x" * 9_000_000})
     client.hostile.items.insert_one({})
-    with pytest.raises(OperationFailure, match="memory.requestsGB"):
-        for _ in range(100):
-            client.hostile.command("find", "items", projection={"x": {"$range": [0, 100_000]}}, batchSize=0)
-    bystander.work()
+
+    with ExitStack() as held:
+        hoard(server, client, held)
+        assert len(list(other.items.find())) == len(list(other.items.find().sort("n"))) == 30_000
+        assert len(other.large.find_one()["text"]) == 9_000_000
+        with client.start_session() as session, session.start_transaction():
+            other.items.insert_one({"text": "x" * 1_000_000}, session=session)
 
 
 def test_parsed_validators_do_not_accumulate(client: Client) -> None:
@@ -149,6 +195,29 @@ def test_parsed_validators_do_not_accumulate(client: Client) -> None:
         collection.insert_one({"n": 1})
     with pytest.raises(OperationFailure, match="failed validation"):
         client.hostile.c0.insert_one({"n": -1})
+
+
+@pytest.mark.tier2
+def test_plan_caches_do_not_accumulate(client: Client) -> None:
+    for number in range(800):
+        collection = client.hostile[f"c{number}"]
+        collection.create_indexes([IndexModel("a"), IndexModel("b")])
+        for shape in range(100):
+            with suppress(OperationFailure):
+                collection.find_one({"a": 1, "b": 1, f"f{shape}": "x" * 3500})
+    Bystander(client.bystander).work()
+
+
+def test_index_filters_of_one_database_are_limited(client: Client) -> None:
+    def set_filter(database: str, collection: str) -> None:
+        client[database][collection].insert_one({})
+        client[database].command("planCacheSetFilter", collection, query={"a": "x" * 600_000}, indexes=["_id_"])
+
+    set_filter("hostile", "first")
+    with pytest.raises(OperationFailure, match="index filters"):
+        set_filter("hostile", "second")
+    set_filter("hostile", "first")
+    set_filter("other", "second")
 
 
 def test_definitions_of_one_database_are_limited(client: Client) -> None:
@@ -160,6 +229,63 @@ def test_definitions_of_one_database_are_limited(client: Client) -> None:
     client.other.command("create", "v0", **view)
     client.hostile.v0.drop()
     client.hostile.command("create", "v0", **view)
+
+
+def test_full_catalog_leaves_room_for_small_databases(client: Client) -> None:
+    names = (f"v{number}" for number in itertools.count())
+    for size, database in itertools.product([3_000_000, 100_000, 3000, 1], "abcde"):
+        with pytest.raises(OperationFailure, match="definitions"):
+            for name in names:
+                client[database].command("create", name, viewOn="items", pipeline=[{"$match": {"text": "x" * size}}])
+    Bystander(client.bystander).work()
+
+
+def test_cancellation_invites_a_retry_only_without_effects(client: Client) -> None:
+    items = client.db.items
+    items.insert_many({"_id": n, "count": 0, "size": 1_500_000 if n == 4999 else 1} for n in range(5000))
+    large = {"$size": {"$map": {"input": {"$range": [0, "$size"]}, "in": {"a": "$$this", "b": ["$$this"]}}}}
+    change = {"$set": {"count": {"$add": ["$count", 1]}, "x": large}}
+
+    def invites_retry(request: Callable[[], object]) -> bool:
+        with pytest.raises(OperationFailure) as failure:
+            request()
+        assert failure.value.code == OVERLOADED
+        return failure.value.has_error_label("RetryableError")
+
+    assert invites_retry(lambda: items.aggregate([change], batchSize=5000))
+    assert not invites_retry(lambda: list(items.aggregate([change], batchSize=100)))
+    assert not invites_retry(lambda: items.update_many({}, [change]))
+    assert not invites_retry(lambda: items.aggregate([change, {"$merge": "items"}]))
+
+
+def test_small_operations_are_limited_in_total(client: Client) -> None:
+    bystander = Bystander(client.bystander)
+    client.hostile.items.insert_one({"n": 1})
+    update = {"update": "items", "updates": [{"q": {"$expr": {"$in": ["$n", {"$range": [0, 7000]}]}}, "u": {"$set": {"x": 2}}}]}
+    with client.start_session() as session, session.start_transaction():
+        client.hostile.items.update_one({}, {"$set": {"x": 1}}, session=session)
+        with running(client, update, 380) as codes:
+            eventually(lambda: codes.count(OVERLOADED) >= 100, "waiting updates to be cancelled")
+            bystander.work()
+
+
+@pytest.mark.tier2
+def test_concurrent_scans_and_groups_adapt_to_the_limit(client: Client) -> None:
+    items = client.db.items
+    items.insert_many({"key": n + 0.5, "text": "x" * 400} for n in range(100_000))
+    group = [{"$group": {"_id": "$key", "ids": {"$push": "$_id"}}}, {"$count": "n"}]
+
+    with ThreadPoolExecutor(20) as threads:
+        assert set(threads.map(lambda _: sum(1 for _ in items.find()), range(20))) == {100_000}
+        assert set(threads.map(lambda _: items.aggregate(group).next()["n"], range(20))) == {100_000}
+
+
+@pytest.mark.tier2
+def test_large_join_is_not_cancelled(client: Client) -> None:
+    items = client.db.items
+    items.insert_many({"key": n + 0.5, "text": "x" * 150} for n in range(1_000_000))
+    join = {"$lookup": {"from": "items", "localField": "key", "foreignField": "key", "as": "same"}}
+    assert [len(item["same"]) for item in items.aggregate([{"$limit": 30}, join])] == [1] * 30
 
 
 @pytest.mark.tier2

@@ -68,6 +68,14 @@ impl CommandError {
         self
     }
 
+    /// Returns an error that asks the client to retry later. The dispatcher removes `RetryableError`
+    /// if a retry could repeat an effect of the command.
+    pub fn overloaded(message: impl Into<String>) -> CommandError {
+        CommandError::new(Code::IngressRequestRateLimitExceeded, message.into())
+            .with_label("SystemOverloadedError")
+            .with_label("RetryableError")
+    }
+
     pub fn bad_value(message: impl Into<String>) -> CommandError {
         CommandError::new(Code::BadValue, message)
     }

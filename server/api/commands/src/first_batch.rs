@@ -72,6 +72,7 @@ pub fn cursor_reply(
                 scripts: None,
                 memory: MemoryCharge::new(budget, MemoryUser::Cursors),
                 accounts: Vec::new(),
+                claim: context.server.cursors().claim()?,
             },
             context.server.host().random(),
         )?,

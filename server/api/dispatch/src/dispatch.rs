@@ -23,6 +23,7 @@ use quire_request::lsid::session_key;
 use quire_request::operations;
 use quire_request::operations::Operation;
 use quire_request::reply::{FinishedReply, Reply};
+use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::tenant_of;
 use quire_security::access_control::{adopt_session, authorize, impersonate};
 use quire_server_state::{Command, Context, Server, profiler};
@@ -113,7 +114,8 @@ async fn respond(
         }
         Some(error) => Err(error),
     };
-    let outcome = outcome.and_then(|reply| accounted(server, reply, operation.is_write));
+    let outcome =
+        outcome.and_then(|reply| operation.enter(|| accounted(server, reply, operation.is_write)));
     if operation.wrote() {
         client.note_written();
     }
@@ -137,6 +139,17 @@ async fn respond(
 fn accounted(server: &Server, mut reply: Reply, has_written: bool) -> Result<Reply> {
     reply.memory.account(reply.bytes(), &server.workspace().memory, has_written)?;
     Ok(reply)
+}
+
+/// Rejects the writes of a tenant that does not read its replies. Once a write has run, its reply
+/// must be kept even beyond the budget.
+fn check_reply_backlog(server: &Server, operation: &Operation) -> Result<()> {
+    let budget = &server.workspace().memory;
+    let may_be_rejected = operation.is_write && operation.command.admission == Admission::Ordinary;
+    if may_be_rejected && budget.has_reply_backlog(operation.tenant) {
+        return Err(ReplyMemory::limit_error(budget).into());
+    }
+    Ok(())
 }
 
 /// Returns the reply for `help: true`.
@@ -207,6 +220,7 @@ fn admit(
         }
     }
     authorize(server.security(), operation, request)?;
+    check_reply_backlog(server, operation)?;
     let (database, body) = (request.database(), request.body());
     emulated_version::arguments::check(server.info().emulated_version, command.name, request)?;
     stable_api::check(server.parameters(), command.name, &command.api, &generic.api, body)?;

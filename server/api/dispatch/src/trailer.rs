@@ -12,7 +12,9 @@ use quire_request::reply::{
     attached_write_concern_error,
 };
 use quire_server_state::{Context, Server};
-use quire_transactions::error_labels::{self, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole};
+use quire_transactions::error_labels::{
+    self, RETRYABLE, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole,
+};
 
 /// Errors which mean that this member's role is not what the client assumed.
 const NOT_PRIMARY: &[Code] = &[
@@ -47,6 +49,12 @@ struct ErrorSummary<'a> {
 }
 
 impl TrailerRequest<'_> {
+    /// Returns whether a retry could apply a change twice, or skip results. A retryable write is
+    /// executed only once, and an error aborts a transaction.
+    fn could_repeat_effect(&self) -> bool {
+        self.role == TransactionRole::None && self.context.operation.may_have_had_effect()
+    }
+
     /// Returns whether the request opens a change stream or runs `getMore` on one.
     fn is_change_stream(&self) -> bool {
         let operation = self.context.operation;
@@ -177,6 +185,10 @@ impl<'a> Trailer<'a> {
             if !all.contains(&label) {
                 all.push(label);
             }
+        }
+
+        if self.request.is_some_and(|request| request.could_repeat_effect()) {
+            all.retain(|label| *label != RETRYABLE);
         }
         all
     }

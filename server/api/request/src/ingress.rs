@@ -11,7 +11,7 @@ pub use token_bucket::{TakenToken, TokenBucket};
 use crate::client::Client;
 use quire_bson::DocBuilder;
 use quire_compat::parameters::{Parameters, TokenRate};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -219,9 +219,7 @@ impl RateLimiter {
 
 /// Returns the retryable overload error for a request that has not started.
 fn overloaded(message: impl Into<String>) -> CommandError {
-    CommandError::new(Code::IngressRequestRateLimitExceeded, message)
-        .with_label("SystemOverloadedError")
-        .with_label("RetryableError")
+    CommandError::overloaded(message)
 }
 
 #[cfg(test)]

@@ -243,13 +243,12 @@ impl Operation {
         self.is_write && !self.survives_step_down.load(Ordering::Relaxed)
     }
 
-    /// Returns an overload error. It is labelled retryable unless the operation has written or is a
-    /// `getMore`.
-    fn overload_error(&self, message: String) -> CommandError {
-        let error = CommandError::new(Code::IngressRequestRateLimitExceeded, message)
-            .with_label("SystemOverloadedError");
-        let has_begun = self.wrote() || self.command.name == "getMore";
-        if has_begun { error } else { error.with_label("RetryableError") }
+    /// Returns whether the operation may have changed data or advanced a cursor. A cancelled catalog
+    /// change can still commit.
+    pub fn may_have_had_effect(&self) -> bool {
+        let has_used_cursor =
+            self.command.name == "getMore" && self.stats.originating.get().is_some();
+        self.wrote() || has_used_cursor || (self.is_write && self.is_stopped())
     }
 
     pub fn time_left(&self) -> Option<Duration> {
@@ -324,8 +323,8 @@ impl Supervisor for Operation {
         self.check()?;
         match self.pool.on_tick(&|| self.check())? {
             true => Ok(()),
-            false => Err(self.overload_error(
-                "too many CPU-intensive operations are running; retry later".into(),
+            false => Err(CommandError::overloaded(
+                "too many CPU-intensive operations are running; retry later",
             )),
         }
     }

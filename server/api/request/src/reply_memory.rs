@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Replies up to this size do not count against the server's memory limit.
 const SHORT_BYTES: usize = 64 << 10;
 
-/// A reply that grows to `n` bytes tries to reserve a further `n / AHEAD_PARTS` bytes in advance.
+/// A reply that grows to `n` bytes reserves a further `n / AHEAD_PARTS` bytes in advance.
 const AHEAD_PARTS: usize = 4;
 
 /// A reply's reservation against the server's memory limit, released on drop.
@@ -21,14 +21,22 @@ impl ReplyMemory {
     /// Reserves memory for the reply to grow to `bytes`. Returns false if it is unavailable.
     #[inline]
     pub fn allows(&mut self, bytes: usize, budget: &Arc<MemoryBudget>) -> bool {
-        bytes <= SHORT_BYTES || self.grow(bytes, budget)
+        self.allows_with_headroom(bytes, budget) || self.charge(budget).try_hold(bytes)
     }
 
-    fn grow(&mut self, bytes: usize, budget: &Arc<MemoryBudget>) -> bool {
-        let charge = self.0.get_or_insert_with(|| MemoryCharge::new(budget, MemoryUser::Replies));
+    /// Like [`ReplyMemory::allows`], for a batch that can end early. It leaves memory for its cursor.
+    #[inline]
+    pub fn allows_with_headroom(&mut self, bytes: usize, budget: &Arc<MemoryBudget>) -> bool {
+        if bytes <= SHORT_BYTES {
+            return true;
+        }
+        let charge = self.charge(budget);
         bytes <= charge.bytes()
-            || charge.try_hold(bytes.saturating_add(bytes / AHEAD_PARTS))
-            || charge.try_hold(bytes)
+            || charge.try_hold_optional(bytes.saturating_add(bytes / AHEAD_PARTS))
+    }
+
+    fn charge(&mut self, budget: &Arc<MemoryBudget>) -> &mut MemoryCharge {
+        self.0.get_or_insert_with(|| MemoryCharge::new(budget, MemoryUser::Replies))
     }
 
     /// Reserves memory for a reply that is already built. Without enough memory a read fails, but

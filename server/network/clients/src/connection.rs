@@ -25,7 +25,7 @@ use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
 use quire_sasl::Zeroize;
-use quire_security::access_control::pre_auth_limits;
+use quire_security::access_control::{pre_auth_limits, tenant_of};
 use quire_server_state::Server;
 use quire_threads::compute_threads::work_on;
 use quire_transport::socket::Socket;
@@ -276,6 +276,13 @@ impl<S: Socket> ServedConnection<S> {
         let decoded = work_on(uncompressed_size(&message), || decode(message, limits));
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
+        if request.message_bytes() > SHORT_BYTES {
+            self.intake.charge_to(tenant_of(
+                self.server.security(),
+                &self.client,
+                request.database(),
+            ));
+        }
         if let Err(error) = self.intake.reserve_for_work(request.message_bytes()).await {
             let reply_to = (!request.more_to_come()).then(|| request.reply_to());
             return Ok(Err(Rejected::WithReply(MessageRejection::command(reply_to, error.into()))));
@@ -338,6 +345,9 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Reserves memory for the next part of a large message and reads it.
     async fn read_large_message(&mut self) -> Result<Result<(), MemoryExhausted>, CloseReason> {
+        // The database is not known yet. For `admin`, a user without privileges there is its own tenant.
+        self.intake.charge_to(tenant_of(self.server.security(), &self.client, "admin"));
+
         let arrived = self.frames.pending_bytes();
         let step = arrived.clamp(SHORT_BYTES, READ_STEP_MAX);
         if let Err(error) = self.intake.reserve(arrived.saturating_add(step)).await {

@@ -14,9 +14,6 @@ use tokio::time::Instant;
 /// Messages up to this size are always accepted, so that an operator can still get through.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
 
-/// Reservations up to this size may exceed the budget, within the limits of its reserve.
-const MODERATE_BYTES: usize = 2 << 20;
-
 /// The number of copies of a request's data that are in memory while it runs: the received
 /// documents, the pending rows and the log entry.
 const COPIES: usize = 3;
@@ -49,7 +46,7 @@ impl Intake {
     /// Waits until `bytes` of memory are reserved for the current message.
     pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let wanted = bytes.saturating_add(IDLE_BYTES);
-        if wanted <= self.memory.bytes() || self.try_hold(wanted) {
+        if wanted <= self.memory.bytes() || self.memory.try_hold(wanted) {
             return Ok(());
         }
         let deadline = Instant::now() + WAIT_MAX;
@@ -62,19 +59,16 @@ impl Intake {
                 return Ok(());
             }
             tokio::time::sleep(POLL_EVERY).await;
-            if self.try_hold(wanted) {
+            if self.memory.try_hold(wanted) {
                 return Ok(());
             }
         }
         Err(self.memory.reject())
     }
 
-    /// The message's tenant is not known yet, so moderate messages share one allowance.
-    fn try_hold(&mut self, bytes: usize) -> bool {
-        match bytes <= MODERATE_BYTES {
-            true => Tenant::ANONYMOUS.enter(|| self.memory.try_hold(bytes)),
-            false => self.memory.try_hold(bytes),
-        }
+    /// Moves the reservation to the tenant that sends the current message.
+    pub(crate) fn charge_to(&mut self, tenant: Tenant) {
+        self.memory.transfer_to(tenant);
     }
 
     /// Waits until there is memory to execute a message of this size.

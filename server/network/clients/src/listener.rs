@@ -21,6 +21,7 @@ use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
 use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
+use quire_tasks::run_essential;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
 use quire_transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
 use std::fs::Permissions;
@@ -124,7 +125,7 @@ impl Listeners {
                 address = listener.local_addr().map_or_else(|_| String::new(), |a| a.to_string()),
                 "Listening on"
             );
-            tasks.push(tokio::spawn(accept_tcp(listener, acceptor.clone())));
+            tasks.push(tokio::spawn(run_essential(accept_tcp(listener, acceptor.clone()))));
         }
         for (path, listener) in self.unix {
             tracing::info!(
@@ -134,7 +135,7 @@ impl Listeners {
                 address = %path.display(),
                 "Listening on"
             );
-            tasks.push(tokio::spawn(accept_unix(path, listener, acceptor.clone())));
+            tasks.push(tokio::spawn(run_essential(accept_unix(path, listener, acceptor.clone()))));
         }
         tasks
     }

@@ -18,6 +18,7 @@ use quire_consensus::{Message, Transport};
 use quire_errors::{Code, CommandError};
 use quire_failpoints::{FailPoints, TrafficDirection};
 use quire_privileges::PresentedCertificate;
+use quire_tasks::run_essential;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -201,7 +202,7 @@ impl LinksShared {
     }
 
     pub(crate) fn start(self: &Arc<Self>, peer: Arc<Peer>) -> AbortHandle {
-        self.runtime.spawn(outgoing::run(self.clone(), peer)).abort_handle()
+        self.runtime.spawn(run_essential(outgoing::run(self.clone(), peer))).abort_handle()
     }
 
     /// Notifies the local member, once, that a peer is dead: its link broke and its host refuses

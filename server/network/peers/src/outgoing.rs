@@ -14,6 +14,7 @@ use crate::registry::Peer;
 use crate::{frames, heartbeats};
 use quire_consensus::Message;
 use quire_failpoints::TrafficDirection;
+use quire_tasks::run_essential;
 use quire_transport::tls::MaybeTlsStream;
 use std::io;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ pub(crate) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let mut quick_retries = 0;
     let mut name = HostResolver::of(&peer.host);
     let _heartbeat_task =
-        shared.heartbeat_thread.spawn(heartbeats::run(shared.clone(), peer.clone()));
+        shared.heartbeat_thread.spawn(run_essential(heartbeats::run(shared.clone(), peer.clone())));
     while peer.is_needed(timing.unneeded_max) {
         match open_with_fallback(&shared, &peer, (&mut name, quick_retries > 0)).await {
             Ok((stream, opened)) => {

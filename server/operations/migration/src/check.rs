@@ -149,6 +149,13 @@ impl SourceCheck<'_> {
     async fn run(&mut self) -> Result<()> {
         self.report.errors.extend(namespace_conflicts(self.local, self.filter));
         self.check_version();
+
+        // A secondary would reject the remaining checks.
+        let hello = self.source.hello().await?;
+        if !hello.get_bool("ismaster").unwrap_or(false) {
+            self.report.error("the connection string must lead to the primary");
+            return Ok(());
+        }
         self.check_deployment().await?;
 
         let listed = definition::list(&self.source, self.filter, &CatalogScope::All).await;
@@ -183,16 +190,11 @@ impl SourceCheck<'_> {
         }
     }
 
-    /// Checks that the connection leads to a MongoDB primary or router whose changes can be read.
+    /// Checks that the connection leads to a MongoDB deployment whose changes can be read.
     async fn check_deployment(&mut self) -> Result<()> {
         let quire_only_command = doc! { "quireMigrate": 1, "help": true };
         if self.source.run("admin", quire_only_command).await.is_ok() {
             self.report.error("the source is Quire; restore a backup instead");
-        }
-
-        let hello = self.source.hello().await?;
-        if !hello.get_bool("ismaster").unwrap_or(false) {
-            self.report.error("the connection string must lead to the primary");
         }
 
         match self.deployment.topology {

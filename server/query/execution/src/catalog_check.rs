@@ -9,6 +9,10 @@ use std::sync::Arc;
 const DATABASE_DIVISOR: usize = 32;
 const TOTAL_DIVISOR: usize = 8;
 
+/// Small databases may grow to a higher total, so that a few large ones cannot block all others.
+const SMALL_DATABASE_DIVISOR: usize = 1024;
+const TOTAL_WITH_RESERVE_DIVISOR: usize = 6;
+
 /// The memory of a collection or index, apart from its options.
 const ENTRY_BYTES: usize = 1 << 10;
 
@@ -30,16 +34,22 @@ pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Res
 /// always allowed.
 fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Result<()> {
     let mut total = 0;
+    let mut total_max = memory_limit / TOTAL_WITH_RESERVE_DIVISOR;
     let database_max = memory_limit / DATABASE_DIVISOR;
     for database in after.databases() {
         let bytes = memory_of(after.collections_of(database));
-        if bytes > database_max && bytes > memory_of(before.collections_of(database)) {
+        total += bytes;
+
+        let is_small = bytes <= memory_limit / SMALL_DATABASE_DIVISOR;
+        if is_small || bytes <= memory_of(before.collections_of(database)) {
+            continue;
+        }
+        if bytes > database_max {
             return Err(too_large(&format!("database {database}"), database_max));
         }
-        total += bytes;
+        total_max = memory_limit / TOTAL_DIVISOR;
     }
 
-    let total_max = memory_limit / TOTAL_DIVISOR;
     if total > total_max && total > memory_of(before.collections()) {
         return Err(too_large("all databases", total_max));
     }

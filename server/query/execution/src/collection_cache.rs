@@ -1,17 +1,17 @@
 //! Per-collection cache of parsed index descriptions, document rules and plan statistics.
 //!
 //! The cache is attached to the catalog entry ([`quire_documents::DerivedCache`]), so it
-//! always matches the entry's version.
+//! always matches the entry's version. It is cleared when the process nears its memory limit.
 
 use crate::planning::{PlanCache, UsableIndexes};
 use crate::rules::DocumentRules;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use quire_cache::BudgetedCache;
-use quire_documents::Collection;
+use quire_documents::{Catalog, Collection};
 use quire_errors::CommandError;
 use quire_memory::MemoryAccount;
 use quire_query::interruption::checkpoint;
-use std::sync::{Arc, LazyLock, OnceLock, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 
 /// A parsed definition up to this size is kept as long as its catalog entry.
 const SMALL_BYTES: usize = 128 << 10;
@@ -29,22 +29,38 @@ struct CollectionCache {
 }
 
 /// A value that is parsed from a catalog entry on demand.
-struct Parsed<T> {
-    small: OnceLock<Arc<T>>,
-    large: Mutex<Weak<T>>,
+struct Parsed<T>(RwLock<Retention<T>>);
+
+enum Retention<T> {
+    Absent,
+    Small(Arc<T>),
+    /// Owned by [`LARGE_DEFINITIONS`].
+    Large(Weak<T>),
 }
 
 impl<T> Default for Parsed<T> {
     fn default() -> Parsed<T> {
-        Parsed { small: OnceLock::new(), large: Mutex::default() }
+        Parsed(RwLock::new(Retention::Absent))
     }
 }
 
 impl<T: Send + Sync + 'static> Parsed<T> {
+    fn get(&self) -> Option<Arc<T>> {
+        match &*self.0.read() {
+            Retention::Absent => None,
+            Retention::Small(value) => Some(value.clone()),
+            Retention::Large(value) => value.upgrade(),
+        }
+    }
+
+    fn clear(&self) {
+        *self.0.write() = Retention::Absent;
+    }
+
     /// Errors are not cached, because the cause may be this caller's timeout. No lock is held while
     /// parsing, which can wait for a CPU.
     fn get_or_parse<E>(&self, parse: impl FnOnce() -> Result<T, E>) -> Result<Arc<T>, E> {
-        if let Some(cached) = self.small.get().cloned().or_else(|| self.large.lock().upgrade()) {
+        if let Some(cached) = self.get() {
             return Ok(cached);
         }
 
@@ -53,14 +69,26 @@ impl<T: Send + Sync + 'static> Parsed<T> {
         let parsed = Arc::new(account.enter(parse)?);
         let bytes = account.bytes().saturating_sub(bytes_before);
         if bytes <= SMALL_BYTES {
-            return Ok(self.small.get_or_init(|| parsed).clone());
+            *self.0.write() = Retention::Small(parsed.clone());
+            return Ok(parsed);
         }
 
-        *self.large.lock() = Arc::downgrade(&parsed);
+        *self.0.write() = Retention::Large(Arc::downgrade(&parsed));
         if bytes <= LARGE_DEFINITIONS.budget_bytes() {
             LARGE_DEFINITIONS.insert(Arc::as_ptr(&parsed).addr(), parsed.clone(), bytes);
         }
         Ok(parsed)
+    }
+}
+
+/// Frees the caches of all collections. Each is small, but there can be many thousands.
+pub fn clear_collection_caches(catalog: &Catalog) {
+    LARGE_DEFINITIONS.clear();
+    for collection in catalog.collections() {
+        let CollectionCache { indexes, rules, plans } = &*collection.derived.value();
+        indexes.clear();
+        rules.clear();
+        plans.clear(None);
     }
 }
 

@@ -32,7 +32,7 @@ pub mod wait;
 mod work_stats;
 pub mod writes;
 
-pub use collection_cache::{plans_of, rules_of};
+pub use collection_cache::{clear_collection_caches, plans_of, rules_of};
 pub use commit_deadline::CommitDeadline;
 pub use concurrency::{
     BatchRejection, ChangeVerdict, CurrentRow, ProposedPosition, RowChange, StatementRecord,

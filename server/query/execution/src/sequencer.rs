@@ -256,7 +256,7 @@ impl Sequencer {
         )?;
 
         let cost = prepared.apply_cost();
-        let _turn = self.wait_for_turn(options.share, cost, options.deadline).await?;
+        let turn = self.wait_for_turn(options.share, cost, options.deadline).await?;
 
         let mut writes = [prepared];
         let (record, gate) = recording.map(|r| (r.record, r.gate)).unzip();
@@ -267,7 +267,7 @@ impl Sequencer {
             BatchOptions { is_delayable: false, .. } => ProposalPace::MoreFollows,
             BatchOptions { .. } => ProposalPace::Delayed,
         };
-        let sequenced = self.propose_from_cache(&live, batch, gate.flatten(), pace)?;
+        let sequenced = self.propose_from_cache(&live, batch, gate.flatten(), pace, turn)?;
         if sequenced.entry.is_some() {
             options.share.spend(cost);
         }

@@ -8,7 +8,7 @@ use quire_bson::DocBuf;
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
-use quire_memory::{CONSUMER_BYTES_MIN, MemoryAccount, MemoryCharge};
+use quire_memory::{FairQuota, MemoryAccount, MemoryCharge, QuotaClaim};
 use quire_privileges::RequiredPrivileges;
 use quire_query::scripts::Scripts;
 use quire_request::lsid::{format_session, session_key};
@@ -59,6 +59,8 @@ pub struct Cursor {
     pub memory: MemoryCharge,
     /// The accounts of the operations that allocated the query's state.
     pub accounts: Vec<MemoryAccount>,
+    /// See [`Cursors::claim`].
+    pub claim: QuotaClaim,
 }
 
 /// Cursor usage statistics for `currentOp`.
@@ -93,6 +95,9 @@ pub struct CursorOwner {
 /// Approximate memory used by a cursor whose query has no state.
 const OWN_BYTES: usize = 4 << 10;
 
+/// The size from which a measurement is more accurate than the estimate.
+const MEASURED_BYTES_MIN: usize = 128 << 10;
+
 impl Cursor {
     /// Suspends an idle cursor and reserves its memory from the server's budget. Fails if the
     /// memory limit is exceeded.
@@ -112,7 +117,7 @@ impl Cursor {
         self.accounts.retain(|account| account.bytes() > 0);
 
         let bytes: usize = self.accounts.iter().map(MemoryAccount::bytes).sum();
-        if bytes < CONSUMER_BYTES_MIN {
+        if bytes < MEASURED_BYTES_MIN {
             0
         } else {
             bytes.saturating_sub(self.query.release_memory())
@@ -176,24 +181,38 @@ pub struct CursorCounts {
     pub total_opened: u64,
 }
 
-#[derive(Default)]
 pub struct Cursors {
+    quota: FairQuota,
     slots: Mutex<BTreeMap<i64, Slot>>,
     timed_out: AtomicU64,
     opened: AtomicU64,
 }
 
+impl Default for Cursors {
+    fn default() -> Cursors {
+        Cursors {
+            quota: FairQuota::new(OPEN_MAX),
+            slots: Mutex::default(),
+            timed_out: AtomicU64::new(0),
+            opened: AtomicU64::new(0),
+        }
+    }
+}
+
 impl Cursors {
+    /// Counts a new cursor against the current tenant's share of the open cursors.
+    pub fn claim(&self) -> Result<QuotaClaim> {
+        self.quota.try_claim_one().ok_or_else(|| {
+            CommandError::overloaded(format!(
+                "too many open cursors (limit {OPEN_MAX}); close or exhaust some cursors"
+            ))
+        })
+    }
+
     /// Registers a new cursor and returns its id, derived from `random`.
     pub fn open(&self, mut cursor: Cursor, random: u64) -> Result<i64> {
         cursor.suspend()?;
         let mut slots = self.slots.lock();
-        if slots.len() >= OPEN_MAX {
-            return Err(CommandError::new(
-                Code::IngressRequestRateLimitExceeded,
-                format!("too many open cursors (limit {OPEN_MAX}); close or exhaust some cursors"),
-            ));
-        }
         let mut id = i64::try_from(random >> 1).unwrap_or(i64::MAX).max(1);
         while slots.contains_key(&id) {
             id = id.checked_add(1).unwrap_or(1);

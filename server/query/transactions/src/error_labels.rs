@@ -13,7 +13,7 @@ const TRANSIENT_TRANSACTION: &str = "TransientTransactionError";
 const RETRYABLE_WRITE: &str = "RetryableWriteError";
 const NO_WRITES_PERFORMED: &str = "NoWritesPerformed";
 pub const SYSTEM_OVERLOADED: &str = "SystemOverloadedError";
-const RETRYABLE: &str = "RetryableError";
+pub const RETRYABLE: &str = "RetryableError";
 const RESUMABLE_CHANGE_STREAM: &str = "ResumableChangeStreamError";
 const NON_RESUMABLE_CHANGE_STREAM: &str = "NonResumableChangeStreamError";
 
@@ -147,7 +147,6 @@ pub fn labels(
     let is_overload = failures.code.is_some_and(|code| OVERLOADED.contains(&code));
     if is_overload && version.has(Behaviour::IngressLimits) {
         labels.push(SYSTEM_OVERLOADED);
-        // The request was rejected before it started, so a retry is safe.
         if failures.code == Some(Code::IngressRequestRateLimitExceeded) {
             labels.push(RETRYABLE);
         }

@@ -2,10 +2,11 @@
 
 use crate::checkouts::{Checkouts, SessionTransaction};
 use crate::concerns::Concerns;
+use crate::transactions::OPEN_MAX;
 use quire_compat::parameters::Parameters;
 use quire_documents::SessionKey;
 use quire_groups::{GroupRouter, RaftGroup};
-use quire_memory::MemoryBudget;
+use quire_memory::{FairQuota, MemoryBudget};
 use quire_protocol::Request;
 use quire_request::client::Client;
 use quire_request::generic_arguments::GenericArguments;
@@ -16,6 +17,8 @@ use std::sync::Arc;
 
 pub struct TransactionManager {
     pub(crate) checkouts: Checkouts,
+    /// Limits the number of open transactions.
+    pub(crate) open_quota: FairQuota,
     pub(crate) groups: Arc<GroupRouter>,
     pub(crate) parameters: Arc<Parameters>,
     pub(crate) host: Arc<dyn Host>,
@@ -34,6 +37,7 @@ impl TransactionManager {
     ) -> TransactionManager {
         TransactionManager {
             checkouts: Checkouts::default(),
+            open_quota: FairQuota::new(OPEN_MAX),
             groups,
             parameters,
             host,

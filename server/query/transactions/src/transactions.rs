@@ -27,7 +27,7 @@ use quire_request::transaction_info::TransactionInfo;
 use std::sync::atomic::Ordering;
 
 /// Maximum number of open transactions. Each pins a snapshot and buffers its writes.
-const OPEN_MAX: u64 = 10_000;
+pub(crate) const OPEN_MAX: usize = 10_000;
 
 /// Identifies a transaction: its session and transaction number.
 type SessionTxnId = (SessionKey, i64);
@@ -93,14 +93,12 @@ fn begin(
     // Starting a transaction aborts the session's previous one.
     drop(session.take_transaction());
     let stats = &manager.checkouts.transactions;
-    if stats.open.load(Ordering::Relaxed) >= OPEN_MAX {
+    let Some(claim) = manager.open_quota.try_claim_one() else {
         let message = format!(
             "too many open transactions (limit {OPEN_MAX}); commit or abort some and retry"
         );
-        return Err(CommandError::new(Code::IngressRequestRateLimitExceeded, message)
-            .with_label("SystemOverloadedError")
-            .with_label("RetryableError"));
-    }
+        return Err(CommandError::overloaded(message));
+    };
     let memory = MemoryCharge::new(&manager.memory, MemoryUser::Transactions);
     // Read the last applied log position before taking the snapshot, so that the snapshot is known
     // to include it.
@@ -115,7 +113,7 @@ fn begin(
     let at = open.read_at();
     let read_at = Timestamp { time: at.seconds(), increment: at.increment() };
     let info = TransactionInfo::new(context.generic.read_concern.clone(), read_at, times);
-    let transaction = SessionTransaction::new((number, open), info, context.client, stats);
+    let transaction = SessionTransaction::new((number, open), info, context.client, stats, claim);
     context.operation.stats.belongs_to(&transaction.info);
     Ok(transaction)
 }

@@ -13,6 +13,7 @@ use quire_process::exit::FatalError;
 use quire_process::machine;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Starts logging according to the `systemLog` settings.
 pub fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
@@ -46,9 +47,11 @@ pub fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
             logging.set_verbosity(component, Some(*level));
         }
     }
-    log_panics();
+    log_panics(logging.clone());
     Ok(logging)
 }
+
+const PANIC_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
@@ -59,8 +62,8 @@ pub fn panic_count() -> u64 {
 
 /// Installs a hook that writes panics to the server log. A panic ends only one task and could
 /// otherwise go unnoticed, since standard error may be closed.
-fn log_panics() {
-    std::panic::set_hook(Box::new(|panic| {
+fn log_panics(logging: Arc<Logging>) {
+    std::panic::set_hook(Box::new(move |panic| {
         PANICS.fetch_add(1, Ordering::Relaxed);
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
         let backtrace = std::backtrace::Backtrace::force_capture();
@@ -72,6 +75,8 @@ fn log_panics() {
             backtrace = %backtrace,
             "Internal error: a task panicked"
         );
+        // The process may abort next.
+        logging.flush(PANIC_FLUSH_TIMEOUT);
     }));
 }
 

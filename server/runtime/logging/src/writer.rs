@@ -1,6 +1,7 @@
 //! The log writer thread. It writes all queued lines in one batch and handles rotation requests in
 //! queue order.
 
+use quire_tasks::run_essential_blocking;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::thread;
@@ -56,9 +57,11 @@ impl LogOutput {
 pub(crate) fn start(queue: Arc<LineQueue>, mut output: LogOutput) -> io::Result<()> {
     thread::Builder::new().name("log".to_owned()).spawn(move || {
         let mut bytes = Vec::new();
-        loop {
-            write_all(&queue, &mut output, &mut bytes);
-        }
+        run_essential_blocking(|| {
+            loop {
+                write_all(&queue, &mut output, &mut bytes);
+            }
+        });
     })?;
     Ok(())
 }

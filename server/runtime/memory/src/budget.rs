@@ -5,16 +5,16 @@
 //! such as waiting or spilling. Grow it in coarse steps to limit contention.
 
 use crate::consumers::{MemoryConsumer, MemoryConsumers};
+use crate::fair_quota::{FairQuota, QuotaClaim};
 use crate::process::{MemoryPressure, ProcessMemory};
-use crate::reserve::TenantReserve;
 use crate::spills::SpillCounters;
 use crate::tenant::Tenant;
-use quire_errors::{Code, CommandError};
+use quire_errors::CommandError;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-/// When the budget is exhausted, each tenant may still borrow the budget divided by this.
+/// When the process is near its limit, each tenant may still hold the budget divided by this.
 const ALLOWANCE_DIVISOR: usize = 16;
 
 /// A category of memory use, reported separately in statistics.
@@ -58,7 +58,7 @@ pub struct MemoryBudget {
     bytes_max: usize,
     used: AtomicUsize,
     users: [Share; MemoryUser::ALL.len()],
-    reserve: TenantReserve,
+    quota: FairQuota,
     pub process: ProcessMemory,
     pub consumers: MemoryConsumers,
     pub spilled: SpillCounters,
@@ -98,7 +98,7 @@ impl MemoryBudget {
             bytes_max,
             used: AtomicUsize::new(0),
             users: Default::default(),
-            reserve: TenantReserve::new(bytes_max / ALLOWANCE_DIVISOR),
+            quota: FairQuota::new(bytes_max),
             process,
             // Stages may reserve the whole budget, and their operations need some memory besides.
             consumers: MemoryConsumers::new(bytes_max.saturating_add(bytes_max / 4)),
@@ -117,9 +117,7 @@ impl MemoryBudget {
 
     /// Returns true if idle operations should free memory, and running ones should use less.
     pub fn is_tight(&self) -> bool {
-        self.used() > self.bytes_max / 2
-            || self.consumers.is_half_full()
-            || self.is_under_pressure()
+        self.used() > self.bytes_max / 2 || self.consumers.is_filling() || self.is_under_pressure()
     }
 
     /// Returns true if less than an eighth of the budget remains, or the process is near its limit.
@@ -129,7 +127,8 @@ impl MemoryBudget {
 
     /// Returns true if a stage with this much memory should spill, before operations are cancelled.
     pub fn should_spill(&self, stage_bytes: usize) -> bool {
-        stage_bytes > self.reserve.allowance && self.consumers.is_half_full()
+        let is_large = stage_bytes > self.bytes_max / ALLOWANCE_DIVISOR;
+        self.consumers.is_filling() && (is_large || self.consumers.risks_cancellation(stage_bytes))
     }
 
     fn is_under_pressure(&self) -> bool {
@@ -154,19 +153,22 @@ impl MemoryBudget {
         self.users.get(user as usize)
     }
 
-    /// Reserves `bytes`. Returns false if that would exceed the limit.
-    fn take(&self, user: MemoryUser, bytes: usize) -> bool {
-        let used = self.used.fetch_add(bytes, Ordering::AcqRel);
-        let fits = used.checked_add(bytes).is_some_and(|wanted| wanted <= self.bytes_max);
-        if !fits || self.is_under_pressure() {
-            self.used.fetch_sub(bytes, Ordering::Relaxed);
-            return false;
+    /// Returns how much one tenant may hold, given the memory of the process.
+    fn tenant_bytes_max(&self) -> usize {
+        match self.process.pressure() {
+            MemoryPressure::None | MemoryPressure::ShrinkCaches => usize::MAX,
+            MemoryPressure::Spill | MemoryPressure::Cancel => self.bytes_max / ALLOWANCE_DIVISOR,
+            MemoryPressure::OverLimit => 0,
         }
-        self.share(user).map(|share| share.used.fetch_add(bytes, Ordering::Relaxed));
-        true
     }
 
-    fn take_anyway(&self, user: MemoryUser, bytes: usize) {
+    /// Returns whether unread replies fill the budget, and this tenant holds more than its share.
+    pub fn has_reply_backlog(&self, tenant: Tenant) -> bool {
+        let is_full = |replies: &Share| replies.used.load(Ordering::Relaxed) > self.bytes_max;
+        self.share(MemoryUser::Replies).is_some_and(is_full) && self.quota.is_exceeded_by(tenant)
+    }
+
+    fn record(&self, user: MemoryUser, bytes: usize) {
         if bytes == 0 {
             return;
         }
@@ -209,20 +211,13 @@ impl Drop for Overdraft {
 pub struct MemoryCharge {
     budget: Arc<MemoryBudget>,
     user: MemoryUser,
-    bytes: usize,
-    loan: Option<Loan>,
-}
-
-/// The part of a reservation that was borrowed from the reserve.
-#[derive(Clone, Copy, Debug)]
-struct Loan {
-    tenant: Tenant,
-    bytes: usize,
+    claim: QuotaClaim,
 }
 
 impl MemoryCharge {
+    /// Returns an empty reservation for the current tenant.
     pub fn new(budget: &Arc<MemoryBudget>, user: MemoryUser) -> MemoryCharge {
-        MemoryCharge { budget: budget.clone(), user, bytes: 0, loan: None }
+        MemoryCharge { budget: budget.clone(), user, claim: budget.quota.empty_claim() }
     }
 
     pub fn budget(&self) -> &Arc<MemoryBudget> {
@@ -230,51 +225,40 @@ impl MemoryCharge {
     }
 
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.claim.amount()
+    }
+
+    pub fn transfer_to(&mut self, tenant: Tenant) {
+        self.claim.transfer_to(tenant);
     }
 
     /// Resizes the memory reservation to `bytes`. If the budget is exhausted, returns false without
     /// changing it or counting a rejection, so the caller can fall back.
     #[must_use]
     pub fn try_hold(&mut self, bytes: usize) -> bool {
-        if bytes <= self.bytes {
-            self.shrink_to(bytes);
+        self.try_hold_within(bytes, |share| share)
+    }
+
+    /// Like [`MemoryCharge::try_hold`], for a caller that can do with less, such as a batch. It leaves
+    /// half of the tenant's share to those that cannot.
+    #[must_use]
+    pub fn try_hold_optional(&mut self, bytes: usize) -> bool {
+        self.try_hold_within(bytes, |share| share / 2)
+    }
+
+    fn try_hold_within(&mut self, bytes: usize, usable: fn(usize) -> usize) -> bool {
+        if bytes <= self.bytes() {
+            self.hold_anyway(bytes);
             return true;
         }
 
-        let more = bytes - self.bytes;
-        let is_granted = self.budget.take(self.user, more) || self.borrow(more);
+        let more = bytes - self.bytes();
+        let is_granted =
+            self.claim.try_grow(more, |share| usable(share.min(self.budget.tenant_bytes_max())));
         if is_granted {
-            self.bytes = bytes;
+            self.budget.record(self.user, more);
         }
         is_granted
-    }
-
-    /// Takes `more` bytes from the current tenant's allowance. Returns false if it is exhausted.
-    fn borrow(&mut self, more: usize) -> bool {
-        let new_loan = Tenant::current().map(|tenant| Loan { tenant, bytes: 0 });
-        let Some(Loan { tenant, bytes }) = self.loan.or(new_loan) else { return false };
-        let is_over_limit = self.budget.process.pressure() == MemoryPressure::OverLimit;
-        if is_over_limit || !self.budget.reserve.lend(tenant, more) {
-            return false;
-        }
-
-        self.budget.take_anyway(self.user, more);
-        self.loan = Some(Loan { tenant, bytes: bytes + more });
-        true
-    }
-
-    /// Releases all but `bytes`, starting with the loan.
-    fn shrink_to(&mut self, bytes: usize) {
-        let released = self.bytes.saturating_sub(bytes);
-        self.budget.release(self.user, released);
-        self.bytes -= released;
-
-        if let Some(Loan { tenant, bytes: owed }) = self.loan {
-            let repaid = released.min(owed);
-            self.budget.reserve.repay(tenant, repaid);
-            self.loan = (repaid < owed).then_some(Loan { tenant, bytes: owed - repaid });
-        }
     }
 
     /// Resizes the memory reservation to `bytes`, or fails and counts a rejection.
@@ -299,15 +283,15 @@ impl MemoryCharge {
     /// Resizes the reservation even beyond the limit. Use for memory that is already allocated, or
     /// for tiny amounts that administrative commands need.
     pub fn hold_anyway(&mut self, bytes: usize) {
-        self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
-        self.shrink_to(bytes);
-        self.bytes = bytes;
+        self.budget.record(self.user, bytes.saturating_sub(self.bytes()));
+        self.budget.release(self.user, self.bytes().saturating_sub(bytes));
+        self.claim.resize(bytes);
     }
 }
 
 impl Drop for MemoryCharge {
     fn drop(&mut self) {
-        self.shrink_to(0);
+        self.hold_anyway(0);
     }
 }
 
@@ -336,12 +320,8 @@ impl fmt::Display for MemoryExhausted {
 }
 
 impl From<MemoryExhausted> for CommandError {
-    /// Converts a memory rejection to a client error. The rejected request has had no effect, so
-    /// the error is labelled retryable.
     fn from(rejected: MemoryExhausted) -> CommandError {
-        CommandError::new(Code::IngressRequestRateLimitExceeded, rejected.to_string())
-            .with_label("SystemOverloadedError")
-            .with_label("RetryableError")
+        CommandError::overloaded(rejected.to_string())
     }
 }
 
@@ -357,23 +337,27 @@ mod tests {
     }
 
     #[test]
-    fn exhausted_budget_leaves_an_allowance_for_each_tenant() {
+    fn each_tenant_leaves_a_share_for_the_others() {
         let budget = Arc::new(MemoryBudget::new(1600));
         let fill = |database: &str| {
-            let mut charge = MemoryCharge::new(&budget, MemoryUser::Cursors);
-            Tenant::of_database(database).enter(|| while charge.try_hold(charge.bytes() + 10) {});
+            let mut charge = Tenant::of_database(database)
+                .enter(|| MemoryCharge::new(&budget, MemoryUser::Cursors));
+            while charge.try_hold(charge.bytes() + 5) {}
             charge
         };
 
-        let mut charges = ["a", "a", "b", "c", "d", "e"].map(fill);
-        assert_eq!(charges.each_ref().map(MemoryCharge::bytes), [1700, 0, 100, 100, 100, 0]);
+        let mut charges = ["a", "a", "b", "c"].map(fill);
+        assert_eq!(charges.each_ref().map(MemoryCharge::bytes), [1600, 0, 400, 100]);
 
-        charges[2].hold_anyway(30);
-        assert_eq!(fill("e").bytes(), 70);
+        charges[0].hold_anyway(5000);
+        assert_eq!(fill("d").bytes(), 25, "a forced charge must not affect other tenants");
+
+        charges[2].transfer_to(Tenant::of_database("a"));
+        assert_eq!(fill("b").bytes(), 325);
 
         drop(charges);
         assert_eq!(budget.used(), 0);
-        assert_eq!(fill("a").bytes(), 1700);
+        assert_eq!(fill("a").bytes(), 1600);
     }
 
     #[test]

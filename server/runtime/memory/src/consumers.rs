@@ -11,8 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-/// An operation with less memory is never cancelled, and need not register.
-pub const CONSUMER_BYTES_MIN: usize = 1 << 20;
+/// A smaller operation is cancelled only if its tenant uses more than the limit divided by
+/// [`HEAVY_TENANT_DIVISOR`].
+const LARGE_OPERATION_BYTES: usize = 1 << 20;
+const HEAVY_TENANT_DIVISOR: usize = 16;
+
+/// The number of buffers that are assumed to grow at the same time.
+const GROWING_BUFFERS: usize = 16;
 
 /// An operation that frees its memory when it is cancelled.
 pub trait MemoryConsumer: Send + Sync {
@@ -33,6 +38,8 @@ pub struct MemoryConsumers {
     bytes_max: usize,
     registered: Mutex<Vec<Weak<dyn MemoryConsumer>>>,
     measured_bytes: AtomicUsize,
+    /// The tenant that would lose the next operation.
+    heaviest_tenant: Mutex<Option<Tenant>>,
     cancellations: AtomicU64,
 }
 
@@ -47,6 +54,7 @@ impl MemoryConsumers {
             bytes_max,
             registered: Mutex::default(),
             measured_bytes: AtomicUsize::new(0),
+            heaviest_tenant: Mutex::default(),
             cancellations: AtomicU64::new(0),
         }
     }
@@ -65,9 +73,18 @@ impl MemoryConsumers {
         self.cancellations.load(Ordering::Relaxed)
     }
 
-    /// Returns whether a buffer that doubles could cause a cancellation.
-    pub(crate) fn is_half_full(&self) -> bool {
-        self.bytes() > self.bytes_max / 2
+    /// Returns whether one more resize could cause a cancellation. A hash table needs three times its
+    /// memory while it doubles.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.bytes() > self.bytes_max / 3
+    }
+
+    /// Returns whether the current tenant would lose an operation if some more of its buffers reached
+    /// this size.
+    pub(crate) fn risks_cancellation(&self, buffer_bytes: usize) -> bool {
+        let free_bytes = self.bytes_max.saturating_sub(self.bytes());
+        buffer_bytes > (free_bytes / GROWING_BUFFERS).max(LARGE_OPERATION_BYTES / 2)
+            && *self.heaviest_tenant.lock() == Tenant::current()
     }
 
     /// Cancels operations until the remaining ones fit. `growing` is the operation that has just
@@ -84,6 +101,8 @@ impl MemoryConsumers {
         });
         let total: usize = running.iter().map(|measured| measured.bytes).sum();
         self.measured_bytes.store(total, Ordering::Relaxed);
+        let heaviest = bytes_by_tenant(&running).into_iter().max_by_key(|(_, bytes)| *bytes);
+        *self.heaviest_tenant.lock() = heaviest.map(|(tenant, _)| tenant);
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
         // count as used, but no longer as ending.
@@ -94,17 +113,20 @@ impl MemoryConsumers {
 
         let ending = running.extract_if(.., |measured| measured.consumer.is_ending());
         let mut freed: usize = ending.map(|measured| measured.bytes).sum();
-        running.retain(|measured| measured.bytes >= CONSUMER_BYTES_MIN);
 
         let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel(largest));
         while freed < excess {
-            let Some(victim) = take_victim(&mut running) else { break };
+            let Some(victim) = take_victim(&mut running, self.bytes_max / HEAVY_TENANT_DIVISOR)
+            else {
+                break;
+            };
             self.cancel(victim.consumer.as_ref());
             freed += victim.bytes;
         }
 
         if let Some(growing) = growing
             && process.pressure() == MemoryPressure::OverLimit
+            && growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
             && !growing.is_ending()
         {
             self.cancel(growing);
@@ -117,15 +139,22 @@ impl MemoryConsumers {
     }
 }
 
-fn take_victim(running: &mut Vec<Measurement>) -> Option<Measurement> {
-    let mut tenant_bytes = BTreeMap::<Tenant, usize>::new();
-    for measured in running.iter() {
+fn bytes_by_tenant(running: &[Measurement]) -> BTreeMap<Tenant, usize> {
+    let mut tenant_bytes = BTreeMap::new();
+    for measured in running {
         *tenant_bytes.entry(measured.consumer.tenant()).or_default() += measured.bytes;
     }
+    tenant_bytes
+}
 
-    let rank =
-        |measured: &Measurement| (tenant_bytes.get(&measured.consumer.tenant()), measured.bytes);
-    let (position, _) = running.iter().enumerate().max_by_key(|(_, measured)| rank(measured))?;
+fn take_victim(running: &mut Vec<Measurement>, heavy_tenant_bytes: usize) -> Option<Measurement> {
+    let tenant_bytes = bytes_by_tenant(running);
+    let total_of = |measured: &Measurement| tenant_bytes.get(&measured.consumer.tenant());
+    let candidates = running.iter().enumerate().filter(|(_, measured)| {
+        measured.bytes >= LARGE_OPERATION_BYTES || total_of(measured) > Some(&heavy_tenant_bytes)
+    });
+    let (position, _) =
+        candidates.max_by_key(|(_, measured)| (total_of(measured), measured.bytes))?;
     Some(running.swap_remove(position))
 }
 

@@ -8,13 +8,14 @@
 
 mod budget;
 mod consumers;
+mod fair_quota;
 mod process;
-mod reserve;
 mod spills;
 mod tenant;
 
 pub use budget::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryShare, MemoryUser, Overdraft};
-pub use consumers::{CONSUMER_BYTES_MIN, MemoryConsumer, MemoryConsumers};
+pub use consumers::{MemoryConsumer, MemoryConsumers};
+pub use fair_quota::{FairQuota, QuotaClaim};
 pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
 pub use quire_allocator::{MemoryAccount, unattributed};
 pub use spills::{SpillCounters, SpillCounts, SpillingStage};

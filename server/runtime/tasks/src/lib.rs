@@ -7,13 +7,15 @@
 //! A round must tolerate running earlier than it asked to, and after a round that ended halfway.
 
 pub mod cpu_stalls;
+mod essential;
 mod instance;
 mod loops;
 mod status;
 mod supervisor;
 mod task;
 
-pub use loops::run_blocking;
+pub use essential::{run_essential, run_essential_blocking};
+pub use loops::{block_until, run_blocking};
 pub use status::TaskStatus;
 pub use supervisor::{TaskHandle, TaskSupervisor};
 pub use task::{Next, RoundResult, Task, TaskFailure, repeat_on};

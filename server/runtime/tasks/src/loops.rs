@@ -13,7 +13,7 @@ use std::future::{pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
@@ -99,17 +99,20 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     }
 }
 
-/// Parks the current thread until `event` completes or `timeout` elapses.
-pub(crate) fn block_until(event: impl Future, timeout: Option<Duration>) {
+/// Parks the current thread until `event` completes. Returns `None` if `timeout` elapses first.
+pub fn block_until<T>(event: impl Future<Output = T>, timeout: Option<Duration>) -> Option<T> {
     let started = Instant::now();
     let waker = Waker::from(Arc::new(ThreadWaker(thread::current())));
 
     // Tokio's cooperative budget is not renewed while this thread blocks.
     let mut event = pin!(tokio::task::coop::unconstrained(event));
-    while event.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+    loop {
+        if let Poll::Ready(value) = event.as_mut().poll(&mut Context::from_waker(&waker)) {
+            return Some(value);
+        }
         match timeout.map(|timeout| timeout.saturating_sub(started.elapsed())) {
             None => thread::park(),
-            Some(Duration::ZERO) => return,
+            Some(Duration::ZERO) => return None,
             Some(remaining) => thread::park_timeout(remaining),
         }
     }

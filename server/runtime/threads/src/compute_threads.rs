@@ -16,13 +16,12 @@ use quire_execution::wait::BoxedFuture;
 use quire_memory::Tenant;
 use quire_query::interruption::{CpuLease, advance_epoch};
 use quire_request::compute_pool::{ComputePermit, ComputePool};
-use quire_tasks::cpu_stalls;
+use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
 use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::sync_channel;
-use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeMetrics};
@@ -144,26 +143,15 @@ impl CpuLease for LentCpu {
     }
 }
 
-struct Unpark(Thread);
-
-impl Wake for Unpark {
-    fn wake(self: Arc<Self>) {
-        self.0.unpark();
-    }
-}
-
 /// Blocks until the computation is granted a CPU, or until the interruption check fails.
 fn wait(
     mut cpu_permit: BoxedFuture<'static, ComputePermit>,
     check: &dyn Fn() -> Result<()>,
 ) -> Result<ComputePermit> {
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    let mut cx = Context::from_waker(&waker);
     loop {
-        if let Poll::Ready(cpu_permit) = cpu_permit.as_mut().poll(&mut cx) {
-            return Ok(cpu_permit);
+        if let Some(granted) = block_until(&mut cpu_permit, Some(INTERRUPT_CHECK_EVERY)) {
+            return Ok(granted);
         }
-        thread::park_timeout(INTERRUPT_CHECK_EVERY);
         check()?;
     }
 }
@@ -319,7 +307,8 @@ impl Ticker {
         let state = Arc::new(TickerState::default());
         let counted = state.clone();
         let builder = thread::Builder::new().name("ticker".to_owned());
-        let thread = builder.spawn(move || counted.run())?.thread().clone();
+        let thread =
+            builder.spawn(move || run_essential_blocking(|| counted.run()))?.thread().clone();
         Ok(Ticker { state, thread })
     }
 

@@ -2,18 +2,22 @@
 //!
 //! They have their own threads, so they keep working while all Tokio workers are blocked.
 
+use quire_execution::clear_collection_caches;
 use quire_memory::MemoryPressure;
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{Activity, CpuStall, CpuStallDetector};
 use quire_tasks::{Next, Task};
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// The interval between memory checks once half of the limit is in use.
 const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
+
+/// The minimum interval at which the collections' caches are cleared, because refilling them costs CPU time.
+const CLEAR_EVERY: Duration = Duration::from_millis(500);
 
 pub fn start(server: &Arc<Server>) -> io::Result<()> {
     let mut memory = MemoryMonitor::new(server.clone());
@@ -34,13 +38,19 @@ struct MemoryMonitor {
     server: Arc<Server>,
     configured_cache_bytes: usize,
     cache_bytes: usize,
+    cleared_at: Instant,
 }
 
 impl MemoryMonitor {
     fn new(server: Arc<Server>) -> MemoryMonitor {
         let capacity = server.groups().replicated().documents.engine_stats().cache_capacity_bytes;
         let cache_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
-        MemoryMonitor { server, configured_cache_bytes: cache_bytes, cache_bytes }
+        MemoryMonitor {
+            server,
+            configured_cache_bytes: cache_bytes,
+            cache_bytes,
+            cleared_at: Instant::now(),
+        }
     }
 
     fn check(&mut self) -> Next {
@@ -55,9 +65,16 @@ impl MemoryMonitor {
             self.cache_bytes = cache_bytes;
         }
 
+        if process.pressure() >= MemoryPressure::Spill && self.cleared_at.elapsed() >= CLEAR_EVERY {
+            for group in self.server.groups().all() {
+                clear_collection_caches(&group.documents.catalog());
+            }
+            self.cleared_at = Instant::now();
+        }
+
         // Operations register at their checkpoints, but work on a blocking thread has none.
         for operation in self.server.operations().list() {
-            operation.register_if_large();
+            operation.register_as_consumer();
         }
         budget.enforce(None);
 

@@ -18,11 +18,14 @@ pub struct PriorVersion {
 pub fn indexed_fields(collection: &Collection, doc: &Arc<DocBuf>) -> Arc<DocBuf> {
     let mut names = BTreeSet::from(["_id"]);
     for index in &collection.indexes {
-        match index.spec.kind {
-            IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_) | IndexKind::Unknown => {
-                names.extend(index.spec.fields.iter().map(|field| first_component(&field.path)));
-            }
-            IndexKind::Wildcard(_) | IndexKind::Text(_) => return Arc::clone(doc),
+        names.extend(index.spec.fields.iter().map(|field| first_component(&field.path)));
+        match &index.spec.kind {
+            IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_) | IndexKind::Unknown => {}
+            IndexKind::Text(rules) => match rules.source_paths() {
+                Some(paths) => names.extend(paths.map(first_component)),
+                None => return Arc::clone(doc),
+            },
+            IndexKind::Wildcard(_) => return Arc::clone(doc),
         }
     }
 

@@ -46,6 +46,8 @@ pub struct ReplyBatch {
     memory: ReplyMemory,
     /// True if the batch was cut short by the server's memory limit.
     is_truncated: bool,
+    /// True if no cursor will remain, so that the batch must not end early.
+    is_only_batch: bool,
     /// The `postBatchResumeToken` of a change stream.
     resume_token: Option<DocBuf>,
 }
@@ -61,6 +63,7 @@ impl ReplyBatch {
             ended: false,
             memory: ReplyMemory::default(),
             is_truncated: false,
+            is_only_batch: false,
             resume_token: None,
         }
     }
@@ -74,7 +77,11 @@ impl ReplyBatch {
     fn take(&mut self, doc: RawDoc<'_>, missing: u64, budget: &Arc<MemoryBudget>) -> Result<bool> {
         let bytes = doc.as_bytes().len();
         let grown = self.documents.len().saturating_add(bytes);
-        if !self.memory.allows(grown, budget) {
+        let has_memory = match self.documents.is_empty() || self.is_only_batch {
+            true => self.memory.allows(grown, budget),
+            false => self.memory.allows_with_headroom(grown, budget),
+        };
+        if !has_memory {
             self.is_truncated = true;
             return Ok(false);
         }
@@ -123,12 +130,11 @@ fn too_large(bytes: usize) -> CommandError {
 /// each yield the query reads the latest data, unless the operation reads from a fixed snapshot.
 pub async fn fill(
     context: &Context<'_>,
-    field: &str,
+    mut batch: ReplyBatch,
     query: &mut Query,
     held_back: &mut Option<DocBuf>,
     wanted: Option<u64>,
 ) -> Result<ReplyBatch> {
-    let mut batch = ReplyBatch::begin(field);
     let wanted = wanted.unwrap_or(u64::MAX);
     if wanted == 0 {
         batch.record_resume_token(query);
@@ -212,7 +218,9 @@ pub async fn open_cursor(
     let wanted = options.batch_size.unwrap_or(FIRST_BATCH);
     let wanted = options.limit.map_or(wanted, |limit| wanted.min(limit));
     let mut held_back = None;
-    let batch = fill(context, "firstBatch", &mut query, &mut held_back, Some(wanted)).await?;
+    let empty =
+        ReplyBatch { is_only_batch: options.single_batch, ..ReplyBatch::begin("firstBatch") };
+    let batch = fill(context, empty, &mut query, &mut held_back, Some(wanted)).await?;
     if batch.is_truncated && options.single_batch {
         return Err(ReplyMemory::limit_error(&context.server.workspace().memory).into());
     }
@@ -248,6 +256,7 @@ pub async fn open_cursor(
             scripts: context.scripts_used(),
             memory,
             accounts: Vec::new(),
+            claim: context.server.cursors().claim()?,
         };
         id = context.server.cursors().open(cursor, context.server.host().random())?;
     }

@@ -58,7 +58,8 @@ fn required_privileges(
 fn explained(command: RawDoc<'_>) -> Option<&'static CommandProperties> {
     let name = command.nth(0).map_or("", |element| element.key());
     let mut family = super::COMMANDS.iter().map(|known| &known.properties);
-    family.find(|known| known.has_name(name))
+    // `explain` cannot explain itself, and each level would copy the command.
+    family.find(|known| known.has_name(name) && known.name != "explain")
 }
 
 /// Rejects parts of the explained command that `apiStrict` does not allow.

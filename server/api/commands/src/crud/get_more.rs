@@ -174,7 +174,8 @@ async fn next_batch(
     if cursor.tailable {
         cursor.query.resume_tailing();
     }
-    fill(context, "nextBatch", &mut cursor.query, &mut cursor.held_back, wanted).await
+    fill(context, ReplyBatch::begin("nextBatch"), &mut cursor.query, &mut cursor.held_back, wanted)
+        .await
 }
 
 /// Returns whether an `awaitData` cursor should wait: its batch is empty and it has read all

@@ -144,7 +144,7 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
     };
     description.append("indexes", RawValue::Array(indexes.as_raw()));
     let filter = IndexFilter { shape, description: description.finish(), indexes };
-    IndexFilters::of(&collection).set(filter)?;
+    IndexFilters::set(&context.group().documents.catalog(), &collection, filter)?;
     Ok(Reply::ok())
 }
 

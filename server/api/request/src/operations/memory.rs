@@ -4,7 +4,7 @@ use super::{Operation, Stop};
 use crate::command::Admission;
 use crate::compute_pool::compute;
 use quire_errors::{CommandError, Result};
-use quire_memory::{CONSUMER_BYTES_MIN, MemoryConsumer, Tenant, unattributed};
+use quire_memory::{MemoryConsumer, Tenant, unattributed};
 use std::sync::atomic::Ordering;
 
 impl Operation {
@@ -21,12 +21,12 @@ impl Operation {
         self.enter(|| compute(supervisor, work))
     }
 
-    /// Makes the operation a candidate for cancellation if it uses significant memory. Returns
-    /// whether it does. Commits and aborts are exempt, because they free a transaction's memory.
-    pub fn register_if_large(&self) -> bool {
+    /// Makes the operation a candidate for cancellation if it has measurable memory. Returns
+    /// whether it has. Commits and aborts are exempt, because they free a transaction's memory.
+    pub fn register_as_consumer(&self) -> bool {
         let Some(budget) = &self.memory else { return false };
         let is_exempt = self.command.admission == Admission::Ahead;
-        if is_exempt || self.memory_bytes().is_none_or(|bytes| bytes < CONSUMER_BYTES_MIN) {
+        if is_exempt || self.memory_bytes().is_none_or(|bytes| bytes == 0) {
             return false;
         }
 
@@ -37,7 +37,7 @@ impl Operation {
     /// Enforces the memory limit after this operation has allocated. Fails if it must stop.
     pub(super) fn check_growth(&self) -> Result<()> {
         let Some(budget) = &self.memory else { return Ok(()) };
-        if !self.register_if_large() {
+        if !self.register_as_consumer() {
             return Ok(());
         }
 
@@ -56,7 +56,7 @@ impl Operation {
     }
 
     pub(super) fn out_of_memory_error(&self) -> CommandError {
-        self.overload_error(format!(
+        CommandError::overloaded(format!(
             "operation was cancelled to stay within the server's memory limit, after using {} \
              bytes; retry later, process less data at once, or raise memory.limitGB and memory.requestsGB",
             self.account.peak_bytes()

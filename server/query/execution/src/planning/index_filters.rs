@@ -6,7 +6,7 @@
 use super::{Hint, PlanShape, UsableIndexes};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, RawDoc, RawValue, compare};
-use quire_documents::{Collection, Index};
+use quire_documents::{Catalog, Collection, Index};
 use quire_errors::{CommandError, Result};
 use quire_query::filter::Filter;
 use std::sync::Arc;
@@ -15,8 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Maximum number of index filters per collection, limited because every query's shape is compared
 /// with each filter.
 const FILTERS_MAX: usize = 200;
-/// Maximum total size of a collection's index filters, which must fit into one
-/// `planCacheListFilters` reply.
+/// Maximum total size of a database's index filters, which cannot be evicted from memory.
 const DESCRIPTION_BYTES_MAX: usize = 1 << 20;
 
 /// Restricts the indexes that queries of one shape may use.
@@ -42,22 +41,31 @@ impl IndexFilters {
         collection.local_state.value()
     }
 
-    /// Adds a filter, replacing any for the same shape. Fails if the collection's limits would be
-    /// exceeded.
-    pub fn set(&self, filter: IndexFilter) -> Result<()> {
-        let mut filters = self.filters.lock();
-        let others = || filters.iter().filter(|other| other.shape != filter.shape);
+    /// Adds a filter to a collection, replacing any for the same shape. Fails if the limit of the
+    /// collection or its database would be exceeded.
+    pub fn set(catalog: &Catalog, collection: &Collection, filter: IndexFilter) -> Result<()> {
         let length = |filter: &IndexFilter| filter.description.as_bytes().len();
-        let bytes = others().map(length).sum::<usize>() + length(&filter);
+        let sibling_bytes: usize = catalog
+            .collections_of(collection.namespace.database())
+            .filter(|sibling| sibling.id != collection.id)
+            .map(|sibling| {
+                IndexFilters::of(sibling).filters.lock().iter().map(length).sum::<usize>()
+            })
+            .sum();
+
+        let own = IndexFilters::of(collection);
+        let mut filters = own.filters.lock();
+        let others = || filters.iter().filter(|other| other.shape != filter.shape);
+        let bytes = sibling_bytes + others().map(length).sum::<usize>() + length(&filter);
         if others().count() >= FILTERS_MAX || bytes > DESCRIPTION_BYTES_MAX {
             return Err(CommandError::bad_value(format!(
-                "A collection can have at most {FILTERS_MAX} index filters, with a total size of \
-                 {DESCRIPTION_BYTES_MAX} bytes"
+                "A collection can have at most {FILTERS_MAX} index filters, and those of a database \
+                 can have a total size of {DESCRIPTION_BYTES_MAX} bytes"
             )));
         }
         filters.retain(|other| other.shape != filter.shape);
         filters.push(filter);
-        self.any.store(true, Ordering::Relaxed);
+        own.any.store(true, Ordering::Relaxed);
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 //! it evicts the oldest rows of a capped collection, the writer releases the lock, loads the data
 //! and tries again.
 
+use super::scheduler::LogTurn;
 use super::{CommitGate, ProposalPace, Sequenced, Sequencer};
 use crate::concurrency::{BatchRejection, WriteBatch};
 use quire_documents::{ReadView, cache_only};
@@ -38,12 +39,16 @@ impl Sequencer {
         batch: WriteBatch<'_, '_>,
         gate: Option<&dyn CommitGate>,
         pace: ProposalPace,
+        mut turn: Option<LogTurn<'_>>,
     ) -> Result<Sequenced, BatchRejection> {
         // Validation consumes the changes, so each attempt needs a copy.
         let attempt = || {
             let (mut writes, record) = (batch.writes.to_vec(), batch.record.clone());
             let copy = WriteBatch { writes: &mut writes, mode: batch.mode, record };
-            self.propose_batch(copy, gate, pace)
+            let proposed = self.propose_batch(copy, gate, pace);
+            // The other bulk writers must not wait while this one loads its data.
+            turn = None;
+            proposed
         };
         try_from_cache(live, attempt).unwrap_or_else(|| self.propose_batch(batch, gate, pace))
     }

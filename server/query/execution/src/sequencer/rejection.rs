@@ -15,12 +15,9 @@ pub fn lost(lost: ProposalLost) -> CommandError {
             CommandError::new(Code::InterruptedAtShutdown, "interrupted at shutdown")
         }
         LostCause::NoSpace => disk_full(),
-        LostCause::Overloaded => CommandError::new(
-            Code::IngressRequestRateLimitExceeded,
+        LostCause::Overloaded => CommandError::overloaded(
             "too many writes are waiting to be appended to the replication log; try again later",
-        )
-        .with_label("SystemOverloadedError")
-        .with_label("RetryableError"),
+        ),
         LostCause::TooLong => CommandError::new(
             Code::BSONObjectTooLarge,
             format!("the write exceeds the maximum log entry size of {ENTRY_BYTES_MAX} bytes"),

@@ -3,6 +3,7 @@
 use super::CheckedOutSession;
 use crate::cursors::CursorOwner;
 use quire_execution::OpenTransaction;
+use quire_memory::QuotaClaim;
 use quire_request::client::Client;
 use quire_request::transaction_info::TransactionInfo;
 use quire_telemetry::counters::Latency;
@@ -32,6 +33,7 @@ pub struct SessionTransaction {
     /// A token that is dropped with the transaction. The transaction's cursors hold weak references
     /// to it, to detect that the transaction has ended.
     life: Arc<()>,
+    _claim: QuotaClaim,
     stats: Arc<TransactionStats>,
 }
 
@@ -41,12 +43,13 @@ impl SessionTransaction {
         info: TransactionInfo,
         client: &Arc<Client>,
         stats: &Arc<TransactionStats>,
+        claim: QuotaClaim,
     ) -> SessionTransaction {
         stats.started.fetch_add(1, Ordering::Relaxed);
         stats.open.fetch_add(1, Ordering::Relaxed);
         let (life, stats) = (Arc::default(), stats.clone());
         let (info, client) = (Arc::new(info), client.clone());
-        SessionTransaction { number, open, info, client, life, stats }
+        SessionTransaction { number, open, info, client, life, _claim: claim, stats }
     }
 
     /// Returns whether the transaction has expired, or can no longer commit because uncommitted

@@ -1,12 +1,9 @@
 //! Limits the rate of failed logins, without rejecting any client. See design record 0025.
 //!
 //! A login takes a token before its credential is verified, and the token is refunded on success.
-//! The bucket therefore limits only failures. While it is empty, logins wait in this order:
-//!
-//! 1. Familiar clients, whose previous login succeeded.
-//! 2. The others, in hierarchical round robin. A failure moves its address behind the other
-//!    addresses, its user behind the other users at that address, and its client behind the other
-//!    clients of that user. More connections therefore give an attacker no more turns.
+//! The bucket therefore limits only failures. While it is empty, logins wait. An attacker can exploit
+//! any single order, so the queue changes to the next [`QueueOrder`] after each failure. A login waits
+//! at most three times as long as in the order that suits it best.
 //!
 //! **Invariant:** the first waiter is notified after every change, and only it takes tokens. The
 //! queue has at most one entry per connection.
@@ -78,6 +75,43 @@ struct Rank {
     id: WaiterId,
 }
 
+#[derive(Clone, Copy)]
+enum QueueOrder {
+    /// Clients whose previous login succeeded go first. This resists strangers with many addresses.
+    FamiliarFirst,
+    /// Hierarchical round robin: a failure moves its address behind the other addresses, its user behind
+    /// the other users at that address, and its client behind the other clients of that user. This
+    /// resists many connections, and an attacker who has an account.
+    RoundRobin,
+    /// First in, first out. This resists invented user and client names.
+    Arrival,
+}
+
+impl QueueOrder {
+    fn next(self) -> QueueOrder {
+        match self {
+            QueueOrder::FamiliarFirst => QueueOrder::RoundRobin,
+            QueueOrder::RoundRobin => QueueOrder::Arrival,
+            QueueOrder::Arrival => QueueOrder::FamiliarFirst,
+        }
+    }
+
+    /// Returns the rank without the parts that this order ignores.
+    fn key(self, rank: Rank) -> Rank {
+        match self {
+            QueueOrder::FamiliarFirst => rank,
+            QueueOrder::RoundRobin => Rank { is_unfamiliar: false, ..rank },
+            QueueOrder::Arrival => Rank {
+                is_unfamiliar: false,
+                address_turn: 0,
+                user_turn: 0,
+                client_turn: 0,
+                id: rank.id,
+            },
+        }
+    }
+}
+
 struct Waiter {
     source: LoginSource,
     rank: Rank,
@@ -99,6 +133,7 @@ pub(super) struct LoginQueue {
     /// A logical clock, which advances with each arrival and each failure.
     clock: u64,
     waiters: HashMap<WaiterId, Waiter>,
+    ordered_by: QueueOrder,
     order: BTreeSet<Rank>,
     familiar: LruCache<LoginSource, ()>,
 }
@@ -109,6 +144,7 @@ impl Default for LoginQueue {
             tokens: TokenBucket::default(),
             clock: 0,
             waiters: HashMap::new(),
+            ordered_by: QueueOrder::FamiliarFirst,
             order: BTreeSet::new(),
             familiar: LruCache::unbounded(),
         }
@@ -127,7 +163,7 @@ impl LoginQueue {
             id: WaiterId(self.clock),
         };
 
-        self.order.insert(rank);
+        self.order.insert(self.ordered_by.key(rank));
         self.waiters.insert(rank.id, Waiter { source, rank, signal });
         rank.id
     }
@@ -155,7 +191,7 @@ impl LoginQueue {
     /// Removes a login, if it is still waiting.
     pub(super) fn leave(&mut self, id: WaiterId) {
         if let Some(waiter) = self.waiters.remove(&id) {
-            self.order.remove(&waiter.rank);
+            self.order.remove(&self.ordered_by.key(waiter.rank));
             self.notify_first();
         }
     }
@@ -191,7 +227,8 @@ impl LoginQueue {
             }
         }
 
-        self.order = self.waiters.values().map(|waiter| waiter.rank).collect();
+        self.ordered_by = self.ordered_by.next();
+        self.order = self.waiters.values().map(|waiter| self.ordered_by.key(waiter.rank)).collect();
         self.notify_first();
     }
 

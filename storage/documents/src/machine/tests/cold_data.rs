@@ -161,10 +161,16 @@ fn planted_read_during_apply_is_caught() {
 
 #[test]
 fn indexed_rows_change_during_an_outage() {
-    let keys =
-        [doc! { "a.b": 1, "c": -1 }, doc! { "$**": 1 }, doc! { "c": "hashed" }, doc! { "p": "2d" }];
+    let keys = [
+        doc! { "a.b": 1, "c": -1 },
+        doc! { "$**": 1 },
+        doc! { "c": "hashed" },
+        doc! { "p": "2d" },
+        doc! { "c": 1, "x": "text" },
+        doc! { "$**": "text" },
+    ];
     for key in keys {
-        let version = |id: i32, n: i32| doc! { "_id": id, "x": "other", "a": [{ "b": n }, { "b": 0 }], "c": n, "p": [n, n] };
+        let version = |id: i32, n: i32| doc! { "_id": id, "x": format!("Häuser {n}"), "language": "german", "a": [{ "b": n }, { "b": 0 }], "c": n, "p": [n, n] };
         let setup = vec![
             create(COLLECTION, "c", Layout::ById),
             create_index(doc! { "key": key, "name": "index" }),
@@ -205,6 +211,17 @@ fn layers_are_merged_during_an_outage() {
     assert_eq!(ids(&cold.view()), Vec::from_iter((11..=30).rev()));
     merge_all(&cold);
     assert_eq!(cold.state_hash().unwrap(), leader.state_hash().unwrap());
+}
+
+#[test]
+fn live_view_sees_changes_that_are_deferred_later() {
+    let (engine, documents) = OutageEngine::open(series(20).0, false);
+    let live = documents.live();
+    let delete = self_contained(&documents, delete_measurement(5));
+    engine.with_outage_after(0, || then(&documents, delete));
+
+    assert!(documents.has_deferred_changes());
+    assert_eq!(ids(&live), Vec::from_iter((1..=20).rev().filter(|id| *id != 5)));
 }
 
 #[test]

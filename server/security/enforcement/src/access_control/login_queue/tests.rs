@@ -97,6 +97,50 @@ fn indistinguishable_attacker_cannot_starve_a_client() {
     assert_eq!(failures_before(LoginQueue::default(), shared, [shared; 50]), 50);
 }
 
+/// Returns how many guesses fail before a first login of `source(0, 0, 0)`, if each of the attacker's
+/// connections uses a new identity for every guess.
+fn failures_with_new_identities(
+    connections: usize,
+    mut identity: impl FnMut(&mut LoginQueue, u8) -> LoginSource,
+) -> usize {
+    let mut queue = LoginQueue::default();
+    let mut numbers = (1..=u8::MAX).cycle();
+    let mut guess = |queue: &mut LoginQueue| {
+        let attacker = identity(queue, numbers.next().unwrap());
+        queue.join(attacker, Arc::default());
+    };
+    (0..connections).for_each(|_| guess(&mut queue));
+    let victim = queue.join(source(0, 0, 0), Arc::default());
+
+    for failures in 0..10_000 {
+        let first = queue.order.first().unwrap().id;
+        if first == victim {
+            return failures;
+        }
+        let failed = queue.waiters[&first].source;
+        queue.leave(first);
+        queue.record_failure(failed);
+        guess(&mut queue);
+    }
+    panic!("the login is starved");
+}
+
+#[test]
+fn attacker_with_an_account_cannot_take_all_turns() {
+    let failures = failures_with_new_identities(100, |queue, n| {
+        queue.record_success(source(1, n, n));
+        source(1, n, n)
+    });
+    assert!(failures <= 3, "{failures}");
+}
+
+#[test]
+fn delay_is_at_most_linear_in_the_waiting_connections() {
+    let failures =
+        failures_with_new_identities(60, |_, n| source(0, if n <= 30 { 0 } else { n }, n));
+    assert!(failures <= 3 * 60, "{failures}");
+}
+
 #[test]
 fn next_waiter_is_notified_when_the_first_leaves() {
     let mut queue = LoginQueue::default();
