@@ -8,6 +8,7 @@ mod background_request;
 mod cursor;
 mod deployment;
 mod discovery;
+mod membership;
 mod options;
 mod pool;
 mod transaction;

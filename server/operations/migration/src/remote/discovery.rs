@@ -1,6 +1,7 @@
 //! Finds the primary of a remote deployment, and opens authenticated connections to it.
 
 use super::APP_NAME;
+use super::membership::{KnownMembership, strings};
 use super::options::RemoteOptions;
 use crate::error::{is_transient, transient};
 use futures_util::StreamExt;
@@ -17,16 +18,12 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
-
-/// Limits on the hosts that replies can add. A replica set has at most 50 members.
-const HOSTS_MAX: usize = 64;
-const ADDRESS_BYTES_MAX: usize = 300;
+const PROBES_MAX: usize = 256;
 
 pub(super) struct Discovery {
     connector: &'static dyn Connector,
     options: RemoteOptions,
-    /// The seeds, and the members that they have reported.
-    hosts: Mutex<BTreeSet<String>>,
+    membership: Mutex<KnownMembership>,
     /// The server that was selected last.
     selected: Mutex<Option<String>>,
 }
@@ -45,8 +42,9 @@ struct Handshake {
 
 impl Discovery {
     pub(super) fn new(connector: &'static dyn Connector, options: RemoteOptions) -> Discovery {
-        let hosts = Mutex::new(options.seeds.iter().cloned().collect());
-        Discovery { connector, options, hosts, selected: Mutex::default() }
+        let membership =
+            Mutex::new(KnownMembership::new(options.replica_set.clone(), options.seeds.len()));
+        Discovery { connector, options, membership, selected: Mutex::default() }
     }
 
     /// Connects and logs in to the primary. Waits for an election if there is none.
@@ -73,7 +71,10 @@ impl Discovery {
     pub(super) async fn is_current(&self, link: &mut ServerLink) -> bool {
         let command = DocBuf::from(&doc! { "isMaster": 1, "$db": "admin" });
         let reply = self.with_timeout(link.wire.exchange(command.as_raw())).await;
-        reply.is_ok_and(|hello| self.is_suitable(hello.body()))
+        let Ok(hello) = reply else { return false };
+
+        self.learn_members(hello.body());
+        self.is_suitable(hello.body())
     }
 
     /// Waits until a server stops responding to new connections, and returns the error.
@@ -111,9 +112,14 @@ impl Discovery {
         let mut last_problem = "no server replied".to_owned();
 
         loop {
-            let hosts = self.hosts.lock().clone();
-            probes.extend(hosts.difference(&probed).map(|new| probe(new.clone(), Duration::ZERO)));
-            probed = hosts;
+            let mut hosts = self.membership.lock().members().clone();
+            hosts.extend(self.options.seeds.iter().cloned());
+            for address in hosts {
+                if probed.len() < PROBES_MAX && !probed.contains(&address) {
+                    probed.insert(address.clone());
+                    probes.push(probe(address, Duration::ZERO));
+                }
+            }
 
             let (address, outcome) = tokio::select! {
                 Some(finished) = probes.next() => finished,
@@ -162,44 +168,18 @@ impl Discovery {
     }
 
     fn learn_members(&self, hello: RawDoc<'_>) {
-        if self.options.is_direct || !self.is_in_deployment(hello) {
-            return;
-        }
-
-        // Only accept TCP addresses, so that a server cannot redirect Quire to a local socket.
-        let is_valid =
-            |address: &&str| address.len() <= ADDRESS_BYTES_MAX && !address.ends_with(".sock");
-        let mut hosts = self.hosts.lock();
-        for address in strings(hello, "hosts").filter(is_valid) {
-            if hosts.len() < HOSTS_MAX {
-                hosts.insert(address.to_owned());
-            }
+        if !self.options.is_direct {
+            self.membership.lock().learn(hello);
         }
     }
 
     fn is_suitable(&self, hello: RawDoc<'_>) -> bool {
         let is_primary = hello.get("ismaster").and_then(RawValue::as_bool) == Some(true);
-        self.is_in_deployment(hello) && (is_primary || self.options.is_direct)
-    }
-
-    /// Returns false for a server of another replica set, or a member that runs as a standalone
-    /// for maintenance.
-    fn is_in_deployment(&self, hello: RawDoc<'_>) -> bool {
-        let text = |name| hello.get(name).and_then(RawValue::as_str);
-        let is_standalone = text("setName").is_none() && text("msg") != Some("isdbgrid");
-        match &self.options.replica_set {
-            Some(name) => text("setName") == Some(name),
-            None => !is_standalone || self.hosts.lock().len() == 1,
-        }
+        self.membership.lock().includes(hello) && (is_primary || self.options.is_direct)
     }
 
     async fn with_timeout<T>(&self, step: impl Future<Output = Result<T>>) -> Result<T> {
         let outcome = timeout(self.options.connect_timeout, step).await;
         outcome.map_err(|_| transient("the server did not respond in time"))?
     }
-}
-
-fn strings<'a>(reply: RawDoc<'a>, name: &str) -> impl Iterator<Item = &'a str> {
-    let array = reply.get(name).and_then(RawValue::as_array);
-    array.into_iter().flatten().filter_map(|item| item.value().as_str())
 }
