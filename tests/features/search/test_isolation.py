@@ -92,6 +92,14 @@ def assert_search_works(database: Database) -> None:
     assert len(list(collection.aggregate([TEA]))) == collection.count_documents({})
 
 
+def test_small_limit_still_indexes_many_documents_in_each_step(client: Client) -> None:
+    client.db.c.insert_many({"t": f"tea word{n}"} for n in range(10_000))
+    assert_search_works(client.db)
+
+    tasks = client.admin.command("serverStatus")["backgroundTasks"]
+    assert 0 < sum(task["successes"] for name, task in tasks.items() if name.startswith("search")) < 3000
+
+
 def test_index_over_its_limit_fails_and_can_be_updated_or_dropped(
     server: Server, client: Client, metrics_port: int
 ) -> None:

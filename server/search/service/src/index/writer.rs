@@ -163,7 +163,12 @@ impl Step<'_> {
     fn add(&mut self, key: &[u8], fingerprint: u64, doc: RawDoc<'_>) -> Result<()> {
         let builder = match &mut self.builder {
             Some(builder) => builder,
-            empty => empty.insert(SegmentBuilder::new()?),
+            empty => {
+                let builder = empty.insert(SegmentBuilder::new()?);
+                // An empty builder reserves megabytes, which must not end the step after one document.
+                self.bytes_max = self.index.grant.account.bytes() + self.index.limits.step;
+                builder
+            }
         };
 
         let extracted = extract(&self.index.definition, doc)?;
