@@ -39,6 +39,12 @@ pub fn has_secrets(body: RawDoc<'_>) -> bool {
     is_secret(name) || COMMANDS_WITH_SECRETS.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
+/// Recognises a connection string with credentials, whatever the name of its field.
+fn is_secret_text(text: &str) -> bool {
+    ["mongodb://", "mongodb+srv://"].iter().any(|scheme| text.starts_with(scheme))
+        && text.contains('@')
+}
+
 fn is_secret(command: &str) -> bool {
     SECRET_COMMANDS.iter().any(|known| known.eq_ignore_ascii_case(command))
 }
@@ -66,12 +72,14 @@ pub fn command(body: RawDoc<'_>, bytes_max: usize) -> Document {
     redacted
 }
 
-/// Returns a command's own arguments with secrets redacted. Each is truncated separately to about
+/// Returns a command's own arguments with secrets redacted. Each is truncated to an equal part of
 /// `bytes_max`, so that a client cannot hide one argument by padding another.
 pub fn arguments(body: RawDoc<'_>, bytes_max: usize) -> Document {
+    let own: Vec<_> =
+        body.iter().filter(|field| !is_generic(field.key())).take(ARGUMENTS_MAX).collect();
     let mut redacted = Document::new();
-    for argument in body.iter().filter(|field| !is_generic(field.key())).take(ARGUMENTS_MAX) {
-        let mut budget = bytes_max;
+    for argument in &own {
+        let mut budget = bytes_max / own.len();
         let name = truncate_text(argument.key(), &mut budget);
         if SECRET_FIELDS.contains(&argument.key()) {
             redacted.insert(name, REDACTED);
@@ -103,6 +111,7 @@ fn value(raw: RawValue<'_>, budget: &mut usize, depth: usize) -> Bson {
     match raw {
         RawValue::Document(doc) => Bson::Document(document(doc, budget, depth)),
         RawValue::Array(items) => Bson::Array(array(items, budget, depth)),
+        RawValue::String(text) if is_secret_text(text) => Bson::from(REDACTED),
         RawValue::String(text) => Bson::String(truncate_text(text, budget)),
         other if content_bytes(other) > TEXT_BYTES_MAX => {
             spend(budget, 32);

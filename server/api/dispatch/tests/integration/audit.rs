@@ -350,3 +350,30 @@ fn audits_bulk_write_whose_namespaces_are_a_document_sequence() {
     let param = doc! {"ns": "admin.system.users", "operation": "bulkWrite"};
     assert_eq!(audited(&rig), [event("directAuthMutation", param)]);
 }
+
+#[test]
+fn audits_write_to_users_by_a_command_that_fails_afterwards() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("admin", doc! {"createUser": "a", "pwd": "secret", "roles": []});
+    let change = |n: i32| doc! {"$set": {"customData": {"n": n}}};
+    let delete = doc! {"op": "d", "ns": "admin.system.users", "o": {"_id": "admin.a"}};
+    for command in [
+        doc! {"findAndModify": "system.users", "update": change(1), "new": true, "fields": {"x": {"$toInt": "$user"}}},
+        doc! {"applyOps": [delete, {"op": "i", "ns": "db.missing", "o": {"_id": 1}}]},
+    ] {
+        rig.host.audited.lock().clear();
+        assert_eq!(rig.run("admin", command).get_f64("ok").unwrap(), 0.0);
+        assert_eq!(audited(&rig)[0].0, "directAuthMutation");
+    }
+}
+
+#[test]
+fn event_of_an_invalid_command_is_small_and_has_no_password() {
+    let rig = Rig::with_audit_log(None);
+    let mut command = doc! {"killOp": 1, "uri": "mongodb://user:secret@host"};
+    command.extend((0..250).map(|n| (format!("f{n}"), vec!["x".repeat(1000); 50].into())));
+    rig.run("admin", command);
+
+    let recorded = audited(&rig)[0].1.to_string();
+    assert!(recorded.len() < 100_000 && !recorded.contains("secret"));
+}

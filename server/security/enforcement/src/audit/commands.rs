@@ -2,7 +2,7 @@
 //!
 //! Each command declares its events with [`Audit`]. A change is also recorded if the command is
 //! interrupted, because it may still take effect. Otherwise a client could avoid the audit log by
-//! disconnecting or by setting a tiny `maxTimeMS`.
+//! disconnecting or by setting a tiny `maxTimeMS`. The same holds for a command that fails after a write.
 
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation};
@@ -134,7 +134,7 @@ impl BeforeCommand {
         }
 
         let records_failure = context.command.audit == Audit::Command && !is_denied;
-        if records_failure || error.is_none_or(ends_command) {
+        if records_failure || context.operation.wrote() || error.is_none_or(ends_command) {
             let changes = self.changes(context).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
             changes
