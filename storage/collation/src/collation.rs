@@ -11,8 +11,17 @@ use icu_collator::options::{
 use icu_collator::preferences::{CollationCaseFirst, CollationNumericOrdering};
 use icu_collator::{CollatorBorrowed, CollatorPreferences};
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue, canonical_type};
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
+
+/// Longer strings are compared by their keys.
+const COMPARED_BYTES_MAX: usize = 128 << 10;
+
+/// A run of this many combining marks is always stream-safe, even after decomposition.
+const SAFE_MARKS: usize = 12;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CollationError {
@@ -96,7 +105,11 @@ impl Collation {
     }
 
     pub fn compare_text(&self, a: &str, b: &str) -> Ordering {
-        self.collator.compare(a, b)
+        // The collator buffers the weights of both strings, and cannot be stopped as a key's computation can.
+        if a.len().max(b.len()) > COMPARED_BYTES_MAX {
+            return self.text_key(a).cmp(&self.text_key(b));
+        }
+        self.collator.compare(&stream_safe(a), &stream_safe(b))
     }
 
     /// Like [`quire_bson::compare()`], but compares strings by this collation.
@@ -129,6 +142,29 @@ impl Collation {
     pub fn affects(value: RawValue<'_>) -> bool {
         matches!(canonical_type(value), 15 | 20 | 25)
     }
+}
+
+/// Splits long runs of combining marks, on which the collator needs quadratic time. See the
+/// [Stream-Safe Text Format](https://unicode.org/reports/tr15/#Stream_Safe_Text_Format).
+pub(crate) fn stream_safe(text: &str) -> Cow<'_, str> {
+    if !text.is_ascii() && has_long_run_of_marks(text) {
+        Cow::Owned(text.stream_safe().collect())
+    } else {
+        Cow::Borrowed(text)
+    }
+}
+
+fn has_long_run_of_marks(text: &str) -> bool {
+    let mut run = 0;
+    for character in text.chars() {
+        // The halfwidth voicing marks are letters, but decompose into combining marks.
+        let is_mark = is_combining_mark(character) || matches!(character, '\u{ff9e}' | '\u{ff9f}');
+        run = if is_mark { run + 1 } else { 0 };
+        if run > SAFE_MARKS {
+            return true;
+        }
+    }
+    false
 }
 
 fn only_value(doc: &DocBuf) -> RawValue<'_> {

@@ -5,8 +5,11 @@
 //! knowledge of collations.
 
 use crate::Collation;
+use crate::collation::stream_safe;
+use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
-use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue, call_decode_hook};
+use std::convert::Infallible;
 
 /// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
@@ -29,12 +32,35 @@ impl CollatedValue<'_> {
     }
 }
 
+/// Receives a sort key, which can be twenty times as large as its string.
+struct KeyText(String);
+
+impl CollationKeySink for KeyText {
+    type Error = Infallible;
+    type State = ();
+    type Output = ();
+
+    fn write(&mut self, (): &mut (), bytes: &[u8]) -> Result<(), Infallible> {
+        let capacity = self.0.capacity();
+        self.0.extend(bytes.iter().copied().map(char::from));
+        if self.0.capacity() != capacity {
+            call_decode_hook();
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, (): ()) -> Result<(), Infallible> {
+        call_decode_hook();
+        Ok(())
+    }
+}
+
 impl Collation {
     /// Returns the collation key of a string.
     pub fn text_key(&self, text: &str) -> String {
-        let mut bytes = Vec::with_capacity(text.len().saturating_mul(2));
-        let Ok(()) = self.collator.write_sort_key_to(text, &mut bytes);
-        bytes.into_iter().map(char::from).collect()
+        let mut key = KeyText(String::with_capacity(text.len().saturating_mul(2)));
+        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(text), &mut key);
+        key.0
     }
 
     /// Returns the value with every string replaced by its collation key.

@@ -13,6 +13,14 @@ pub fn set_decode_hook(hook: fn()) {
     HOOK.get_or_init(|| hook);
 }
 
+/// Calls the hook from another conversion that expands a value and cannot fail.
+#[inline]
+pub fn call_decode_hook() {
+    if let Some(hook) = HOOK.get() {
+        hook();
+    }
+}
+
 /// Calls the hook before each of the elements.
 pub(crate) fn elements_to_decode<T>(
     elements: impl IntoIterator<Item = T>,

@@ -31,7 +31,7 @@ pub use bson::{
 pub use build::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument};
 pub use compare::{canonical_type, canonical_type_of_tag, compare, compare_bson, compare_docs};
 pub use decimal::Decimal;
-pub use decode_hook::set_decode_hook;
+pub use decode_hook::{call_decode_hook, set_decode_hook};
 pub use duplicates::first_duplicate;
 pub use field_name::FieldName;
 pub use fields::FieldReader;

@@ -68,6 +68,7 @@ fn text() -> impl Strategy<Value = String> {
         2 => "[éèêôöåäßñçø]{0,2}",
         1 => "[\u{0}\u{1}\u{301}\u{308}\u{323}]{0,2}",
         1 => "[中啊日本あアｱ]{0,2}",
+        1 => "[\u{f71}\u{301}\u{316}]{25,70}",
         1 => "\\PC{0,2}",
     ];
     proptest::collection::vec(piece, 0..4).prop_map(|pieces| pieces.concat())

@@ -6,10 +6,11 @@
 //! in between, holds an [`AbortShield`]. Work that runs under no account, such as applying a log entry
 //! on the proposer's thread, is never aborted.
 
-use super::interruption::{check_growth, current_budget, current_supervisor};
+use super::interruption::{check_growth, checkpoint, current_budget, current_supervisor};
 use super::unchecked_growth::{end_turn, take_turn};
 use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
 use quire_errors::{CommandError, Result};
+use std::any::Any;
 use std::cell::Cell;
 use std::marker::PhantomData;
 use std::panic::{self, AssertUnwindSafe};
@@ -39,10 +40,15 @@ pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
     CATCHERS.set(CATCHERS.get() - 1);
     end_turn();
 
-    outcome.map_err(|payload| match payload.downcast::<Aborted>() {
+    outcome.map_err(abort_error)
+}
+
+/// Returns the error of an abort, and resumes any other unwinding.
+fn abort_error(payload: Box<dyn Any + Send>) -> CommandError {
+    match payload.downcast::<Aborted>() {
         Ok(aborted) => aborted.0,
         Err(other) => panic::resume_unwind(other),
-    })
+    }
 }
 
 /// Aborts the operation if it may not allocate more memory. Never waits for other operations, so the
@@ -60,6 +66,19 @@ fn abort_if_out_of_memory() {
         && let Some(supervisor) = current_supervisor()
         && let Err(error) = check_growth(supervisor.as_ref())
     {
+        panic::resume_unwind(Box::new(Aborted(error)));
+    }
+}
+
+/// Runs a library call that cannot fail, but whose callbacks call [`checkpoint_or_abort`].
+pub(crate) fn interruptible<T>(call: impl FnOnce() -> T) -> Result<T> {
+    panic::catch_unwind(AssertUnwindSafe(call)).map_err(abort_error)
+}
+
+/// Like [`checkpoint`], but unwinds to the enclosing [`interruptible`] instead of failing.
+#[inline]
+pub(crate) fn checkpoint_or_abort() {
+    if let Err(error) = checkpoint() {
         panic::resume_unwind(Box::new(Aborted(error)));
     }
 }

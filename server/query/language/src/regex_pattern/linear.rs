@@ -4,7 +4,7 @@
 //! it cannot be interrupted. It is therefore called directly only if that cost is small. Longer
 //! searches run its lazy DFAs byte by byte, checking for interruption.
 
-use super::{Captured, PROGRAM_BYTES_MAX, limit_exceeded};
+use super::{Captured, PROGRAM_BYTES_MAX, check_group_table, limit_exceeded};
 use crate::limits::interruption::checkpoint;
 use quire_errors::{CommandError, Result};
 use regex_automata::hybrid::dfa::DFA;
@@ -77,6 +77,8 @@ impl Linear {
     }
 
     pub(super) fn captures_at(&self, text: &str, from: usize) -> Result<Option<Captured>> {
+        check_group_table(self.states, self.regex.captures_len())?;
+
         let rest = from..text.len();
         let steps = self.steps(rest.len());
         if steps <= STEPS_MAX {

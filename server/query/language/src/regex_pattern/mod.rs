@@ -20,6 +20,8 @@ use translate::{PatternFlags, translate};
 const PATTERN_BYTES_MAX: usize = 32_764;
 /// Maximum size of a compiled pattern.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
+/// Maximum number of states times capture groups. Each entry takes 32 bytes.
+const GROUP_TABLE_ENTRIES_MAX: usize = 1 << 20;
 
 #[derive(Clone)]
 pub(crate) struct RegexPattern {
@@ -110,6 +112,14 @@ impl std::fmt::Debug for RegexPattern {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "/{}/{}", self.source, self.options)
     }
+}
+
+/// Limits the table in which a search tracks every capture group for every state. It is allocated in
+/// one step, which the memory limit could not stop.
+fn check_group_table(states: usize, groups: usize) -> Result<()> {
+    // Each group adds two states of its own.
+    let entries = states.saturating_add(2 * groups).saturating_mul(groups);
+    if entries > GROUP_TABLE_ENTRIES_MAX { Err(limit_exceeded()) } else { Ok(()) }
 }
 
 fn limit_exceeded() -> CommandError {
