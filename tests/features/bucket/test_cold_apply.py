@@ -1,6 +1,8 @@
 """Every member applies committed writes during an outage, whatever it has cached."""
 
+import os
 import random
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
 import pytest
@@ -43,6 +45,30 @@ def test_backfill_is_applied_and_replayed_during_an_outage(s3, url):
         eventually(lambda: client.admin.command("serverStatus")["bucket"]["available"], "the end of the outage")
         assert client.shop.series.count_documents({"at": measurement(0, 10.5)["at"]}) == SENSORS
         assert client.shop.command("validate", "series")["valid"]
+
+
+def test_bulk_writer_that_waits_for_the_bucket_blocks_no_other(tmp_path):
+    with Server(*flags(str(tmp_path), 1)[:-1]) as server, server.client(retryWrites=False) as client, ThreadPoolExecutor() as threads:
+        log = client.shop.create_collection("log", capped=True, size=20_000_000)
+        log.insert_many(measurement(0, n) for n in range(10_500))
+        settle(client)
+        server.stop()
+        server.start()
+        settle(client)
+        log.insert_one({})
+        client.other.items.insert_one({})
+
+        # Opening a FIFO blocks, without the timeout of an S3 request.
+        for table in tmp_path.glob("tables/*"):
+            table.unlink()
+            os.mkfifo(table)
+        try:
+            blocked = threads.submit(log.insert_many, [measurement(1, n) for n in range(4000)])
+            eventually(lambda: client.admin.command("currentOp", ns="shop.log", secs_running={"$gte": 2})["inprog"], "the insert to block")
+            client.other.command("insert", "items", documents=[{}] * 500, maxTimeMS=60_000)
+            assert not blocked.done()
+        finally:
+            server.kill()
 
 
 def test_cold_secondaries_apply_writes_during_an_outage(s3, url):

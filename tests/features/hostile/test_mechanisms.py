@@ -5,12 +5,14 @@ from __future__ import annotations
 import itertools
 import os
 import socket
+import struct
+import zlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
-from attacker import encode
+from attacker import OP_MSG, encode
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
 from pymongo import IndexModel
@@ -18,6 +20,9 @@ from pymongo.errors import OperationFailure
 
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
+
+OP_COMPRESSED = 2012
+ZLIB = 2
 
 
 @pytest.fixture
@@ -106,6 +111,24 @@ def test_concurrent_expressions_share_one_limit(client: Client) -> None:
         bystander.work()
 
 
+@pytest.mark.parametrize(
+    "unit, count, expression",
+    [
+        pytest.param("\u0f71\u0301\u0316", 150_000, "$text", id="combining marks"),
+        pytest.param("\ufdfa", 2_000_000, ["$text"] * 10, id="expanding keys"),
+        pytest.param("\ufdfa", 2_000_000, {"$cmp": [{"$concat": [first, "$text"]} for first in "aA"]}, id="expanding comparison"),
+        pytest.param("a", 400_000, {"$regexFind": {"input": "$text", "regex": "(?:(?=(a*))a)*"}}, id="repeated lookahead"),
+        pytest.param("a", 9_000_000, {"$regexFind": {"input": "$text", "regex": "(?=(a*))" * 300}}, id="many lookaheads"),
+        pytest.param("a", 1000, {"$regexFind": {"input": "$text", "regex": "(a?)" * 3000}}, id="many groups"),
+    ],
+)
+def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, expression: object) -> None:
+    pipeline = [{"$documents": [{"text": unit * count}]}, {"$group": {"_id": expression}}, {"$count": "n"}]
+    # The fixture fails after a stall, or above the memory limit.
+    with suppress(OperationFailure):
+        client.hostile.aggregate(pipeline, maxTimeMS=1000, collation={"locale": "fr"})
+
+
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))
@@ -187,6 +210,16 @@ def test_idle_database_leaves_a_share_for_others(server: Server, client: Client,
         assert len(other.large.find_one()["text"]) == 9_000_000
         with client.start_session() as session, session.start_transaction():
             other.items.insert_one({"text": "x" * 1_000_000}, session=session)
+
+
+def test_compressed_messages_count_with_their_full_size(server: Server) -> None:
+    body = encode({"find": "items", "comment": "x" * 15_000_000})[16:]
+    payload = struct.pack("<iiB", OP_MSG, len(body), ZLIB) + zlib.compress(body)
+    with ExitStack() as sockets:
+        connections = [sockets.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(80)]
+        for connection in connections:
+            connection.sendall(struct.pack("<iiii", 16 + len(payload), 1, 0, OP_COMPRESSED) + payload)
+        assert all(connection.recv(1) for connection in connections)
 
 
 def test_parsed_validators_do_not_accumulate(client: Client) -> None:

@@ -51,10 +51,7 @@ enum ErrorReplyFormat {
 impl MessageRejection {
     /// Builds the error reply to a partly received message. Returns `None` if the header or flags
     /// are incomplete or invalid.
-    pub(crate) fn for_partial_message(
-        received: &[u8],
-        error: CommandError,
-    ) -> Option<MessageRejection> {
+    pub fn for_partial_message(received: &[u8], error: CommandError) -> Option<MessageRejection> {
         let header = Header::parse(received, usize::MAX).ok()??;
         let as_message = ReplyTo::msg(header.request_id, MessageFlags::NONE, None);
         let reply_to = match OpCode::from_number(header.op_code) {

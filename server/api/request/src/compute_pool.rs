@@ -252,6 +252,24 @@ mod tests {
     }
 
     #[test]
+    fn waiting_request_asks_for_no_cpu() {
+        let pool = Arc::new(Counting::default());
+        let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "db"));
+        let compute_and_wait = std::future::poll_fn(|_| {
+            let mut slice = TimeSlice::begin();
+            while !slice.is_over() {}
+            Poll::<()>::Pending
+        });
+
+        let mut request =
+            pin!(ComputeFuture::new(Box::pin(compute_and_wait), supervisor, pool.as_ref()));
+        for _ in 0..=SHORT_SLICES {
+            assert!(request.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        }
+        assert_eq!(pool.granted.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
     fn long_request_moves_to_pool() {
         assert_eq!(permits_for(SHORT_SLICES + 2), (3, 3));
     }

@@ -273,17 +273,19 @@ impl<S: Socket> ServedConnection<S> {
             Err(rejection) => return Ok(Err(Rejected::WithReply(rejection))),
         };
         let bytes = message.len();
-        let decoded = work_on(uncompressed_size(&message), || decode(message, limits));
+        let plain_bytes = uncompressed_size(&message).min(limits.message_bytes_max);
+        if plain_bytes > bytes.max(SHORT_BYTES)
+            && let Err(error) = self.reserve_undecoded(plain_bytes).await
+        {
+            let rejection = MessageRejection::for_partial_message(&message, error.into());
+            return Ok(Err(Rejected::WithReply(rejection.ok_or(CloseReason::HungUp)?)));
+        }
+
+        let decoded = work_on(plain_bytes, || decode(message, limits));
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
-        if request.message_bytes() > SHORT_BYTES {
-            self.intake.charge_to(tenant_of(
-                self.server.security(),
-                &self.client,
-                request.database(),
-            ));
-        }
-        if let Err(error) = self.intake.reserve_for_work(request.message_bytes()).await {
+        let tenant = || tenant_of(self.server.security(), &self.client, request.database());
+        if let Err(error) = self.intake.reserve_for_work(tenant, request.message_bytes()).await {
             let reply_to = (!request.more_to_come()).then(|| request.reply_to());
             return Ok(Err(Rejected::WithReply(MessageRejection::command(reply_to, error.into()))));
         }
@@ -343,14 +345,18 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
+    /// Waits for memory for a message whose database is not known yet. It counts for its user, or for
+    /// `admin` if the user has privileges there.
+    async fn reserve_undecoded(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
+        let tenant = tenant_of(self.server.security(), &self.client, "admin");
+        self.intake.reserve(tenant, bytes).await
+    }
+
     /// Reserves memory for the next part of a large message and reads it.
     async fn read_large_message(&mut self) -> Result<Result<(), MemoryExhausted>, CloseReason> {
-        // The database is not known yet. For `admin`, a user without privileges there is its own tenant.
-        self.intake.charge_to(tenant_of(self.server.security(), &self.client, "admin"));
-
         let arrived = self.frames.pending_bytes();
         let step = arrived.clamp(SHORT_BYTES, READ_STEP_MAX);
-        if let Err(error) = self.intake.reserve(arrived.saturating_add(step)).await {
+        if let Err(error) = self.reserve_undecoded(arrived.saturating_add(step)).await {
             return Ok(Err(error));
         }
         loop {

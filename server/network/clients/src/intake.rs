@@ -31,6 +31,7 @@ const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The memory that one connection has reserved from the server's budget.
 pub(crate) struct Intake {
     memory: MemoryCharge,
+    tenant: Tenant,
     overdraft: Option<Overdraft>,
     deadline: Option<Instant>,
     permit: Option<SemaphorePermit<'static>>,
@@ -40,42 +41,61 @@ impl Intake {
     pub(crate) fn new(budget: &Arc<MemoryBudget>) -> Intake {
         let mut memory = MemoryCharge::new(budget, MemoryUser::Connections);
         memory.hold_anyway(IDLE_BYTES);
-        Intake { memory, overdraft: None, deadline: None, permit: None }
+        Intake { memory, tenant: Tenant::ANONYMOUS, overdraft: None, deadline: None, permit: None }
     }
 
     /// Waits until `bytes` of memory are reserved for the current message.
-    pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
+    pub(crate) async fn reserve(
+        &mut self,
+        tenant: Tenant,
+        bytes: usize,
+    ) -> Result<(), MemoryExhausted> {
         let wanted = bytes.saturating_add(IDLE_BYTES);
-        if wanted <= self.memory.bytes() || self.memory.try_hold(wanted) {
+        if wanted <= self.memory.bytes() || self.try_hold(tenant, wanted) {
             return Ok(());
         }
         let deadline = Instant::now() + WAIT_MAX;
         while Instant::now() < deadline {
+            self.overdraft = self.memory.budget().overdraw();
             if self.overdraft.is_none() {
-                self.overdraft = self.memory.budget().overdraw();
+                tokio::time::sleep(POLL_EVERY).await;
             }
-            if self.overdraft.is_some() {
-                self.memory.hold_anyway(wanted);
-                return Ok(());
-            }
-            tokio::time::sleep(POLL_EVERY).await;
-            if self.memory.try_hold(wanted) {
+            if self.try_hold(tenant, wanted) {
                 return Ok(());
             }
         }
         Err(self.memory.reject())
     }
 
-    /// Moves the reservation to the tenant that sends the current message.
-    pub(crate) fn charge_to(&mut self, tenant: Tenant) {
-        self.memory.transfer_to(tenant);
+    /// Reserves `bytes` for the current message's tenant. Until that succeeds, the received bytes keep
+    /// counting for the previous tenant.
+    fn try_hold(&mut self, tenant: Tenant, bytes: usize) -> bool {
+        let mut replacement = (tenant != self.tenant).then(|| {
+            tenant.enter(|| MemoryCharge::new(self.memory.budget(), MemoryUser::Connections))
+        });
+        let charge = replacement.as_mut().unwrap_or(&mut self.memory);
+        if self.overdraft.is_some() {
+            charge.hold_anyway(bytes);
+        } else if !charge.try_hold(bytes) {
+            return false;
+        }
+
+        if let Some(replacement) = replacement {
+            self.memory = replacement;
+            self.tenant = tenant;
+        }
+        true
     }
 
     /// Waits until there is memory to execute a message of this size.
-    pub(crate) async fn reserve_for_work(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
+    pub(crate) async fn reserve_for_work(
+        &mut self,
+        tenant: impl FnOnce() -> Tenant,
+        bytes: usize,
+    ) -> Result<(), MemoryExhausted> {
         match bytes <= SHORT_BYTES {
             true => Ok(()),
-            false => self.reserve(bytes.saturating_mul(COPIES)).await,
+            false => self.reserve(tenant(), bytes.saturating_mul(COPIES)).await,
         }
     }
 
@@ -109,22 +129,31 @@ impl Intake {
 #[cfg(test)]
 mod tests {
     use super::{IDLE_BYTES, Intake, POLL_EVERY};
-    use quire_memory::MemoryBudget;
+    use quire_memory::{MemoryBudget, Tenant};
     use std::sync::Arc;
 
     #[tokio::test]
     async fn overdraft_lets_one_partial_message_finish() {
         let budget = Arc::new(MemoryBudget::new(100_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
-        assert!(first.reserve(40_000).await.is_ok() && second.reserve(40_000).await.is_ok());
-        assert!(first.reserve(80_000).await.is_ok(), "one connection may exceed the budget");
-        assert!(third.reserve(30_000).await.is_err(), "no memory was released meanwhile");
+        assert!(
+            first.reserve(Tenant::ANONYMOUS, 40_000).await.is_ok()
+                && second.reserve(Tenant::ANONYMOUS, 40_000).await.is_ok()
+        );
+        assert!(
+            first.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok(),
+            "one connection may exceed the budget"
+        );
+        assert!(
+            third.reserve(Tenant::ANONYMOUS, 30_000).await.is_err(),
+            "no memory was released meanwhile"
+        );
         assert!(
             first.extend_deadline().is_err(),
             "the deadline is not extended during an overdraft"
         );
         first.release();
-        assert!(second.reserve(80_000).await.is_ok());
+        assert!(second.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok());
         drop((first, second, third));
         assert_eq!(budget.used(), 0);
     }
@@ -133,8 +162,12 @@ mod tests {
     async fn waiter_gets_released_memory() {
         let budget = Arc::new(MemoryBudget::new(120_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
-        assert!(first.reserve(80_000).await.is_ok() && second.reserve(50_000).await.is_ok());
-        let waiting = tokio::spawn(async move { third.reserve(50_000).await.is_ok() });
+        assert!(
+            first.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok()
+                && second.reserve(Tenant::ANONYMOUS, 50_000).await.is_ok()
+        );
+        let waiting =
+            tokio::spawn(async move { third.reserve(Tenant::ANONYMOUS, 50_000).await.is_ok() });
         tokio::time::sleep(POLL_EVERY).await;
         assert!(!waiting.is_finished());
         first.release();

@@ -53,9 +53,16 @@ impl SliceLength {
 thread_local! {
     static LENGTH: Cell<SliceLength> = const { Cell::new(SliceLength::Short) };
     static USED_UP: Cell<bool> = const { Cell::new(false) };
+    static YIELDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work` and returns whether it used up a whole time slice.
+/// Records that the work on this thread is suspending itself only to let other work run.
+pub(crate) fn note_yield() {
+    YIELDED.set(true);
+}
+
+/// Runs `work` and returns whether it used up a whole time slice, and then yielded. Work that waits
+/// for an event instead must not queue for a CPU: it would hold the CPU while it waits.
 pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     struct Restore(SliceLength);
 
@@ -66,9 +73,10 @@ pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     }
 
     USED_UP.set(false);
+    YIELDED.set(false);
     let _restore = Restore(LENGTH.replace(length));
     work();
-    USED_UP.get()
+    USED_UP.get() && YIELDED.get()
 }
 
 /// Maximum number of documents between clock checks. The interval doubles from one, so slow
@@ -148,8 +156,12 @@ mod tests {
             std::thread::sleep(SliceLength::Long.duration());
             assert!(slice.is_over());
         };
-        assert!(run_in_slices(SliceLength::Long, wait));
-        assert!(run_in_slices(SliceLength::Short, wait));
+        let wait_and_yield = || {
+            wait();
+            super::note_yield();
+        };
+        assert!(run_in_slices(SliceLength::Long, wait_and_yield));
+        assert!(run_in_slices(SliceLength::Short, wait_and_yield));
         assert!(!run_in_slices(SliceLength::Short, || {}), "earlier runs must not count");
     }
 }

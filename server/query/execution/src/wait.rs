@@ -3,6 +3,7 @@
 //! Command handlers are async but do not depend on a specific runtime. Timers are supplied by the
 //! process.
 
+use crate::interrupt::note_yield;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::collections::btree_map::IntoValues;
@@ -38,6 +39,7 @@ pub async fn yield_now() {
             return Poll::Ready(());
         }
         yielded = true;
+        note_yield();
         cx.waker().wake_by_ref();
         Poll::Pending
     })

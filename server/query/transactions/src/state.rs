@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub struct TransactionManager {
     pub(crate) checkouts: Checkouts,
     /// Limits the number of open transactions.
-    pub(crate) open_quota: FairQuota,
+    pub open_quota: FairQuota,
     pub(crate) groups: Arc<GroupRouter>,
     pub(crate) parameters: Arc<Parameters>,
     pub(crate) host: Arc<dyn Host>,

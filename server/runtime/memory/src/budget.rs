@@ -228,10 +228,6 @@ impl MemoryCharge {
         self.claim.amount()
     }
 
-    pub fn transfer_to(&mut self, tenant: Tenant) {
-        self.claim.transfer_to(tenant);
-    }
-
     /// Resizes the memory reservation to `bytes`. If the budget is exhausted, returns false without
     /// changing it or counting a rejection, so the caller can fall back.
     #[must_use]
@@ -352,7 +348,7 @@ mod tests {
         charges[0].hold_anyway(5000);
         assert_eq!(fill("d").bytes(), 25, "a forced charge must not affect other tenants");
 
-        charges[2].transfer_to(Tenant::of_database("a"));
+        charges[2].hold_anyway(0);
         assert_eq!(fill("b").bytes(), 325);
 
         drop(charges);

@@ -1,7 +1,7 @@
 //! A limit that no tenant can exhaust for the others, for resources that cannot be taken back.
 //!
 //! A tenant may hold the limit minus three quarters of what the others hold, as with the dynamic
-//! thresholds of a network switch's shared buffer. A lone tenant therefore gets the whole limit, the next
+//! thresholds of a network switch's shared buffer. The first tenant therefore gets the whole limit, the next
 //! one a quarter of it, and all together less than four thirds.
 
 use crate::tenant::Tenant;
@@ -93,15 +93,6 @@ impl QuotaClaim {
         if amount != self.amount {
             self.quota.0.lock().update(self.tenant, |held| held - self.amount + amount);
             self.amount = amount;
-        }
-    }
-
-    pub(crate) fn transfer_to(&mut self, tenant: Tenant) {
-        if tenant != self.tenant {
-            let mut state = self.quota.0.lock();
-            state.update(self.tenant, |held| held - self.amount);
-            state.update(tenant, |held| held + self.amount);
-            self.tenant = tenant;
         }
     }
 }

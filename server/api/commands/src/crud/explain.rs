@@ -49,7 +49,14 @@ fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
 ) -> Result<()> {
-    let Some(command) = request.named().as_document() else { return Ok(()) };
+    let Some(mut command) = request.named().as_document() else { return Ok(()) };
+    // Skip nested `explain` commands, because each level would copy the rest.
+    while let Some(first) = command.nth(0).filter(|first| first.key() == "explain")
+        && let Some(inner) = first.value().as_document()
+    {
+        command = inner;
+    }
+
     let Some(known) = explained(command) else { return Ok(()) };
     let part = Request::embedded(request.database(), command);
     known.authorization.add_required(&request.for_nested(&part), privileges)
@@ -58,8 +65,7 @@ fn required_privileges(
 fn explained(command: RawDoc<'_>) -> Option<&'static CommandProperties> {
     let name = command.nth(0).map_or("", |element| element.key());
     let mut family = super::COMMANDS.iter().map(|known| &known.properties);
-    // `explain` cannot explain itself, and each level would copy the command.
-    family.find(|known| known.has_name(name) && known.name != "explain")
+    family.find(|known| known.has_name(name))
 }
 
 /// Rejects parts of the explained command that `apiStrict` does not allow.

@@ -488,9 +488,10 @@ fn memory_shortage_is_transient_error() {
     let rig = Rig::primary_with(Workspace { memory: memory.clone(), ..Workspace::default() })
         .with_documents([doc! {"_id": 1, "n": 0}]);
 
-    // Exhaust the budget, and the database's allowance beyond it.
-    let mut others = MemoryCharge::new(&memory, MemoryUser::Stages);
-    Tenant::of_database("db").enter(|| while others.try_hold(others.bytes() + 64) {});
+    // Exhaust the database's share.
+    let mut others =
+        Tenant::of_database("db").enter(|| MemoryCharge::new(&memory, MemoryUser::Stages));
+    while others.try_hold(others.bytes() + 64) {}
     let mut session = Session::new(&rig, 1);
     assert_eq!(session.rejected(increment(1)), (112, true));
     drop(others);

@@ -35,18 +35,24 @@ struct ShareState {
     /// The cost that the command may propose without another turn.
     credit: ApplyCost,
     is_bulk: bool,
+    /// Whether the command has proposed nothing since its last turn.
+    has_unused_turn: bool,
 }
 
 impl Default for LogShare {
     fn default() -> LogShare {
-        LogShare(Mutex::new(ShareState { credit: QUANTUM, is_bulk: false }))
+        LogShare(Mutex::new(ShareState { credit: QUANTUM, is_bulk: false, has_unused_turn: false }))
     }
 }
 
 impl LogShare {
     /// Returns the share of a writer that is known to write much, and so starts without credit.
     pub fn bulk() -> LogShare {
-        LogShare(Mutex::new(ShareState { credit: ApplyCost::default(), is_bulk: true }))
+        LogShare(Mutex::new(ShareState {
+            credit: ApplyCost::default(),
+            is_bulk: true,
+            has_unused_turn: false,
+        }))
     }
 
     /// Pays for a proposed entry. An attempt that conflicts is free, so its retry need not queue and
@@ -54,6 +60,7 @@ impl LogShare {
     pub(super) fn spend(&self, cost: ApplyCost) {
         let mut share = self.0.lock();
         share.credit = share.credit.saturating_sub(cost);
+        share.has_unused_turn = false;
     }
 }
 
@@ -152,7 +159,7 @@ impl Sequencer {
 
         let credit = cost.max(QUANTUM.min(self.scheduler().window.size()));
         turn.granted = Some(credit);
-        *share.0.lock() = ShareState { credit, is_bulk: true };
+        *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true };
         Ok(Some(turn))
     }
 
@@ -162,9 +169,12 @@ impl Sequencer {
     }
 
     fn enqueue_unless_paid(&self, share: &LogShare, cost: ApplyCost) -> Option<LogTurn<'_>> {
-        let ShareState { credit, is_bulk } = *share.0.lock();
+        let ShareState { credit, is_bulk, has_unused_turn } = *share.0.lock();
+        // The retry after a conflict may find that its documents have grown.
+        let cost_max = if has_unused_turn { credit + credit } else { credit };
+
         let mut scheduler = self.scheduler();
-        if cost <= credit && scheduler.window.has_memory_for(cost) {
+        if cost <= cost_max && scheduler.window.has_memory_for(cost) {
             if !is_bulk {
                 scheduler.window.note_short_write();
             }

@@ -7,7 +7,7 @@ use quire_documents::Namespace;
 use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::{Code, Result};
 use quire_execution::writes::{InsertOptions, InsertOutcome, WriteContext, insert};
-use quire_execution::{CommitDeadline, Sequenced};
+use quire_execution::{CommitDeadline, LogShare, Sequenced};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,6 +88,27 @@ fn queued_bytes_are_bounded_over_all_writers() {
 
     assert!(order[..=16].contains(&0), "{order:?}");
     assert!(order.iter().filter(|writer| **writer != 0).is_sorted(), "{order:?}");
+}
+
+#[test]
+fn retry_with_a_larger_document_keeps_its_turn() {
+    let node = node();
+    let deadline = CommitDeadline::unlimited();
+    let share = LogShare::default();
+    let attempt = |id: i32, bytes: usize| {
+        let change = crate::node::insert(&doc! {"_id": id, "text": "x".repeat(bytes)});
+        Box::pin(node.sequence_as(&share, "c", vec![change], true, None))
+    };
+    block_on(insert_many(&node, vec![doc! {"_id": 1}], &deadline)).unwrap();
+    let conflicting = block_on(attempt(1, 1_000_000)).unwrap();
+    drop(conflicting);
+
+    let _blocker = block_log(&node);
+    let mut others: Vec<_> = (0..24)
+        .map(|n| Box::pin(insert_many(&node, documents(n, 1, 1 << 20), &deadline)))
+        .collect();
+    assert!(others.iter_mut().all(|other| poll(other).is_none()));
+    assert!(poll(&mut attempt(2, 1_010_000)).is_some());
 }
 
 #[test]

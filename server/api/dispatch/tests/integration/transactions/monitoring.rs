@@ -3,7 +3,7 @@
 use super::{Session, all, error_of, increment, lsid, rig};
 use quire_bson::{Bson, Document, doc};
 use quire_in_process::{Rig, block_on, first_batch};
-use std::sync::atomic::Ordering;
+use quire_memory::Tenant;
 use std::time::Duration;
 
 fn status(rig: &Rig) -> Document {
@@ -165,8 +165,10 @@ fn lock_timeout_on_ddl_is_transient() {
 #[test]
 fn open_transaction_count_is_limited() {
     let rig = rig();
-    let open = &rig.server.transactions().checkouts().transactions.open;
-    open.fetch_add(10_000, Ordering::Relaxed);
+    let quota = &rig.server.transactions().open_quota;
+    let open: Vec<_> =
+        Tenant::of_database("db").enter(|| std::iter::from_fn(|| quota.try_claim_one()).collect());
+    assert_eq!(open.len(), 10_000);
     let mut session = Session::new(&rig, 1);
     let reply = session.run(increment(1));
     assert_eq!(reply.get_i32("code").unwrap(), 462, "{reply}");
@@ -174,7 +176,7 @@ fn open_transaction_count_is_limited() {
     for label in ["SystemOverloadedError", "RetryableError"] {
         assert!(labels.contains(&Bson::from(label)), "{reply}");
     }
-    open.fetch_sub(10_000, Ordering::Relaxed);
+    drop(open);
     session.is_started = false;
     session.ok(increment(1));
     session.commit();
