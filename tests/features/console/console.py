@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
+import shutil
+import tempfile
 
 from playwright.sync_api import Locator, Page, expect
 
@@ -10,6 +13,9 @@ from harness.server import Server
 
 SERVING_HTTP = 7100041
 HTTP = ("--httpPort", "0")
+
+# The console warns below 5 %. The margin allows for other tests that write meanwhile.
+NEARLY_FULL_FREE_SHARE = 0.06
 
 
 def address(server: Server) -> str:
@@ -44,6 +50,14 @@ class Console:
 
     def card(self, title: str) -> Locator:
         return self.page.get_by_role("region", name=title, exact=True)
+
+    def expect_healthy(self, explanation: str = "Accepting writes") -> None:
+        """On a machine whose disk is nearly full, the overview of a healthy server rightly warns about that."""
+        disk = shutil.disk_usage(tempfile.gettempdir())
+        accepted = [f"Healthy{explanation}"]
+        if disk.free < disk.total * NEARLY_FULL_FREE_SHARE:
+            accepted.append("Low on disk")
+        expect(self.main).to_contain_text(re.compile("|".join(accepted)))
 
     def answer_next_question(self, accept: bool) -> list[str]:
         """Returns a list that receives the question."""

@@ -29,6 +29,6 @@ def test_uploads_are_shown(console: Console, tmp_path: Path) -> None:
 
 def test_nothing_is_shown_without_a_bucket(console: Console, server: Server) -> None:
     console.open(server)
-    expect(console.main).to_contain_text("Healthy")
+    console.expect_healthy()
     expect(console.card("Object storage")).to_have_count(0)
     assert bucket_metrics(console, server) == {}

@@ -36,8 +36,10 @@ def append_field(console: Console) -> None:
 
 def test_empty_server(console: Console, server: Server) -> None:
     console.open(server)
+    console.follow("Overview")
+    console.expect_healthy()
+    console.check_layout("empty Overview")
     for page, text in [
-        ("Overview", "Healthy"),
         ("Queries", "No queries have run yet"),
         ("Index advice", "No recorded query needs"),
         ("Backups", "--backupUrl"),
