@@ -17,11 +17,13 @@ use std::sync::Arc;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-/// Longer strings are compared by their keys.
+/// Two longer strings are compared by their keys.
 const COMPARED_BYTES_MAX: usize = 128 << 10;
 
-/// A run of this many combining marks is always stream-safe, even after decomposition.
-const SAFE_MARKS: usize = 12;
+/// Text that is not stream-safe has at least 14 consecutive marks, of at least two bytes each. It
+/// therefore has `PROBED_MARKS` of them at some multiple of `PROBE_STRIDE_BYTES`.
+const PROBE_STRIDE_BYTES: usize = 20;
+const PROBED_MARKS: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CollationError {
@@ -105,8 +107,9 @@ impl Collation {
     }
 
     pub fn compare_text(&self, a: &str, b: &str) -> Ordering {
-        // The collator buffers the weights of both strings, and cannot be stopped as a key's computation can.
-        if a.len().max(b.len()) > COMPARED_BYTES_MAX {
+        // The collator buffers the weights up to the first difference. Unlike a key's computation, it
+        // cannot be aborted.
+        if a.len().min(b.len()) > COMPARED_BYTES_MAX {
             return self.text_key(a).cmp(&self.text_key(b));
         }
         self.collator.compare(&stream_safe(a), &stream_safe(b))
@@ -155,16 +158,14 @@ pub(crate) fn stream_safe(text: &str) -> Cow<'_, str> {
 }
 
 fn has_long_run_of_marks(text: &str) -> bool {
-    let mut run = 0;
-    for character in text.chars() {
-        // The halfwidth voicing marks are letters, but decompose into combining marks.
-        let is_mark = is_combining_mark(character) || matches!(character, '\u{ff9e}' | '\u{ff9f}');
-        run = if is_mark { run + 1 } else { 0 };
-        if run > SAFE_MARKS {
-            return true;
-        }
-    }
-    false
+    // The halfwidth voicing marks are letters, but decompose into combining marks.
+    let is_mark = |character: &char| {
+        is_combining_mark(*character) || matches!(character, '\u{ff9e}' | '\u{ff9f}')
+    };
+    (0..text.len()).step_by(PROBE_STRIDE_BYTES).any(|offset| {
+        let (_, rest) = text.split_at(text.floor_char_boundary(offset));
+        rest.chars().take(PROBED_MARKS).take_while(is_mark).count() == PROBED_MARKS
+    })
 }
 
 fn only_value(doc: &DocBuf) -> RawValue<'_> {

@@ -76,6 +76,12 @@ fn text() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
+    fn probing_finds_every_unsafe_run(text in "[aé中ᾂ]{0,30}(\u{344}{12,17}|[\u{301}\u{f73}\u{ff9e}]{15,35})a?") {
+        let expected: String = unicode_normalization::UnicodeNormalization::stream_safe(text.as_str()).collect();
+        prop_assert_eq!(crate::collation::stream_safe(&text), expected);
+    }
+
+    #[test]
     fn key_order_matches_collation_order(a in text(), b in text()) {
         for collation in collations() {
             let (x, y) = (collation.text_key(&a), collation.text_key(&b));

@@ -7,6 +7,7 @@ use super::node::{BorrowingOperator, EvaluationScope, ExpressionNode, Operands};
 use super::parser::Parser;
 use super::syntax::{ANY, Family, Syntax};
 use super::value::{Value, type_name};
+use crate::interruption::checkpoint;
 use quire_bson::{Bson, Document, RawValue};
 use quire_errors::{CommandError, Result};
 
@@ -20,6 +21,7 @@ pub(super) const TABLE: Family = &[
 fn merge<'a>(operands: Operands<'_, 'a>) -> Result<Datum<'a>> {
     let mut merged = ObjectMerger::new();
     for operand in Items::of_operands(operands.all) {
+        checkpoint()?;
         if !operand.is_nullish() && !merged.merge(&operand)? {
             return Err(not_mergeable(&operand));
         }

@@ -12,6 +12,9 @@ use quire_errors::{Code, CommandError, Result};
 use quire_text_index::{TextLanguage, TextQuery, TextRules, TextSearch, TextSensitivity};
 use std::sync::Arc;
 
+/// Limits the search string, whose terms are compiled and planned without interruption.
+const SEARCH_BYTES_MAX: usize = 1 << 20;
+
 /// A `$text` predicate and, once bound to a text index, its compiled search.
 #[derive(Clone, Debug)]
 pub(crate) struct TextCondition {
@@ -94,6 +97,11 @@ pub(super) fn parse(element: RawElement<'_>, context: &FilterContext<'_>) -> Res
     }
     if !has_search {
         return Err(CommandError::new(Code::NoSuchKey, "Missing expected field \"$search\""));
+    }
+    if query.search.len() > SEARCH_BYTES_MAX {
+        return Err(CommandError::bad_value(format!(
+            "the $search string of $text must not exceed {SEARCH_BYTES_MAX} bytes"
+        )));
     }
     context.constants.metadata.add(MetadataKind::TextScore);
     Ok(TextCondition { query, search: None, satisfied_by_index: false })

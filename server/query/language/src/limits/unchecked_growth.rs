@@ -28,10 +28,13 @@ pub(super) fn take_turn() {
 
     let mut holders = HOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
     while *holders > 0 {
+        let holders_before = *holders;
         let (guard, wait) =
             TURN_ENDED.wait_timeout(holders, WAIT_MAX).unwrap_or_else(PoisonError::into_inner);
         holders = guard;
-        if wait.timed_out() {
+
+        // After a timeout, only one more thread proceeds, and the others wait again.
+        if wait.timed_out() && *holders <= holders_before {
             break;
         }
     }

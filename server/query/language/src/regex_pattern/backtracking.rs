@@ -34,6 +34,8 @@ fn may_expand(text: &str) -> bool {
 pub(super) struct Backtracking {
     regex: Regex,
     expanded_length: usize,
+    /// Whether an attempt can read more characters than the pattern has.
+    has_unbounded_repetition: bool,
 }
 
 impl Backtracking {
@@ -48,7 +50,12 @@ impl Backtracking {
         let mut builder = RegexBuilder::new(text);
         builder.backtrack_limit(STEPS_MAX).delegate_size_limit(automaton_bytes_max);
         let regex = builder.build()?;
-        Ok(Backtracking { regex, expanded_length: expanded_length(&Expr::parse_tree(text)?.expr) })
+        let tree = Expr::parse_tree(text)?.expr;
+        Ok(Backtracking {
+            regex,
+            expanded_length: expanded_length(&tree),
+            has_unbounded_repetition: has_unbounded_repetition(&tree),
+        })
     }
 
     pub(super) fn is_match(&self, text: &str) -> Result<bool> {
@@ -81,7 +88,9 @@ impl Backtracking {
         if bytes <= SHORT_BYTES_MAX {
             return run(RegexInput::new(text).from_pos(from));
         }
-        if bytes.saturating_mul(self.expanded_length) > DELEGATED_STEPS_MAX {
+        let reach =
+            if self.has_unbounded_repetition { bytes } else { bytes.min(self.expanded_length) };
+        if reach.saturating_mul(self.expanded_length) > DELEGATED_STEPS_MAX {
             return Err(limit_exceeded());
         }
 
@@ -104,6 +113,11 @@ fn expanded_length(expression: &Expr) -> usize {
         Expr::Repeat { hi, .. } => length.saturating_mul(hi),
         _ => length,
     }
+}
+
+fn has_unbounded_repetition(expression: &Expr) -> bool {
+    matches!(expression, Expr::Repeat { hi: usize::MAX, .. })
+        || expression.children_iter().any(has_unbounded_repetition)
 }
 
 /// A text that checks for interruption whenever the engine reads it.

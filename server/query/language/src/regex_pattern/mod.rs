@@ -21,7 +21,7 @@ const PATTERN_BYTES_MAX: usize = 32_764;
 /// Maximum size of a compiled pattern.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of states times capture groups. Each entry takes 32 bytes.
-const GROUP_TABLE_ENTRIES_MAX: usize = 1 << 20;
+const GROUP_TABLE_ENTRIES_MAX: usize = 3 << 20;
 
 #[derive(Clone)]
 pub(crate) struct RegexPattern {

@@ -191,3 +191,11 @@ fn search_resumes_from_offset() {
     let found = pattern.captures_at(&text, from).unwrap();
     assert_eq!(found, Some(vec![Some(from..from + 2), Some(from + 1..from + 2)]));
 }
+
+#[test]
+fn only_an_unbounded_lookahead_is_limited_by_the_text_length() {
+    let text = "a".repeat(600_000);
+    let matches = |source| RegexPattern::new(source, "").unwrap().is_match(&text);
+    assert!(matches("(?=a{1,1000})a").unwrap());
+    assert!(matches("(?=[ab]*a[ab]{1000}c)a").is_err());
+}
