@@ -77,8 +77,8 @@ pub enum KeyError {
     PointOutOfBounds { bounds: String },
     /// Indexing fails with code 388 because the document's index entries exceed [`KEY_COST_MAX`].
     #[error(
-        "the index entries of one document must not exceed {} MiB across all indexes; each entry \
-         contains the indexed values and the record id",
+        "the index entries of one document must not exceed {} MiB across all indexes, or 1/32 of \
+         the memory limit; each entry contains the indexed values and the record id",
         KEY_COST_MAX >> 20
     )]
     TooLarge,

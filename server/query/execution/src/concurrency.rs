@@ -57,6 +57,7 @@ pub use import::Import;
 pub use proposed_position::ProposedPosition;
 pub use row::{CurrentRow, IdLocation, Lookup};
 pub use transaction::{EntrySizes, Transaction};
+pub(crate) use unique::check_key_cost;
 pub use unique::{duplicate, key_error};
 pub use write_locks::TransactionId;
 

@@ -24,6 +24,10 @@ use std::sync::Arc;
 /// A write batch may evict this many rows, plus two for each row that it writes.
 const ROWS_MAX: usize = 1000;
 
+/// Limits the evicted bytes times the size of the partial index filters, which are evaluated under the
+/// sequencer's lock. A background task evicts the rest.
+const FILTER_WORK_MAX: usize = 100_000_000;
+
 /// Maximum number of collections whose eviction position is cached.
 const CACHED_COLLECTIONS_MAX: usize = 1024;
 
@@ -137,6 +141,20 @@ impl Surplus {
     }
 }
 
+fn rows_within_filter_work(collection: &Collection, rows: &[(Vec<u8>, CurrentRow)]) -> usize {
+    let filters = collection.indexes.iter().filter_map(|index| index.spec.partial_filter.as_ref());
+    let filter_bytes: usize = filters.map(|filter| filter.as_bytes().len()).sum();
+
+    let mut work = 0;
+    for (count, (_, row)) in rows.iter().enumerate() {
+        work += row.doc.as_bytes().len() * filter_bytes;
+        if work > FILTER_WORK_MAX {
+            return count;
+        }
+    }
+    rows.len()
+}
+
 impl ConcurrencyControl {
     /// Evicts the oldest rows if the capped collection exceeds its limits. The collection's changes
     /// are `draft.effects[first..]`.
@@ -156,8 +174,9 @@ impl ConcurrencyControl {
         let Some(excess) = self.excess(view, collection)? else { return Ok(()) };
         let mut oldest =
             self.oldest(view, collection, excess.after(own, collection.stores_pre_images()))?;
-        let rows = std::mem::take(&mut oldest.rows);
+        let mut rows = std::mem::take(&mut oldest.rows);
         let count = rows.len();
+        rows.truncate(rows_within_filter_work(collection, &rows));
         let changes =
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         // Do not allow key generation to yield, because this thread holds the sequencer's lock.

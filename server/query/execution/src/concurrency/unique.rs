@@ -1,6 +1,7 @@
 //! Unique index checks. Also generates a write's index keys, before the write takes the lock that
 //! orders all writes.
 
+use super::EXPENSIVE_KEY_COST;
 use super::pending::AcceptedChange;
 use super::{ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
 use crate::DocumentRules;
@@ -13,7 +14,7 @@ use quire_documents::{
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
-use quire_query::interruption::checkpoint;
+use quire_query::interruption::{checkpoint, current_budget};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -234,6 +235,11 @@ impl PreparedChange {
                 Err(error) => self.unindexable = Some(key_error(&error)),
             }
         }
+        let affordable = check_key_cost(generator.cost()).map_err(|error| key_error(&error));
+        if let Err(error) = affordable.and_then(|()| check_unique_key_count(self.held.len())) {
+            self.held.clear();
+            self.unindexable = Some(error);
+        }
         self.key_cost += generator.cost();
         Ok(())
     }
@@ -363,6 +369,35 @@ impl PreparedChange {
         };
         (accepted, effect)
     }
+}
+
+/// Lowers the limit on a document's index entries if memory is small. Applying an update holds several
+/// copies of the old and the new entries, and cannot be cancelled.
+pub(crate) fn check_key_cost(cost: usize) -> Result<(), KeyError> {
+    const MEMORY_LIMIT_DIVISOR: usize = 32;
+
+    let is_too_large = cost > EXPENSIVE_KEY_COST
+        && current_budget()
+            .is_some_and(|budget| cost > budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR);
+    if is_too_large { Err(KeyError::TooLarge) } else { Ok(()) }
+}
+
+/// Limits a document's unique keys. They are tracked under the sequencer's lock, where the memory limit
+/// cannot stop an operation.
+fn check_unique_key_count(keys: usize) -> Result<()> {
+    const ALWAYS_ALLOWED: usize = 10_000;
+    const BUDGET_BYTES_PER_KEY: usize = 512;
+
+    if keys > ALWAYS_ALLOWED
+        && let Some(budget) = current_budget()
+        && keys > budget.bytes_max() / BUDGET_BYTES_PER_KEY
+    {
+        let message = format!(
+            "the document's {keys} unique index keys need too much memory; raise memory.limitGB"
+        );
+        return Err(CommandError::new(Code::ExceededMemoryLimit, message));
+    }
+    Ok(())
 }
 
 fn affected_indexes(collection: &Collection, keeps_id: bool) -> impl Iterator<Item = &Arc<Index>> {

@@ -4,6 +4,7 @@
 use super::sorted_run::{RunBuilder, RunEntry, RunMerge, RunRows};
 use super::{building, still_building};
 use crate::concurrency::ApplyCost;
+use crate::concurrency::check_key_cost;
 use crate::sequencer::RowTracker;
 use crate::wait::yield_now;
 use crate::{LogShare, Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
@@ -173,7 +174,7 @@ impl<'a> FillPhase<'a> {
                 Err(error) => return Ok(Err(error)),
             }
         }
-        Ok(Ok(()))
+        Ok(check_key_cost(generator.cost()))
     }
 
     /// Logs a run in key order, without the entries of rows that have changed.
