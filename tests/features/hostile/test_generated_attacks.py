@@ -11,13 +11,14 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
+from tempfile import TemporaryDirectory
 
 import generator
 import pytest
 from attacker import Attacker, prepare
 from generator import Attack, Example
-from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating, status_mib
 
 from harness.replica_set import ReplicaSet
 from harness.server import Server
@@ -64,12 +65,17 @@ def term(cluster: ReplicaSet) -> int:
     return cluster.admin("replSetGetStatus")["term"]
 
 
-def send_attacks(attacker: Attacker, queue: Iterator[Attack]) -> Counter[int]:
+def send_attacks(attacker: Attacker, queue: Iterator[Attack], members: list[Server]) -> Counter[int]:
     outcomes: Counter[int] = Counter()
     with closing(attacker):
         for attack in queue:
             outcomes.update(attacker.send(attack, MAX_TIME_MILLIS))
             assert INTERNAL_ERROR not in outcomes, str(attack)
+
+            # The peak stays, so every attacker stops here. One of the printed attacks is the cause.
+            if any(status_mib(member.pid, "VmHWM") > TOLERATED_MIB for member in members):
+                print("The memory limit was exceeded during", attack)
+                break
     return outcomes
 
 
@@ -78,8 +84,15 @@ def check_memory(members: list[Server], attackers: list[Attacker]) -> None:
     assert max(used) <= TOLERATED_MIB, "\n".join([f"{used} MiB during:", *(str(attacker.current) for attacker in attackers)])
 
 
+@contextmanager
+def audited_cluster() -> Iterator[ReplicaSet]:
+    with TemporaryDirectory() as directory, ReplicaSet(auth=True) as cluster:
+        audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath"]
+        yield cluster.initiate([cluster.server(*FLAGS, *audit, f"{directory}/{number}") for number in range(3)])
+
+
 def attack_and_restart(attacks: list[Attack]) -> None:
-    with ReplicaSet(auth=True).start(3, *FLAGS) as cluster, cluster.client(retryReads=False, retryWrites=False) as client:
+    with audited_cluster() as cluster, cluster.client(retryReads=False, retryWrites=False) as client:
         prepare(client, members=3)
         bystander = Bystander(client.bystander)
         first_term = term(cluster)
@@ -88,7 +101,7 @@ def attack_and_restart(attacks: list[Attack]) -> None:
 
         queue = iter(attacks)
         with repeating(bystander.work), repeating(lambda: check_memory(cluster.members, attackers)), ThreadPoolExecutor(ATTACKERS) as threads:
-            outcomes = sum(threads.map(lambda attacker: send_attacks(attacker, queue), attackers), Counter())
+            outcomes = sum(threads.map(lambda attacker: send_attacks(attacker, queue, cluster.members), attackers), Counter())
         peaks = [round(memory_mib(member)) for member in cluster.members]
         print(f"{len(attacks)} attacks, replies {outcomes.most_common(6)}, peaks {peaks} MiB, {bystander.rounds} rounds of the bystander")
         check_memory(cluster.members, attackers)

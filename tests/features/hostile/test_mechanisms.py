@@ -180,6 +180,12 @@ def hoard_replies(server: Server, client: Client, held: ExitStack) -> None:
         send_without_reading(server, held, {"findAndModify": "items", "update": {"$set": {"n": 1}}}).recv(1)
 
 
+def hoard_errors(server: Server, client: Client, held: ExitStack) -> None:
+    client.hostile.items.update_one({}, {"$set": {"text": "x" * 15_000_000}})
+    for _ in range(50):
+        send_without_reading(server, held, {"find": "items", "projection": {"n": {"$toInt": "$text"}}}).recv(1)
+
+
 def hoard_messages(server: Server, client: Client, held: ExitStack) -> None:
     session = held.enter_context(client.start_session())
     session.start_transaction()
@@ -197,7 +203,7 @@ def hoard_transactions(server: Server, client: Client, held: ExitStack) -> None:
             client.hostile.items.find_one(session=session)
 
 
-@pytest.mark.parametrize("hoard", [hoard_cursors, hoard_replies, hoard_messages, hoard_transactions])
+@pytest.mark.parametrize("hoard", [hoard_cursors, hoard_replies, hoard_errors, hoard_messages, hoard_transactions])
 def test_idle_database_leaves_a_share_for_others(server: Server, client: Client, hoard: Callable[..., None]) -> None:
     other = client.other
     other.items.insert_many({"n": -n, "text": "x" * 1000} for n in range(30_000))
@@ -262,6 +268,15 @@ def test_definitions_of_one_database_are_limited(client: Client) -> None:
     client.other.command("create", "v0", **view)
     client.hostile.v0.drop()
     client.hostile.command("create", "v0", **view)
+
+
+@pytest.mark.tier2
+def test_capped_eviction_with_an_expensive_partial_filter_does_not_stall(client: Client) -> None:
+    log = client.hostile.create_collection("log", capped=True, size=1_000_000)
+    log.create_index("key", partialFilterExpression={"$or": [{"numbers": {"$lt": -n}} for n in range(4000)]})
+    log.insert_many({"numbers": [1] * 1000} for _ in range(15))
+    log.insert_one({"text": "x" * 999_900})
+    eventually(lambda: log.count_documents({}) == 1, "the old documents to be evicted")
 
 
 def test_full_catalog_leaves_room_for_small_databases(client: Client) -> None:

@@ -8,6 +8,7 @@ use quire_bson::{RawDoc, RawValue};
 use quire_commands::administration::default_read_limit;
 use quire_commands::legacy;
 use quire_compat::{emulated_version, stable_api};
+use quire_documents::NAMESPACE_BYTES_MAX;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
 use quire_failpoints::{CommandOutcome, FailCommand};
@@ -114,16 +115,22 @@ async fn respond(
         }
         Some(error) => Err(error),
     };
-    let outcome =
-        outcome.and_then(|reply| operation.enter(|| accounted(server, reply, operation.is_write)));
     if operation.wrote() {
         client.note_written();
     }
-    let error = outcome.as_ref().err().cloned();
     if let Some(audited) = audited {
-        audited.end(error.as_ref());
+        audited.end(outcome.as_ref().err());
     }
-    let answer = Trailer::new(&context, command).end(outcome);
+
+    // An error can be as large as a result, so the finished reply is what counts against the budget.
+    let trailer = Trailer::new(&context, command);
+    let mut error = outcome.as_ref().err().cloned();
+    let mut answer = trailer.end(outcome);
+    if let Err(refusal) = reserve_reply(server, operation, &mut answer) {
+        answer = trailer.end(Err(refusal.clone()));
+        error = Some(refusal);
+    }
+
     let took = operation.duration();
     legacy::record_outcome(server, client, command, answer.body.as_raw());
     let reply_bytes = answer.body.as_bytes().len();
@@ -136,9 +143,10 @@ async fn respond(
 }
 
 /// Counts a reply's size against the server's memory budget.
-fn accounted(server: &Server, mut reply: Reply, has_written: bool) -> Result<Reply> {
-    reply.memory.account(reply.bytes(), &server.workspace().memory, has_written)?;
-    Ok(reply)
+fn reserve_reply(server: &Server, operation: &Operation, reply: &mut FinishedReply) -> Result<()> {
+    let bytes = reply.body.as_bytes().len();
+    let budget = &server.workspace().memory;
+    operation.tenant.enter(|| reply.memory.account(bytes, budget, operation.is_write))
 }
 
 /// Rejects the writes of a tenant that does not read its replies. Once a write has run, its reply
@@ -242,7 +250,7 @@ fn admit(
     )?;
     if let Some(lsid) = &generic.lsid {
         let key = session_key(lsid.as_raw())?;
-        server.sessions().touch(&key, now, server.parameters().sessions_max())?;
+        server.sessions().touch(&key, now)?;
     }
     // For `getMore`, `maxTimeMS` bounds the wait for new documents, not the command.
     let limit = match generic.max_time_millis {
@@ -277,7 +285,12 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
         _ => None,
     };
     match target {
-        Some(RawValue::String(collection)) => [database, ".", collection].concat(),
+        Some(RawValue::String(collection)) => {
+            // The name is not validated yet, and statistics and logs keep it.
+            let (kept, _) =
+                collection.split_at(collection.floor_char_boundary(NAMESPACE_BYTES_MAX));
+            [database, ".", kept].concat()
+        }
         _ => [database, ".$cmd"].concat(),
     }
 }
@@ -319,7 +332,8 @@ async fn record_finished(context: &Context<'_>, finished: &FinishedCommand<'_>) 
     counters.keys_examined.fetch_add(examined, Ordering::Relaxed);
     let examined = stats.docs_examined.load(Ordering::Relaxed);
     counters.docs_examined.fetch_add(examined, Ordering::Relaxed);
-    if command.scope == DatabaseScope::Collection {
+    let is_denied = error.is_some_and(|error| error.code() == Code::Unauthorized);
+    if command.scope == DatabaseScope::Collection && !is_denied {
         let scan = scan_of(context, command);
         counters.scanned(scan);
         counters.top.add(&context.operation.namespace, command, took, scan);

@@ -10,6 +10,9 @@ use std::sync::Arc;
 /// Replies up to this size do not count against the server's memory limit.
 const SHORT_BYTES: usize = 64 << 10;
 
+/// Room for the fields around a short batch, which must not be refused after it has been read.
+const ENVELOPE_BYTES: usize = 4 << 10;
+
 /// A reply that grows to `n` bytes reserves a further `n / AHEAD_PARTS` bytes in advance.
 const AHEAD_PARTS: usize = 4;
 
@@ -47,7 +50,7 @@ impl ReplyMemory {
         budget: &Arc<MemoryBudget>,
         has_written: bool,
     ) -> Result<()> {
-        if self.0.is_some() || self.allows(bytes, budget) {
+        if self.0.is_some() || bytes <= SHORT_BYTES + ENVELOPE_BYTES || self.allows(bytes, budget) {
             return Ok(());
         }
         if !has_written {

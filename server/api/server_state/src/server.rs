@@ -159,6 +159,7 @@ impl Server {
         );
         let documents = groups.replicated().documents.clone();
         let memory_limit = workspace.memory.process.limit_bytes();
+        let sessions = Sessions::new(parameters.sessions_max(), memory_limit);
         let search = SearchService::new(documents, parts.search_directory, memory_limit, {
             let parameters = parameters.clone();
             move || parameters.search_enabled()
@@ -180,7 +181,7 @@ impl Server {
             ingress: Ingress::default(),
             operations: Arc::default(),
             cursors: Cursors::default(),
-            sessions: Sessions::default(),
+            sessions,
             transactions,
             counters,
             profiling: parts.profiling,
@@ -370,8 +371,7 @@ impl Server {
             // Only the primary records sessions. After a step-down, the peer reports them again to
             // the new primary.
             PeerNotice::Sessions(uses) if self.groups.accepts_writes() => {
-                self.sessions
-                    .merge_remote(&SessionChanges::from(uses), self.parameters.sessions_max());
+                self.sessions.merge_remote(&SessionChanges::from(uses));
             }
             PeerNotice::Sessions(_) => {}
             PeerNotice::SecretKey(key) => self.secrets.on_key_received(key),

@@ -345,8 +345,8 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Waits for memory for a message whose database is not known yet. It counts for its user, or for
-    /// `admin` if the user has privileges there.
+    /// Waits for memory for a message whose database is not known yet. It counts for its user's
+    /// database, or for `admin` if the user has privileges there.
     async fn reserve_undecoded(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let tenant = tenant_of(self.server.security(), &self.client, "admin");
         self.intake.reserve(tenant, bytes).await

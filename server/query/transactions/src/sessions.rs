@@ -19,17 +19,33 @@ use parking_lot::Mutex;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
+use quire_memory::{FairQuota, QuotaClaim};
 use quire_replset::set::SessionUses;
 use quire_request::lsid::format_session;
 use refresh_lock::RefreshLock;
 use std::collections::HashSet;
 
-#[derive(Clone, Copy, Debug)]
+/// The cache holds one session for this many bytes of the memory limit, which is about 16 times
+/// what a session uses.
+const LIMIT_BYTES_PER_SESSION: usize = 4 << 10;
+
+/// A `maxSessions` up to this number is not divided between tenants.
+const UNDIVIDED_MAX: usize = 1000;
+
+#[derive(Debug)]
 struct Session {
     last_use_millis: i64,
     /// Whether the session was used since session changes were last sent to
     /// `config.system.sessions`.
     is_dirty: bool,
+    _claim: QuotaClaim,
+}
+
+impl Session {
+    fn mark_used(&mut self, now_millis: i64) {
+        self.last_use_millis = now_millis;
+        self.is_dirty = true;
+    }
 }
 
 /// Session changes not yet written to `config.system.sessions`.
@@ -48,8 +64,10 @@ impl From<SessionUses> for SessionChanges {
 }
 
 /// This server's logical session cache.
-#[derive(Default)]
 pub struct Sessions {
+    /// The `maxSessions` parameter, or less if memory is small.
+    capacity: usize,
+    quota: FairQuota,
     sessions: Mutex<HashMap<SessionKey, Session>>,
     /// The sessions ended since the last periodic write to `config.system.sessions`.
     ended: Mutex<HashSet<SessionKey>>,
@@ -61,15 +79,29 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Records a use of a session. Fails if the session is new and `sessions_max` is reached.
-    pub fn touch(&self, key: &SessionKey, now_millis: i64, sessions_max: usize) -> Result<()> {
-        let used = Session { last_use_millis: now_millis, is_dirty: true };
+    pub fn new(sessions_max: usize, memory_limit: usize) -> Sessions {
+        let capacity = sessions_max.min(memory_limit / LIMIT_BYTES_PER_SESSION);
+        Sessions {
+            capacity,
+            quota: FairQuota::new((capacity / 4 * 3).max(UNDIVIDED_MAX)),
+            sessions: Mutex::default(),
+            ended: Mutex::default(),
+            remote_uses: Mutex::default(),
+            remote_reported: Signal::default(),
+            refresh_lock: RefreshLock::default(),
+            stats: SessionStats::default(),
+        }
+    }
+
+    /// Records a use of a session. Fails if the session is new and the current tenant's share is full.
+    pub fn touch(&self, key: &SessionKey, now_millis: i64) -> Result<()> {
         let mut sessions = self.sessions.lock();
         if let Some(session) = sessions.get_mut(key) {
-            *session = used;
+            session.mark_used(now_millis);
             return Ok(());
         }
-        if sessions.len() >= sessions_max {
+        let Some(claim) = self.quota.try_claim_one().filter(|_| sessions.len() < self.capacity)
+        else {
             return Err(CommandError::new(
                 Code::TooManyLogicalSessions,
                 format!(
@@ -78,20 +110,21 @@ impl Sessions {
                     format_session(key)
                 ),
             ));
-        }
-        sessions.insert(*key, used);
+        };
+        sessions
+            .insert(*key, Session { last_use_millis: now_millis, is_dirty: true, _claim: claim });
         Ok(())
     }
 
     /// Ends sessions: removes them from the cache and queues their deletion from the collection.
-    pub fn end(&self, keys: &[SessionKey], sessions_max: usize) {
+    pub fn end(&self, keys: &[SessionKey]) {
         let mut sessions = self.sessions.lock();
         for key in keys {
             sessions.remove(key);
         }
         drop(sessions);
         let mut ended = self.ended.lock();
-        let capacity = sessions_max.saturating_sub(ended.len());
+        let capacity = self.capacity.saturating_sub(ended.len());
         ended.extend(keys.iter().take(capacity));
     }
 
@@ -117,7 +150,7 @@ impl Sessions {
     /// Updates the last-use time of a session that has a running command.
     fn still_used(&self, key: &SessionKey, now_millis: i64) {
         if let Some(session) = self.sessions.lock().get_mut(key) {
-            *session = Session { last_use_millis: now_millis, is_dirty: true };
+            session.mark_used(now_millis);
         }
     }
 
@@ -129,14 +162,14 @@ impl Sessions {
     }
 
     /// Queues the session changes reported by another member for the next refresh.
-    pub fn merge_remote(&self, changes: &SessionChanges, sessions_max: usize) {
+    pub fn merge_remote(&self, changes: &SessionChanges) {
         let mut remote_uses = self.remote_uses.lock();
-        let capacity = sessions_max.saturating_sub(remote_uses.len());
+        let capacity = self.capacity.saturating_sub(remote_uses.len());
         remote_uses.extend(
             changes.used.iter().take(capacity).map(|used| (used.key, used.last_use_millis)),
         );
         drop(remote_uses);
-        self.end(&changes.ended, sessions_max);
+        self.end(&changes.ended);
         self.remote_reported.notify();
     }
 
@@ -157,7 +190,7 @@ impl Sessions {
     }
 
     /// Requeues changes that could not be stored.
-    pub fn put_back(&self, changes: SessionChanges, sessions_max: usize) {
+    pub fn put_back(&self, changes: SessionChanges) {
         let mut elsewhere = Vec::new();
         {
             let mut sessions = self.sessions.lock();
@@ -169,11 +202,11 @@ impl Sessions {
             }
         }
         let mut remote_uses = self.remote_uses.lock();
-        let capacity = sessions_max.saturating_sub(remote_uses.len());
+        let capacity = self.capacity.saturating_sub(remote_uses.len());
         remote_uses.extend(elsewhere.into_iter().take(capacity));
         drop(remote_uses);
         let mut ended = self.ended.lock();
-        let capacity = sessions_max.saturating_sub(ended.len());
+        let capacity = self.capacity.saturating_sub(ended.len());
         ended.extend(changes.ended.into_iter().take(capacity));
     }
 

@@ -1,7 +1,7 @@
 //! The parties between which memory, CPUs and threads are shared fairly.
 
 use std::cell::Cell;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 thread_local! {
     static CURRENT: Cell<Option<Tenant>> = const { Cell::new(None) };
@@ -12,20 +12,14 @@ thread_local! {
 pub struct Tenant(u64);
 
 impl Tenant {
-    /// Unauthenticated clients, and messages that have not been decoded yet.
+    /// Unauthenticated clients.
     pub const ANONYMOUS: Tenant = Tenant(0);
 
+    /// The users in `admin` that have no privilege on any database.
+    pub const WITHOUT_DATABASE: Tenant = Tenant(1);
+
     pub fn of_database(name: &str) -> Tenant {
-        Tenant::hashed((false, name))
-    }
-
-    /// Returns the tenant of a user's requests to databases on which it has no privilege.
-    pub fn of_user(name: &impl Hash) -> Tenant {
-        Tenant::hashed((true, name))
-    }
-
-    fn hashed(identity: impl Hash) -> Tenant {
-        Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(identity))
+        Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
     }
 
     /// Returns the tenant for which this thread works.

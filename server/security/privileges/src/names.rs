@@ -71,6 +71,11 @@ impl RoleName {
 /// Parses an array of role names, removing duplicates with a hash set because a client can send a
 /// very long array.
 pub fn role_names(array: RawDoc<'_>, database: &str) -> Result<Vec<RoleName>> {
+    const ROLES_MAX: usize = 100_000;
+    if array.count() > ROLES_MAX {
+        return Err(CommandError::bad_value(format!("A list can have at most {ROLES_MAX} roles")));
+    }
+
     let (mut names, mut seen) = (Vec::new(), HashSet::new());
     for element in array {
         let name = RoleName::read(element.value(), database)?;

@@ -8,6 +8,7 @@ use quire_privileges::{
     Privileges, RoleName, RoleRecord, append_privileges, append_role_names, builtin_roles,
     is_builtin, resolve,
 };
+use quire_query::interruption::checkpoint;
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
     AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
@@ -81,6 +82,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let mut roles = Vec::new();
     for name in &names {
+        checkpoint()?;
         roles.extend(describe(context, name, (with_privileges, with_restrictions))?);
     }
     Ok(Reply::with(|reply| {

@@ -23,7 +23,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let ended = sessions(context)?;
     context.arguments()?.finish()?;
     let server = context.server;
-    server.sessions().end(&ended, server.parameters().sessions_max());
+    server.sessions().end(&ended);
     let ended: HashSet<_> = ended.into_iter().collect();
     close_cursors_and_transactions(context, &|session| ended.contains(session));
     Ok(Reply::ok())

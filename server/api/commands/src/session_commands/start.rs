@@ -34,7 +34,7 @@ fn start(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     let key =
         SessionKey { id: new_id(context), user: own_digest(server.security(), context.client) };
-    server.sessions().touch(&key, server.now_millis(), server.parameters().sessions_max())?;
+    server.sessions().touch(&key, server.now_millis())?;
     Ok(Reply::with(|b| {
         b.append_bson("id", &lsid_of(&key));
         b.append_i32("timeoutMinutes", server.parameters().session_timeout_minutes());
@@ -54,7 +54,7 @@ fn refresh(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let server = context.server;
     for key in &refreshed {
-        server.sessions().touch(key, server.now_millis(), server.parameters().sessions_max())?;
+        server.sessions().touch(key, server.now_millis())?;
     }
     Ok(Reply::ok())
 }

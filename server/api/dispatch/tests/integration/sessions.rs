@@ -5,6 +5,7 @@ use quire_documents::SessionKey;
 use quire_in_process::{Rig, block_on, first_batch};
 use quire_replset::set::{PeerNotice, SessionUse, SessionUses};
 use quire_request::lsid::ANONYMOUS_UID;
+use quire_transactions::sessions::Sessions;
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -56,12 +57,11 @@ fn open_cursors(rig: &Rig) -> u64 {
 
 #[test]
 fn session_cache_is_bounded() {
-    let rig = Rig::new();
-    let sessions = rig.server.sessions();
-    sessions.touch(&key(1), 1_000, 1).unwrap();
-    let refused = sessions.touch(&key(2), 1_000, 1).unwrap_err();
+    let sessions = Sessions::new(1, usize::MAX);
+    sessions.touch(&key(1), 1_000).unwrap();
+    let refused = sessions.touch(&key(2), 1_000).unwrap_err();
     assert_eq!(refused.code().number(), 261);
-    sessions.touch(&key(1), 2_000, 1).unwrap();
+    sessions.touch(&key(1), 2_000).unwrap();
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn stored_sessions_without_cursors_are_evicted() {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&(n as u64).to_be_bytes());
         let key = SessionKey { id, user: ANONYMOUS_UID };
-        rig.server.sessions().touch(&key, now, usize::MAX).unwrap();
+        rig.server.sessions().touch(&key, now).unwrap();
     }
     rig.server.sessions().take_changes();
     refresh(&rig);

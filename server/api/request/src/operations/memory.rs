@@ -58,7 +58,7 @@ impl Operation {
     pub(super) fn out_of_memory_error(&self) -> CommandError {
         CommandError::overloaded(format!(
             "operation was cancelled to stay within the server's memory limit, after using {} \
-             bytes; retry later, process less data at once, or raise memory.limitGB and memory.requestsGB",
+             bytes; its writes are not undone. Process less data at once, or raise memory.limitGB and memory.requestsGB",
             self.account.peak_bytes()
         ))
     }

@@ -40,17 +40,16 @@ impl SessionUpkeep<'_> {
     pub async fn refresh_sessions(&self) -> Result<()> {
         let _guard = self.sessions.refresh_lock.lock().await;
         let began = Instant::now();
-        let sessions_max = self.parameters.sessions_max();
         let now = self.host.now_millis();
         self.keep_sessions_in_use(now);
         let changes = self.sessions.take_changes();
         let (used, ended) = (changes.used.len(), changes.ended.len());
         let outcome = self.store(&changes).await;
         match &outcome {
-            Err(_) => self.sessions.put_back(changes, sessions_max),
+            Err(_) => self.sessions.put_back(changes),
             // Evict the sessions already written to `config.system.sessions` from the cache, so
             // that clients that never end their sessions cannot fill it.
-            Ok(()) if self.sessions.count() > sessions_max / 2 => {
+            Ok(()) if self.sessions.count() > self.sessions.capacity / 2 => {
                 self.sessions.evict_stored(&self.sessions_with_cursors());
             }
             Ok(()) => {}

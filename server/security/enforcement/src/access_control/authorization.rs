@@ -67,9 +67,19 @@ pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> T
     let Some(user) = client.login.current() else { return Tenant::ANONYMOUS };
 
     let (_, rights) = &*user.rights.lock();
-    match rights.privileges.covers_any_in(database) {
-        true => Tenant::of_database(database),
-        false => Tenant::of_user(&user.name),
+    if rights.privileges.covers_any_in(database) {
+        return Tenant::of_database(database);
+    }
+
+    // Neither another database's name nor a new user may give a tenant a second share.
+    let own_database = rights.privileges.iter().find_map(|privilege| match &privilege.resource {
+        ResourcePattern::Database(name) | ResourcePattern::Collection(name, _) => Some(name),
+        _ => None,
+    });
+    match own_database {
+        Some(name) => Tenant::of_database(name),
+        None if user.name.database == "admin" => Tenant::WITHOUT_DATABASE,
+        None => Tenant::of_database(&user.name.database),
     }
 }
 

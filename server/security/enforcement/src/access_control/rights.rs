@@ -8,11 +8,13 @@ use quire_bson::{Bson, RawValue, bson};
 use quire_documents::Documents;
 use quire_errors::Result;
 use quire_execution::local_failure;
+use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser, Tenant};
 use quire_privileges::{
     AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
 };
+use quire_query::interruption::current_budget;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 const DATABASE: &str = "admin";
 const USERS: &str = "system.users";
@@ -21,12 +23,23 @@ const ROLES: &str = "system.roles";
 /// Maximum number of cached users. When it is reached, the cache is cleared.
 const CACHED_USERS_MAX: usize = 1000;
 
+/// Larger rights count against the memory share of the database that defines the user.
+const UNRESERVED_BYTES_MAX: usize = 128 << 10;
+
 type RightsByName = HashMap<UserName, Option<Arc<AccessRights>>>;
 
 /// A cache of users' resolved privileges, valid until any user or role changes.
 #[derive(Debug, Default)]
 pub(super) struct RightsCache {
     cache: Mutex<(u64, RightsByName)>,
+    reservations: Mutex<Vec<ReservedRights>>,
+}
+
+/// Connections keep their rights, also after the cache has dropped them.
+#[derive(Debug)]
+struct ReservedRights {
+    rights: Weak<AccessRights>,
+    _memory: MemoryCharge,
 }
 
 impl RightsCache {
@@ -49,7 +62,7 @@ impl RightsCache {
                 roles: roles.to_vec(),
                 restrictions: Restrictions::default(),
             };
-            return Ok((version, Some(Arc::new(rights(documents, user)?))));
+            return Ok((version, Some(self.resolve(documents, user)?)));
         }
         {
             let mut cache = self.cache.lock();
@@ -60,13 +73,35 @@ impl RightsCache {
                 return Ok((version, known.clone()));
             }
         }
-        let found = read_user(documents, name)?.map(|user| rights(documents, user)).transpose()?;
-        let found = found.map(Arc::new);
+        let found =
+            read_user(documents, name)?.map(|user| self.resolve(documents, user)).transpose()?;
         let mut cache = self.cache.lock();
         if cache.0 == version {
             cache.1.insert(name.clone(), found.clone());
         }
         Ok((version, found))
+    }
+
+    /// Resolves a user's roles. Each user gets a copy of them, so this fails if memory is short.
+    fn resolve(&self, documents: &Documents, user: UserRecord) -> Result<Arc<AccessRights>> {
+        self.reservations.lock().retain(|reserved| reserved.rights.strong_count() > 0);
+
+        let tenant = Tenant::of_database(&user.name.database);
+        let account = MemoryAccount::current().unwrap_or_default();
+        let bytes_before = account.bytes();
+        let resolved = Arc::new(account.enter(|| rights(documents, user))?);
+        let bytes = account.bytes().saturating_sub(bytes_before);
+
+        if bytes > UNRESERVED_BYTES_MAX
+            && let Some(budget) = current_budget()
+        {
+            let mut memory = tenant.enter(|| MemoryCharge::new(&budget, MemoryUser::Connections));
+            memory.hold(bytes)?;
+            self.reservations
+                .lock()
+                .push(ReservedRights { rights: Arc::downgrade(&resolved), _memory: memory });
+        }
+        Ok(resolved)
     }
 }
 

@@ -7,7 +7,7 @@
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation};
 use crate::SecurityState;
-use quire_bson::{Bson, Document, RawDoc, RawValue, doc, shell_value};
+use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, shell_value};
 use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::ends_command;
@@ -21,9 +21,17 @@ use quire_request::generic_arguments::GenericArguments;
 use quire_request::namespaces::namespace;
 use quire_request::operations::Operation;
 use quire_request::redaction;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const COMMAND_BYTES_MAX: usize = 50_000;
+
+/// See [`AuditContext::copy`].
+const DECODED_REQUEST_BYTES_MAX: usize = 256 << 10;
+const DECODED_VALUE_BYTES_MAX: usize = 1 << 10;
+
+/// More indexes than a collection can have. A command that names more has no effect.
+const INDEX_EVENTS_MAX: usize = 256;
 
 /// Arguments of user and role management commands that are copied to the audit record. Passwords
 /// are excluded.
@@ -45,6 +53,23 @@ pub struct AuditContext<'a> {
 impl<'a> AuditContext<'a> {
     pub(super) fn target(&self) -> RawValue<'a> {
         self.request.body().nth(0).map_or(RawValue::Null, |first| first.value())
+    }
+
+    /// Copies an argument into an event. Decoding expands a value, and events are written even if the
+    /// memory limit has cancelled the command, so a large value of a large request stays encoded.
+    fn copy(&self, value: RawValue<'_>) -> Bson {
+        let encoded = match value {
+            RawValue::Document(nested)
+            | RawValue::Array(nested)
+            | RawValue::CodeWithScope { scope: nested, .. } => nested.as_bytes(),
+            _ => &[],
+        };
+        if self.request.message_bytes() <= DECODED_REQUEST_BYTES_MAX
+            || encoded.len() <= DECODED_VALUE_BYTES_MAX
+        {
+            return value.to_bson();
+        }
+        Binary { subtype: BinarySubtype::Generic, bytes: encoded.to_vec() }.into()
     }
 
     /// Returns the full name of the command's collection, or its database if it names none.
@@ -171,7 +196,7 @@ impl BeforeCommand {
                 Vec::new()
             }
             Audit::CreateCollection => {
-                one("createCollection", with(doc! { "ns": ns }, body, &["viewOn", "pipeline"]))
+                one("createCollection", with(doc! { "ns": ns }, context, &["viewOn", "pipeline"]))
             }
             Audit::CreateIndexes => indexes(ns, context),
             Audit::DropCollection => {
@@ -184,8 +209,8 @@ impl BeforeCommand {
             Audit::DropDatabase => one("dropDatabase", doc! { "ns": database }),
             Audit::DropIndexes => dropped_indexes(ns, body),
             Audit::RenameCollection => {
-                let mut param = doc! { "old": context.target().to_bson() };
-                param.extend(body.get("to").map(|to| ("new".to_owned(), to.to_bson())));
+                let mut param = doc! { "old": context.copy(context.target()) };
+                param.extend(body.get("to").map(|to| ("new".to_owned(), context.copy(to))));
                 one("renameCollection", param)
             }
             Audit::ReplicaSetConfig => {
@@ -199,7 +224,7 @@ impl BeforeCommand {
                 one("replSetReconfig", param)
             }
             Audit::ApplicationMessage => {
-                one("applicationMessage", doc! { "msg": context.target().to_bson() })
+                one("applicationMessage", doc! { "msg": context.copy(context.target()) })
             }
             Audit::Logout if self.users == users(context) => Vec::new(),
             Audit::Logout => one(
@@ -257,7 +282,11 @@ pub(super) fn written_collections(context: &AuditContext<'_>) -> Vec<Namespace> 
     }
     if context.command.class == OperationClass::BulkWrite {
         let names = context.documents("nsInfo").filter_map(|entry| entry.get("ns")?.as_str());
-        return names.filter_map(|name| Namespace::parse(name).ok()).collect();
+        let mut seen = BTreeSet::new();
+        return names
+            .filter(|name| seen.insert(*name))
+            .filter_map(|name| Namespace::parse(name).ok())
+            .collect();
     }
 
     let written = match context.command.data_use {
@@ -323,22 +352,27 @@ fn auth_check_param(context: &AuditContext<'_>) -> Document {
     }
 }
 
-fn with(mut param: Document, body: RawDoc<'_>, fields: &[&str]) -> Document {
+fn with(mut param: Document, context: &AuditContext<'_>, fields: &[&str]) -> Document {
     for field in fields {
-        param.extend(body.get(field).map(|value| ((*field).to_owned(), value.to_bson())));
+        if let Some(value) = context.request.body().get(field) {
+            param.insert(*field, context.copy(value));
+        }
     }
     param
 }
 
 fn indexes(ns: &str, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    let mut names = BTreeSet::new();
     context
         .documents("indexes")
+        .filter(|spec| names.insert(spec.get("name").and_then(RawValue::as_str)))
+        .take(INDEX_EVENTS_MAX)
         .map(|spec| AuditEvent {
             kind: "createIndex",
             param: doc! {
                 "ns": ns,
-                "indexName": spec.get("name").map(|name| name.to_bson()),
-                "indexSpec": spec.to_document(),
+                "indexName": spec.get("name").map(|name| context.copy(name)),
+                "indexSpec": context.copy(RawValue::Document(spec)),
                 "indexBuildState": "IndexBuildSucceeded",
             },
             result: 0,
@@ -350,7 +384,12 @@ fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
     let names: Vec<String> = match body.get("index") {
         Some(RawValue::String(name)) => vec![name.to_owned()],
         Some(RawValue::Array(names)) => {
-            names.iter().filter_map(|name| Some(name.value().as_str()?.to_owned())).collect()
+            let mut seen = BTreeSet::new();
+            let distinct = names
+                .iter()
+                .filter_map(|name| name.value().as_str())
+                .filter(|name| seen.insert(*name));
+            distinct.take(INDEX_EVENTS_MAX).map(str::to_owned).collect()
         }
         Some(key) => vec![shell_value(key)],
         None => Vec::new(),
@@ -376,5 +415,5 @@ fn user_management_event(context: &AuditContext<'_>, name_field: &str) -> AuditE
     if command.name == "updateUser" {
         param.insert("passwordChanged", body.get("pwd").is_some());
     }
-    AuditEvent { kind: command.name, param: with(param, body, AUDITED_FIELDS), result: 0 }
+    AuditEvent { kind: command.name, param: with(param, context, AUDITED_FIELDS), result: 0 }
 }

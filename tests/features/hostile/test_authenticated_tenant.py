@@ -1,0 +1,112 @@
+"""The owner of one database, on a server with authentication and auditing."""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+from bson import Binary
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
+from pymongo.database import Database
+from pymongo.errors import OperationFailure
+
+from harness.server import Server
+
+
+class Tenant:
+    def __init__(self, server: Server, clients: ExitStack) -> None:
+        self._server = server
+        self._clients = clients
+        clients.enter_context(server.client()).admin.command("createUser", "root", pwd="secret", roles=["root"])
+        self.root = clients.enter_context(server.client(username="root", password="secret"))
+
+    def new_user(self, name: str, roles: list[str]) -> Database:
+        self.root.hostile.command("createUser", name, pwd="secret", roles=roles)
+        client = self._server.client(username=name, password="secret", authSource="hostile", retryReads=False, retryWrites=False)
+        return self._clients.enter_context(client).hostile
+
+
+@pytest.fixture
+def tenant(tmp_path: Path) -> Iterator[Tenant]:
+    """Afterwards, checks that the memory stayed within the limit, and that another database has its share."""
+    audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", str(tmp_path / "audit")]
+    with Server(*LIMIT, "--auth", *audit) as server, ExitStack() as clients:
+        tenant = Tenant(server, clients)
+        other = tenant.root.other
+        other.large.insert_one({"text": "x" * 12_000_000})
+        yield tenant
+
+        Bystander(other).work()
+        assert other.large.find_one()
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
+    pipeline = [{"$documents": [{}]}, {"$set": {"x": {"$range": [0, 20_000]}}}]
+    for number in range(5):
+        database = tenant.new_user(f"user{number}", []).client[f"invented{number}"]
+        with pytest.raises(OperationFailure, match="memory.requestsGB"):
+            for _ in range(1000):
+                database.command("aggregate", 1, pipeline=pipeline, cursor={"batchSize": 0})
+
+
+@pytest.mark.tier2
+def test_copies_of_a_large_role_are_limited(tenant: Tenant) -> None:
+    privileges = [{"resource": {"db": "hostile", "collection": f"{n:0200}"}, "actions": ["find"]} for n in range(20_000)]
+    tenant.root.hostile.command("createRole", "large", roles=[], privileges=privileges)
+    for database in [tenant.new_user(f"user{number}", ["large"]) for number in range(40)]:
+        with suppress(OperationFailure):
+            database.command("ping")
+
+
+def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path) -> None:
+    database = tenant.new_user("owner", ["dbOwner"])
+    database.client.admin.command("bulkWrite", ops=[{"insert": 0, "document": {}}], nsInfo=[{"ns": "hostile.new"}] * 1000)
+    assert (tmp_path / "audit").read_text().count("hostile.new") == 1
+
+    nulls = [[None] * 10] * 350_000
+    for command in [
+        {"create": "view", "viewOn": "items", "pipeline": [{"$project": {"a": {"$literal": nulls}}}]},
+        {"createIndexes": "items", "indexes": [{"key": {"a": 1}, "name": "a", "partialFilterExpression": {"a": nulls}}]},
+        {"createUser": "new", "pwd": "secret", "roles": [], "customData": {"a": nulls}},
+    ]:
+        with suppress(OperationFailure):
+            database.command(command)
+
+
+def test_document_with_too_many_unique_keys_is_rejected(tenant: Tenant) -> None:
+    items = tenant.new_user("owner", ["dbOwner"]).items
+    items.create_index("numbers", unique=True)
+    with pytest.raises(OperationFailure, match="unique index keys"):
+        items.insert_one({"numbers": list(range(300_000))})
+    items.insert_one({"numbers": list(range(100_000))})
+
+
+def test_index_entries_of_a_document_follow_the_limit(tenant: Tenant) -> None:
+    database = tenant.new_user("owner", ["dbOwner"])
+    document = {"text": "x" * 3900, "numbers": list(range(10_000))}
+    database.indexed.create_index(["text", "numbers"])
+    with pytest.raises(OperationFailure, match="memory limit"):
+        database.indexed.insert_one(document)
+
+    database.filled.insert_one(document)
+    with pytest.raises(OperationFailure, match="memory limit"):
+        database.filled.create_index(["text", "numbers"])
+
+
+def test_statistics_do_not_keep_long_names(tenant: Tenant) -> None:
+    database = tenant.new_user("owner", ["dbOwner"])
+    for number in range(500):
+        with pytest.raises(OperationFailure):
+            database.command("find", f"{number:01000000}")
+
+
+def test_sessions_are_left_for_others(tenant: Tenant) -> None:
+    database = tenant.new_user("user", [])
+    with pytest.raises(OperationFailure, match="active sessions"):
+        for _ in range(101):
+            database.command("refreshSessions", [{"id": Binary.from_uuid(uuid.uuid4())} for _ in range(10_000)])
+    tenant.root.other.command("startSession")
