@@ -80,6 +80,19 @@ impl ExternalMemory {
         ExternalMemory { account, bytes: 0 }
     }
 
+    /// Charges the current account for values that it borrows from the storage engine, unless they are small.
+    #[inline]
+    pub fn borrowed(bytes: usize) -> Option<ExternalMemory> {
+        const NEGLIGIBLE_BYTES: usize = 256 << 10;
+        if bytes <= NEGLIGIBLE_BYTES {
+            return None;
+        }
+
+        let mut memory = ExternalMemory::new(MemoryAccount::current()?);
+        memory.set_bytes(bytes);
+        Some(memory)
+    }
+
     pub fn bytes(&self) -> usize {
         self.bytes
     }

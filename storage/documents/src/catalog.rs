@@ -13,6 +13,7 @@ mod index_uses;
 mod layer_merge;
 mod named_snapshot;
 mod record;
+mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ pub use quire_time_series::TimeSeries;
 
 use crate::layers::{KeyLayer, LayerMap};
 use crate::{CollectionId, IndexId, Namespace};
+use retention::DefinitionTotals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -44,6 +46,7 @@ pub struct Catalog {
     /// The storage key ranges of time series collections, whose rows are stored in compressed
     /// column blocks.
     block_layers: Arc<BTreeSet<KeyLayer>>,
+    totals: DefinitionTotals,
 }
 
 /// The collections of one database, by name. Shared between catalog versions.
@@ -166,6 +169,7 @@ impl Catalog {
         Arc::make_mut(database).collections.insert(name, Arc::clone(&collection));
         let before = self.by_id.insert(collection.id, Arc::clone(&collection));
         self.update_block_layers(before.as_deref(), Some(&collection));
+        self.totals.record_change(before.as_deref(), Some(&collection));
     }
 
     fn remove(&mut self, id: CollectionId) -> Option<Arc<Collection>> {
@@ -177,6 +181,7 @@ impl Catalog {
             self.databases.remove(namespace.database());
         }
         self.update_block_layers(Some(&removed), None);
+        self.totals.record_change(Some(&removed), None);
         Some(removed)
     }
 }

@@ -18,8 +18,10 @@ use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
 use crate::open::read_applied;
+use quire_allocator::ExternalMemory;
 use quire_engine::{
     Direction, EngineError, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor,
+    ValueBound,
 };
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::AppliedPosition;
@@ -81,6 +83,7 @@ impl ReadView {
     ) -> Result<bool, EngineError> {
         let key = Key::Row { collection: collection.0, row_key }.encode();
         let mut outcome = Ok(());
+        let _bound = self.value_bound(collection).enter();
         let found =
             self.reader.get_with(
                 space(KeySpace::Rows),
@@ -95,6 +98,30 @@ impl ReadView {
 
     /// Looks up several rows, calling `visit` with each key's position and result, in order.
     pub fn get_rows(
+        &self,
+        collection: CollectionId,
+        row_keys: &[&[u8]],
+        visit: &mut dyn FnMut(usize, Option<Row<'_>>),
+    ) -> Result<(), EngineError> {
+        let _bound = self.value_bound(collection).enter();
+        let mut first = 0;
+        for batch in row_keys.chunks(self.rows_per_fetch(collection)) {
+            self.fetch_rows(collection, batch, &mut |n, row| visit(first + n, row))?;
+            first += batch.len();
+        }
+        Ok(())
+    }
+
+    /// Returns how many rows [`ReadView::get_rows`] fetches together.
+    pub fn rows_per_fetch(&self, collection: CollectionId) -> usize {
+        self.catalog.collection(collection).map_or(usize::MAX, |found| found.rows_per_fetch())
+    }
+
+    fn value_bound(&self, collection: CollectionId) -> ValueBound {
+        self.catalog.collection(collection).map_or(ValueBound(0), |found| found.value_bound())
+    }
+
+    fn fetch_rows(
         &self,
         collection: CollectionId,
         row_keys: &[&[u8]],
@@ -148,6 +175,7 @@ impl ReadView {
         let full = prefixed_range(Key::rows_of(collection.0), collection.0, range);
         let mut outcome = Ok(());
         let mut visit_stored = |key: &[u8], value: &[u8]| {
+            let _pinned = ExternalMemory::borrowed(value.len());
             let row_key = without_id(key);
             match Row::decode(value) {
                 Some(row) => visit(row_key, row),
@@ -159,6 +187,7 @@ impl ReadView {
         };
         let (rows, full) = (space(KeySpace::Rows), key_range(&full));
         let pass: &mut ScanProgressVisitor<'_> = &mut |key| pass(without_id(key));
+        let _bound = self.value_bound(collection).enter();
         self.reader.scan_with_progress(rows, full, direction, &mut visit_stored, pass)?;
         outcome
     }

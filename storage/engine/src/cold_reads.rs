@@ -10,7 +10,7 @@
 //! `docs/src/design/0011-disk-waits.md`.
 
 use crate::{Direction, EngineError, EngineResult, KeyRange, Read, Space};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ops::Bound;
 
 /// Limit on the rounds of one prefetch. A read reveals one miss per round, and a read through
@@ -35,9 +35,14 @@ pub trait Prefetcher {
 /// A read that the cache could not answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CacheMiss {
-    Key(Space, Vec<u8>),
+    Key {
+        space: Space,
+        key: Vec<u8>,
+        value_bound: ValueBound,
+    },
     Range {
         space: Space,
+        value_bound: ValueBound,
         bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
         direction: Direction,
         /// True if the scan has already returned entries, so it is likely to read further blocks.
@@ -49,9 +54,13 @@ impl CacheMiss {
     /// Returns the key of a point lookup.
     pub fn key(&self) -> Option<&[u8]> {
         match self {
-            CacheMiss::Key(_, key) => Some(key),
+            CacheMiss::Key { key, .. } => Some(key),
             CacheMiss::Range { .. } => None,
         }
+    }
+
+    pub fn of_key(space: Space, key: &[u8]) -> CacheMiss {
+        CacheMiss::Key { space, key: key.to_vec(), value_bound: ValueBound::current() }
     }
 
     pub fn of_range(
@@ -61,11 +70,44 @@ impl CacheMiss {
         is_sequential: bool,
     ) -> CacheMiss {
         let bounds = (range.lower.map(<[u8]>::to_vec), range.upper.map(<[u8]>::to_vec));
-        CacheMiss::Range { space, bounds, direction, is_sequential }
+        CacheMiss::Range {
+            space,
+            value_bound: ValueBound::current(),
+            bounds,
+            direction,
+            is_sequential,
+        }
+    }
+}
+
+/// The size of the largest value that a read may load, or zero if that is negligible. The engine
+/// limits the total of the cold reads in progress, and cannot know a value's size before it has read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ValueBound(pub usize);
+
+impl ValueBound {
+    pub(crate) fn current() -> ValueBound {
+        VALUE_BOUND.get()
+    }
+
+    /// Applies the bound to this thread's reads, until the result is dropped.
+    #[must_use]
+    pub fn enter(self) -> impl Sized {
+        struct Restore(ValueBound);
+
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                VALUE_BOUND.set(self.0);
+            }
+        }
+
+        Restore(VALUE_BOUND.replace(self))
     }
 }
 
 thread_local! {
+    static VALUE_BOUND: Cell<ValueBound> = const { Cell::new(ValueBound(0)) };
+
     /// The misses of the innermost [`cache_only`] call on this thread.
     static MISSES: RefCell<Option<Vec<CacheMiss>>> = const { RefCell::new(None) };
 }

@@ -21,7 +21,8 @@ mod rocks;
 
 pub use batch::{Batch, BatchOperation};
 pub use cold_reads::{
-    CacheMiss, DiskScheduler, Prefetcher, cache_only, check_may_wait, get_each, prefetch,
+    CacheMiss, DiskScheduler, Prefetcher, ValueBound, cache_only, check_may_wait, get_each,
+    prefetch,
 };
 pub use engine::{
     BucketStats, Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange,

@@ -14,7 +14,7 @@
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{SliceLength, run_in_slices};
-use quire_memory::Tenant;
+use quire_memory::{MemoryBudget, Tenant};
 use quire_query::abort::catch_abort;
 use quire_query::interruption::{CpuLease, Supervisor, supervised};
 use std::fmt;
@@ -91,12 +91,19 @@ impl ComputePool for InlineComputePool {
 pub struct BackgroundSupervisor {
     pool: Arc<dyn ComputePool>,
     tenant: Tenant,
+    memory: Option<Arc<MemoryBudget>>,
 }
 
 impl BackgroundSupervisor {
     /// The work shares CPUs with the requests to `database`.
     pub fn new(pool: Arc<dyn ComputePool>, database: &str) -> BackgroundSupervisor {
-        BackgroundSupervisor { pool, tenant: Tenant::of_database(database) }
+        BackgroundSupervisor { pool, tenant: Tenant::of_database(database), memory: None }
+    }
+
+    /// Subjects the work's writes to the same limits as those of a request.
+    #[must_use]
+    pub fn with_memory(self, budget: Arc<MemoryBudget>) -> BackgroundSupervisor {
+        BackgroundSupervisor { memory: Some(budget), ..self }
     }
 }
 
@@ -122,6 +129,10 @@ impl Supervisor for BackgroundSupervisor {
 
     fn tenant(&self) -> Tenant {
         self.tenant
+    }
+
+    fn memory(&self) -> Option<&Arc<MemoryBudget>> {
+        self.memory.as_ref()
     }
 }
 

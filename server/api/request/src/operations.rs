@@ -4,6 +4,7 @@
 //! disconnect, a step-down, a shutdown or a shortage of memory.
 
 mod memory;
+mod reporting;
 
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
@@ -13,7 +14,7 @@ use crate::redaction;
 use crate::transaction_info::TransactionInfo;
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, RawDoc};
-use quire_documents::Index;
+use quire_documents::{Catalog, Index, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryAccount, MemoryBudget, Tenant};
 use quire_privileges::{AccessRights, RequiredPrivileges};
@@ -89,6 +90,7 @@ pub struct Operation {
 
 #[derive(Debug, Default)]
 pub struct OperationStats {
+    catalog: Mutex<Weak<Catalog>>,
     pub keys_examined: AtomicU64,
     pub docs_examined: AtomicU64,
     pub returned: AtomicU64,
@@ -290,6 +292,10 @@ impl Watch for Operation {
     fn examined(&self, keys: u64, docs: u64) {
         self.stats.keys_examined.fetch_add(keys, Ordering::Relaxed);
         self.stats.docs_examined.fetch_add(docs, Ordering::Relaxed);
+    }
+
+    fn reads(&self, view: &ReadView) {
+        *self.stats.catalog.lock() = Arc::downgrade(view.catalog());
     }
 
     fn uses(&self, index: &Index) {

@@ -4,8 +4,10 @@
 use parking_lot::RwLock;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
+use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser};
 use quire_query::Constants;
 use quire_query::filter::Filter;
+use quire_query::interruption::current_budget;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -38,11 +40,21 @@ impl ProfilingLevel {
 pub struct ProfileFilter {
     filter: Filter,
     source: DocBuf,
+    /// A filter that a client has set counts against its tenant's share.
+    _memory: Option<MemoryCharge>,
 }
 
 impl ProfileFilter {
     pub fn parse(source: RawDoc<'_>, constants: &Arc<Constants>) -> Result<ProfileFilter> {
-        Ok(ProfileFilter { filter: Filter::parse(source, constants)?, source: source.into() })
+        let filter = Filter::parse(source, constants)?;
+        let source = source.into();
+
+        let mut memory =
+            current_budget().map(|budget| MemoryCharge::new(&budget, MemoryUser::Connections));
+        if let (Some(memory), Some(account)) = (&mut memory, MemoryAccount::current()) {
+            memory.hold(account.bytes())?;
+        }
+        Ok(ProfileFilter { filter, source, _memory: memory })
     }
 
     pub fn source(&self) -> RawDoc<'_> {

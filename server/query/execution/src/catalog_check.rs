@@ -1,7 +1,9 @@
 //! Validates a catalog change before it is proposed.
 
+use crate::collection_cache::charge_until_freed;
 use quire_documents::{Catalog, CatalogError, Collection, Effect};
 use quire_errors::{Code, CommandError, Result};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::interruption::current_budget;
 use std::sync::Arc;
 
@@ -24,10 +26,35 @@ pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Res
         _ => CommandError::internal(format!("invalid catalog change: {error}")),
     })?;
 
-    match current_budget() {
-        Some(budget) => check_growth(catalog, &changed, budget.process.limit_bytes()),
-        None => Ok(()),
+    let Some(budget) = current_budget() else { return Ok(()) };
+    check_growth(catalog, &changed, budget.process.limit_bytes())?;
+    charge_replaced_entries(catalog, effects, &budget)
+}
+
+/// Charges the current tenant for the large entries that it replaces, which the readers of all tenants
+/// may keep in memory. A drop is never refused.
+fn charge_replaced_entries(
+    catalog: &Catalog,
+    effects: &[Effect],
+    budget: &Arc<MemoryBudget>,
+) -> Result<()> {
+    for effect in effects.iter().filter(|effect| effect.changes_catalog()) {
+        let Some(replaced) = effect.collection().and_then(|id| catalog.collection(id)) else {
+            continue;
+        };
+        let bytes = replaced.definition_bytes();
+        if bytes <= Collection::NEGLIGIBLE_DEFINITION_BYTES {
+            continue;
+        }
+
+        let mut charge = MemoryCharge::new(budget, MemoryUser::Transactions);
+        match effect {
+            Effect::DropCollection { .. } | Effect::DropIndex { .. } => charge.hold_anyway(bytes),
+            _ => charge.hold(bytes)?,
+        }
+        charge_until_freed(replaced, charge);
     }
+    Ok(())
 }
 
 /// Limits the catalog, which every member must load to start. A change that does not enlarge it is

@@ -9,9 +9,9 @@ use parking_lot::RwLock;
 use quire_cache::BudgetedCache;
 use quire_documents::{Catalog, Collection};
 use quire_errors::CommandError;
-use quire_memory::MemoryAccount;
+use quire_memory::{MemoryAccount, MemoryCharge};
 use quire_query::interruption::checkpoint;
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, LazyLock, OnceLock, Weak};
 
 /// A parsed definition up to this size is kept as long as its catalog entry.
 const SMALL_BYTES: usize = 128 << 10;
@@ -26,6 +26,8 @@ struct CollectionCache {
     indexes: Parsed<UsableIndexes>,
     rules: Parsed<DocumentRules>,
     plans: Arc<PlanCache>,
+    /// See [`charge_until_freed`].
+    replaced: OnceLock<MemoryCharge>,
 }
 
 /// A value that is parsed from a catalog entry on demand.
@@ -85,11 +87,16 @@ impl<T: Send + Sync + 'static> Parsed<T> {
 pub fn clear_collection_caches(catalog: &Catalog) {
     LARGE_DEFINITIONS.clear();
     for collection in catalog.collections() {
-        let CollectionCache { indexes, rules, plans } = &*collection.derived.value();
+        let CollectionCache { indexes, rules, plans, replaced: _ } = &*collection.derived.value();
         indexes.clear();
         rules.clear();
         plans.clear(None);
     }
+}
+
+/// Keeps a reservation until the last reader of this version of the entry has ended.
+pub(crate) fn charge_until_freed(collection: &Collection, charge: MemoryCharge) {
+    collection.derived.value::<CollectionCache>().replaced.get_or_init(|| charge);
 }
 
 pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {

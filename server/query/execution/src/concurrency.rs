@@ -37,6 +37,7 @@ mod apply_cost;
 mod batch;
 mod capped;
 mod import;
+mod key_limits;
 mod key_names;
 mod pending;
 mod proposed_position;
@@ -54,10 +55,10 @@ pub use batch::{
     StatementRecord, WriteBatch,
 };
 pub use import::Import;
+pub(crate) use key_limits::{check_key_cost, check_key_length};
 pub use proposed_position::ProposedPosition;
 pub use row::{CurrentRow, IdLocation, Lookup};
 pub use transaction::{EntrySizes, Transaction};
-pub(crate) use unique::check_key_cost;
 pub use unique::{duplicate, key_error};
 pub use write_locks::TransactionId;
 

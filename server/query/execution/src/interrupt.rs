@@ -7,7 +7,7 @@
 //! A request starts on a connection thread with short time slices. If it uses them up repeatedly,
 //! it is moved to a dedicated thread with long ones.
 
-use quire_documents::Index;
+use quire_documents::{Index, ReadView};
 use quire_errors::Result;
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -20,6 +20,9 @@ pub trait Watch: Send + Sync {
 
     /// Records the keys and documents examined since the last call.
     fn examined(&self, keys: u64, docs: u64);
+
+    /// Records the view that the operation holds, whose catalog version it keeps in memory.
+    fn reads(&self, _: &ReadView) {}
 
     /// Records that a query uses an index. Called once per scan.
     fn uses(&self, _: &Index) {}

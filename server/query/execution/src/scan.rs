@@ -47,6 +47,7 @@ use quire_query::plan::KeyCutoff;
 use random_seeks::RowSampler;
 use smallvec::SmallVec;
 use sort_merge::MergeScan;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 use step::ScanContext;
@@ -101,6 +102,7 @@ pub struct Scan {
     sampler: Option<Box<RowSampler>>,
     text_scores: Option<Box<TextScores>>,
     memory: Arc<MemoryBudget>,
+    _definitions: Option<MemoryCharge>,
     reported: bool,
     /// Statistics on the work done by queries of the same query shape.
     account: Option<Arc<QueryWorkStats>>,
@@ -108,6 +110,23 @@ pub struct Scan {
     /// The snapshot pinned for the whole scan, if it needs one.
     snapshot: Option<ReadView>,
     ended: bool,
+}
+
+/// Counts the definitions of a scan's indexes, which an idle cursor keeps after they are dropped.
+fn charge_definitions(leaves: &[ScanLeaf], budget: &Arc<MemoryBudget>) -> Option<MemoryCharge> {
+    let sizes = leaves
+        .iter()
+        .flat_map(ScanLeaf::indexes)
+        .map(|index| (index.id, index.spec.document.as_bytes().len()));
+    let large: BTreeMap<_, _> =
+        sizes.filter(|(_, bytes)| *bytes > Collection::NEGLIGIBLE_DEFINITION_BYTES).collect();
+    if large.is_empty() {
+        return None;
+    }
+
+    let mut charge = MemoryCharge::new(budget, MemoryUser::Cursors);
+    charge.hold_anyway(large.values().sum());
+    Some(charge)
 }
 
 /// A row key retained for deduplication. Record ids and typical `_id`s are stored inline.
@@ -171,6 +190,7 @@ impl Scan {
         let (leaves, repeats) = access.into_leaves();
         Scan {
             target: ScanTarget::of(collection, &leaves),
+            _definitions: charge_definitions(&leaves, memory),
             collection: collection.id,
             leaves,
             filter,

@@ -13,7 +13,7 @@
 //! Time is measured by log timestamps, so nothing expires while nothing is written.
 
 use parking_lot::{Mutex, RwLock};
-use quire_documents::{Documents, EngineError, ReadView};
+use quire_documents::{Catalog, Documents, EngineError, ReadView};
 use quire_log::{Entry, StateMachine, Timestamp};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -198,6 +198,15 @@ impl SnapshotHistory {
         Ok(if since <= SINGLE_STEP_SECONDS { 1 } else { entries.len() })
     }
 
+    /// Releases the oldest snapshots until their old catalog versions take at most `bytes_max`.
+    pub fn limit_old_catalogs(&self, bytes_max: usize) {
+        let mut states = self.states.lock();
+        let current = self.documents.catalog();
+        while current.bytes_retained_by(states.catalogs()) > bytes_max {
+            states.release_oldest_quarter();
+        }
+    }
+
     /// Releases all snapshots, because the member's data is being replaced.
     pub(crate) fn clear(&self) {
         let mut states = self.states.lock();
@@ -268,6 +277,18 @@ impl States {
         }
         while self.old.len() > PINNED_MAX || self.old.front().is_some_and(is_over) {
             let Some(retained) = self.old.pop_front() else { break };
+            retained.snapshot.release();
+        }
+    }
+
+    fn catalogs(&self) -> Vec<Arc<Catalog>> {
+        let views = self.old.iter().chain(&self.recent).filter_map(|kept| kept.snapshot.view());
+        views.map(|view| view.catalog().clone()).collect()
+    }
+
+    fn release_oldest_quarter(&mut self) {
+        let oldest = if self.old.is_empty() { &mut self.recent } else { &mut self.old };
+        for retained in oldest.drain(..oldest.len().div_ceil(4)) {
             retained.snapshot.release();
         }
     }

@@ -14,7 +14,7 @@ const RETRYABLE_WRITE: &str = "RetryableWriteError";
 const NO_WRITES_PERFORMED: &str = "NoWritesPerformed";
 pub const SYSTEM_OVERLOADED: &str = "SystemOverloadedError";
 pub const RETRYABLE: &str = "RetryableError";
-const RESUMABLE_CHANGE_STREAM: &str = "ResumableChangeStreamError";
+pub const RESUMABLE_CHANGE_STREAM: &str = "ResumableChangeStreamError";
 const NON_RESUMABLE_CHANGE_STREAM: &str = "NonResumableChangeStreamError";
 
 /// Returns whether the code is a transient transaction error, which must fail the whole command so

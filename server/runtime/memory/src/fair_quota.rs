@@ -71,6 +71,10 @@ pub struct QuotaClaim {
 }
 
 impl QuotaClaim {
+    pub fn tenant(&self) -> Tenant {
+        self.tenant
+    }
+
     pub(crate) fn amount(&self) -> usize {
         self.amount
     }

@@ -2,6 +2,8 @@
 //!
 //! They have their own threads, so they keep working while all Tokio workers are blocked.
 
+mod old_catalogs;
+
 use quire_execution::clear_collection_caches;
 use quire_memory::MemoryPressure;
 use quire_server_state::Server;
@@ -22,6 +24,11 @@ const CLEAR_EVERY: Duration = Duration::from_millis(500);
 pub fn start(server: &Arc<Server>) -> io::Result<()> {
     let mut memory = MemoryMonitor::new(server.clone());
     server.tasks().spawn_thread(Task::new("memory-limit"), move || Ok(memory.check()))?;
+
+    let limited = server.clone();
+    server
+        .tasks()
+        .spawn_thread(Task::new("old-catalogs"), move || Ok(old_catalogs::limit(&limited)))?;
 
     let mut detector = CpuStallDetector::default();
     let watched = server.clone();
@@ -69,6 +76,8 @@ impl MemoryMonitor {
             for group in self.server.groups().all() {
                 clear_collection_caches(&group.documents.catalog());
             }
+            // Blocks that were in use at the last eviction can keep the cache above its capacity.
+            self.server.groups().replicated().documents.limit_caches(cache_bytes);
             self.cleared_at = Instant::now();
         }
 

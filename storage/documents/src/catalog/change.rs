@@ -165,6 +165,15 @@ Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collec
         });
     }
 
+    /// Records a large document. This affects no query plan, so the entry keeps its version.
+    pub(crate) fn raise_document_bound(&mut self, id: CollectionId, document_bytes: usize) {
+        if let Some(mut collection) = self.collection(id).cloned() {
+            Arc::make_mut(&mut collection).document_bytes_bound =
+                u32::try_from(document_bytes.next_power_of_two()).unwrap_or(u32::MAX);
+            self.insert(collection);
+        }
+    }
+
     fn create(&mut self, effect: &Effect) -> Result<(), CatalogError> {
         let Effect::CreateCollection { id, namespace, uuid, options, layout, id_index } = effect
         else {
@@ -205,6 +214,7 @@ Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collec
             layers: Layers::new(),
             indexes: first.into_iter().map(Arc::new).collect(),
             search_indexes: Default::default(),
+            document_bytes_bound: Collection::INITIAL_DOCUMENT_BYTES_BOUND,
             derived: DerivedCache::default(),
             local_state: DerivedCache::default(),
         }));

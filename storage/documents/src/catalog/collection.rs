@@ -5,6 +5,7 @@ use crate::layers::Layers;
 use crate::{CollectionId, IndexId, Namespace};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_collation::{Collation, ValueOrder};
+use quire_engine::ValueBound;
 use quire_log::Timestamp;
 use quire_records::codec::MalformedRecord;
 use std::sync::Arc;
@@ -61,6 +62,8 @@ pub struct Collection {
     pub indexes: Vec<Arc<Index>>,
     /// The definitions of the search indexes, as an array that this crate does not interpret.
     pub search_indexes: DocBuf,
+    /// A power of two that no document's size has exceeded.
+    pub(crate) document_bytes_bound: u32,
     /// The copy-on-write layers that hold the rows and each index, newest first. Empty unless the
     /// collection shares data with a named snapshot.
     pub(crate) layers: Layers,
@@ -75,6 +78,25 @@ pub struct Collection {
 impl Collection {
     /// The collection option that enables change stream pre-images.
     pub const IMAGES: &str = "changeStreamPreAndPostImages";
+
+    /// Definitions up to this size count for no tenant when a reader keeps them after a change.
+    pub const NEGLIGIBLE_DEFINITION_BYTES: usize = 8 << 10;
+
+    pub(super) const INITIAL_DOCUMENT_BYTES_BOUND: u32 = 128 << 10;
+
+    /// Returns how many rows may be fetched together. The engine loads them all before the memory limit
+    /// can intervene.
+    pub fn rows_per_fetch(&self) -> usize {
+        const FETCH_BYTES_MAX: u32 = 16 << 20;
+        FETCH_BYTES_MAX.div_ceil(self.document_bytes_bound.max(1)) as usize
+    }
+
+    pub(crate) fn value_bound(&self) -> ValueBound {
+        match self.document_bytes_bound {
+            Collection::INITIAL_DOCUMENT_BYTES_BOUND => ValueBound(0),
+            raised => ValueBound(raised as usize),
+        }
+    }
 
     /// Returns the size of the options and of all index definitions.
     pub fn definition_bytes(&self) -> usize {

@@ -13,6 +13,7 @@
 //! | each index: id, state, storage, multikey, specification | u32, u8, u8, u32, `doc` |
 //! | format 2: number of stacks; each: is an index, id, layer ids | `len`; flag, u32, `len` and u32s |
 //! | format 3: as format 2, then the search indexes | `doc` |
+//! | format 4: as format 3, then the bound on a document's size | u32 |
 //!
 //! A separate record holds the next free collection and index ids: a format byte and two u32.
 
@@ -29,15 +30,24 @@ use std::sync::Arc;
 const FORMAT: u8 = 1;
 const FORMAT_WITH_LAYERS: u8 = 2;
 const FORMAT_WITH_SEARCH: u8 = 3;
+const FORMAT_WITH_DOCUMENT_BOUND: u8 = 4;
 
 impl Collection {
+    fn oldest_sufficient_format(&self) -> u8 {
+        if self.document_bytes_bound != Collection::INITIAL_DOCUMENT_BYTES_BOUND {
+            FORMAT_WITH_DOCUMENT_BOUND
+        } else if !self.search_indexes.as_raw().is_empty() {
+            FORMAT_WITH_SEARCH
+        } else if !self.layers.is_empty() {
+            FORMAT_WITH_LAYERS
+        } else {
+            FORMAT
+        }
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = BinaryWriter::with_capacity(256);
-        let format = match (self.search_indexes.as_raw().is_empty(), self.layers.is_empty()) {
-            (true, true) => FORMAT,
-            (true, false) => FORMAT_WITH_LAYERS,
-            (false, _) => FORMAT_WITH_SEARCH,
-        };
+        let format = self.oldest_sufficient_format();
         out.u8(format);
         out.collection(self.id);
         out.namespace(&self.namespace);
@@ -59,13 +69,16 @@ impl Collection {
         if format >= FORMAT_WITH_SEARCH {
             out.doc(&self.search_indexes);
         }
+        if format >= FORMAT_WITH_DOCUMENT_BOUND {
+            out.u32(self.document_bytes_bound);
+        }
         out.finish()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Collection, MalformedRecord> {
         let mut input = BinaryReader::new(bytes);
         let format = input.u8()?;
-        if !(FORMAT..=FORMAT_WITH_SEARCH).contains(&format) {
+        if !(FORMAT..=FORMAT_WITH_DOCUMENT_BOUND).contains(&format) {
             return Err(MalformedRecord::Format(format));
         }
         let id = input.collection()?;
@@ -79,6 +92,7 @@ impl Collection {
             options: input.doc()?,
             indexes: Vec::new(),
             search_indexes: Default::default(),
+            document_bytes_bound: Collection::INITIAL_DOCUMENT_BYTES_BOUND,
             derived: DerivedCache::default(),
             local_state: DerivedCache::default(),
         };
@@ -99,6 +113,9 @@ impl Collection {
         }
         if format >= FORMAT_WITH_SEARCH {
             collection.search_indexes = input.doc()?;
+        }
+        if format >= FORMAT_WITH_DOCUMENT_BOUND {
+            collection.document_bytes_bound = input.u32()?;
         }
         input.end()?;
         Ok(collection)

@@ -1,7 +1,7 @@
 use super::{Catalog, CatalogError, Collection, IndexState, IndexStorage, Layout};
 use crate::{CollectionId, Effect, IndexId, Namespace};
 use quire_bson::{DocBuf, doc};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 fn namespace(full: &str) -> Namespace {
     Namespace::parse(full).unwrap()
@@ -177,4 +177,33 @@ fn derived_cache_is_cleared_on_new_version() {
     }
     let collection = catalog.collection(CollectionId(1)).unwrap();
     assert_eq!(*collection.derived.value::<u32>(), 0, "another type must get a default value");
+}
+
+#[test]
+fn old_versions_retain_only_the_definitions_that_they_had() {
+    const MIB: usize = 1 << 20;
+    let options = DocBuf::from(&doc! { "text": "x".repeat(MIB) });
+    let mut current = catalog(&[create(1, "a.b", Layout::View)]);
+    let mut versions = Vec::new();
+    for _ in 0..10 {
+        versions.push(Arc::new(current.clone()));
+        current
+            .change(&Effect::ModifyCollection { id: CollectionId(1), options: options.clone() })
+            .unwrap();
+    }
+
+    let retained_mib = |held: &[usize]| {
+        current.bytes_retained_by(held.iter().map(|n| versions[*n].clone()).collect()) / MIB
+    };
+    assert_eq!(retained_mib(&[0]), 0);
+    assert_eq!(retained_mib(&[1]), 1);
+    assert_eq!(retained_mib(&[7, 2, 7, 9, 2]), 3);
+}
+
+#[test]
+fn bound_on_document_size_is_stored() {
+    let mut catalog = catalog(&[create(1, "a.b", Layout::ById)]);
+    catalog.raise_document_bound(CollectionId(1), 3_000_000);
+    let record = catalog.collection(CollectionId(1)).unwrap().encode();
+    assert_eq!(Collection::decode(&record).unwrap().rows_per_fetch(), 4);
 }

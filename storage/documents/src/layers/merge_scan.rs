@@ -59,6 +59,9 @@ impl<'r> LayerCursor<'r> {
         if !self.prefetched.is_empty() || self.is_exhausted {
             return Ok(());
         }
+        // Each of many layers can copy a large document, so let the memory limit intervene.
+        quire_bson::call_decode_hook();
+
         let (lower, upper) = (self.remaining.0.as_ref(), self.remaining.1.as_ref());
         let range = KeyRange { lower: lower.map(Vec::as_slice), upper: upper.map(Vec::as_slice) };
         let (mut bytes, mut last, mut is_full) = (0_usize, None, false);

@@ -40,6 +40,7 @@ impl Documents {
         if collection.is_view() {
             return StoredBytes::default();
         }
+        let _bound = collection.value_bound().enter();
         let own = KeyLayer::Rows(collection.id.0);
         let key_bytes = self.key_length(own, ROWS_SAMPLED);
         let keys = counts.documents.saturating_mul(key_bytes);
@@ -142,7 +143,12 @@ impl Documents {
             count += 1;
             let extra = if matches!(own, KeyLayer::Entries(_)) { value.len() } else { 0 };
             bytes = bytes.saturating_add(key.len() as u64 + extra as u64);
-            if count < sampled { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            let is_large = (key.len() + value.len()) as u64 >= LARGE_VALUE_BYTES;
+            if count < sampled && !is_large {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         };
         // Ignore read errors: this is only an estimate.
         let (live, range) = (self.live(), own.range());

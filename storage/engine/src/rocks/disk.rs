@@ -4,10 +4,13 @@
 //! are treated as waits only while recent ones were slow. With table files in object storage there
 //! is no need to guess: the local disk counts as part of the cache, and every miss is a wait.
 
+mod large_reads;
+
 use super::errors::is_cache_miss;
 use super::{RocksOptions, Store};
-use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher};
+use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
 use crate::{Direction, KeyRange, TableFiles};
+use large_reads::LargeReads;
 use rocksdb::{ReadOptions, ReadTier};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -36,6 +39,9 @@ const FIRST_ROUND_READS: usize = 16;
 const LOAD_THREADS_MAX: usize = 64;
 const STORE_THREADS_MAX: usize = 256;
 
+/// Cold reads in progress may load large values of the cache's size divided by this.
+const LARGE_READS_DIVISOR: usize = 2;
+
 /// Tracks the latency of cache misses. Without a scheduler, the disk never counts as slow.
 pub(super) struct DiskMonitor {
     scheduler: Option<Arc<dyn DiskScheduler>>,
@@ -46,6 +52,7 @@ pub(super) struct DiskMonitor {
     last_miss_micros: AtomicU64,
     waiting: AtomicUsize,
     helper_threads: AtomicUsize,
+    large_reads: LargeReads,
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -62,6 +69,7 @@ impl DiskMonitor {
             last_miss_micros: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
             helper_threads: AtomicUsize::new(0),
+            large_reads: LargeReads::new(options.cache_bytes / LARGE_READS_DIVISOR),
         }
     }
 
@@ -91,6 +99,11 @@ impl DiskMonitor {
     /// Runs one read that has missed the cache, and records its duration.
     pub(super) fn measure<T>(&self, read: impl FnOnce() -> T) -> T {
         let Some(scheduler) = &self.scheduler else { return read() };
+
+        // Reads from a fast disk get no threads of their own, so few of them run together.
+        let ValueBound(bytes) = ValueBound::current();
+        let _admitted = (bytes > 0 && self.is_slow()).then(|| self.large_reads.admit(bytes));
+
         let started = Instant::now();
         scheduler.before_read();
         let result = read();
@@ -175,8 +188,11 @@ impl Store {
                 reads.set_readahead_size(READAHEAD_BYTES);
                 READAHEAD_BYTES
             }
-            CacheMiss::Range { .. } | CacheMiss::Key(..) => 0,
+            CacheMiss::Range { .. } | CacheMiss::Key { .. } => 0,
         };
+
+        let (CacheMiss::Key { value_bound, .. } | CacheMiss::Range { value_bound, .. }) = miss;
+        let _bound = value_bound.enter();
         let _ = self.disk.measure(|| self.touch(reads, miss, bytes));
     }
 
@@ -187,10 +203,10 @@ impl Store {
         miss: &CacheMiss,
         mut bytes: usize,
     ) -> Result<(), rocksdb::Error> {
-        let (CacheMiss::Key(space, _) | CacheMiss::Range { space, .. }) = miss;
+        let (CacheMiss::Key { space, .. } | CacheMiss::Range { space, .. }) = miss;
         let Ok(family) = self.family(*space) else { return Ok(()) };
         match miss {
-            CacheMiss::Key(_, key) => self.db.get_pinned_cf_opt(family, key, &reads).map(drop),
+            CacheMiss::Key { key, .. } => self.db.get_pinned_cf_opt(family, key, &reads).map(drop),
             CacheMiss::Range { bounds: (lower, upper), direction, .. } => {
                 let (lower, upper) = (lower.as_ref(), upper.as_ref());
                 let range =

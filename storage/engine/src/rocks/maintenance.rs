@@ -12,8 +12,9 @@ use std::ops::{Bound, ControlFlow};
 
 /// Upper bound for APIs that require an end key. All stored keys sort before it.
 const END_OF_SPACE: &[u8] = &[0xff; 32];
-/// Maximum number of memtable entries scanned for a size estimate.
+/// Limits on the entries scanned for a size estimate.
 const COUNTED_ENTRIES_MAX: usize = 256;
+const COUNTED_BYTES_MAX: u64 = 8 << 20;
 /// Verification reads each block once, so a minimal block cache suffices.
 const INSPECTION_CACHE_BYTES: usize = 8 << 20;
 const INSPECTION_READAHEAD_BYTES: usize = 2 << 20;
@@ -54,14 +55,14 @@ impl Store {
             &mut |key, value| {
                 entries += 1;
                 bytes += (key.len() + value.len()) as u64;
-                if entries < COUNTED_ENTRIES_MAX {
+                if entries < COUNTED_ENTRIES_MAX && bytes < COUNTED_BYTES_MAX {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())
                 }
             },
         );
-        if counted.is_ok() && entries < COUNTED_ENTRIES_MAX {
+        if counted.is_ok() && entries < COUNTED_ENTRIES_MAX && bytes < COUNTED_BYTES_MAX {
             return bytes;
         }
         bytes.max(self.int_property(family, properties::CUR_SIZE_ALL_MEM_TABLES))

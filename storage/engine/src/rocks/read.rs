@@ -13,6 +13,7 @@ use super::{RocksEngine, Store};
 use crate::cold_reads::{CacheMiss, Prefetcher, cache_only, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
+use quire_allocator::ExternalMemory;
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
 use std::sync::{Arc, OnceLock};
 
@@ -87,7 +88,9 @@ impl Snapshot {
             let unknown =
                 keys.iter().zip(&answers).filter(|(_, it)| matches!(it, PageLookupResult::Unknown));
             let missed: Vec<&[u8]> = unknown.map(|(key, _)| *key).collect();
-            let mut stored = store.look_up_batch(reads, space, &missed)?.into_iter();
+            let stored = store.look_up_batch(reads, space, &missed)?;
+            let _pinned = charge_batch(&stored);
+            let mut stored = stored.into_iter();
             for (answer, position) in answers.into_iter().zip(first..) {
                 if let PageLookupResult::Known(value) = answer {
                     visit(position, value);
@@ -114,6 +117,7 @@ impl Store {
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
         let Some(value) = self.look_up(reads, space, key)? else { return Ok(false) };
+        let _pinned = ExternalMemory::borrowed(value.len());
         visit(&value);
         Ok(true)
     }
@@ -128,7 +132,9 @@ impl Store {
         self.family(space)?;
         let mut position = 0;
         for keys in keys.chunks(MULTI_GET_BATCH_SIZE) {
-            for value in self.look_up_batch(reads, space, keys)? {
+            let values = self.look_up_batch(reads, space, keys)?;
+            let _pinned = charge_batch(&values);
+            for value in values {
                 visit(position, value.as_deref());
                 position += 1;
             }
@@ -153,7 +159,7 @@ impl Store {
         if !self.disk.is_slow() {
             return read().map_err(to_engine_error);
         }
-        check_may_wait(&[CacheMiss::Key(space, key.to_vec())])?;
+        check_may_wait(&[CacheMiss::of_key(space, key)])?;
         self.disk.wait(read).map_err(to_engine_error)
     }
 
@@ -217,6 +223,10 @@ impl Store {
         }
         values
     }
+}
+
+fn charge_batch(values: &[Option<DBPinnableSlice<'_>>]) -> Option<ExternalMemory> {
+    ExternalMemory::borrowed(values.iter().flatten().map(|value| value.len()).sum())
 }
 
 pub(super) fn successor(key: &[u8]) -> Vec<u8> {

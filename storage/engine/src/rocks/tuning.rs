@@ -46,6 +46,9 @@ const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=
 const LEVEL_SIZE_RATIO: f64 = 5.0;
 /// On blocks of 16 KiB, Zstd's level 1 compresses as well as its default level, and is faster.
 const BOTTOMMOST_COMPRESSION_LEVEL: &str = "bottommost_compression_opts={level=1;enabled=true}";
+/// Counts a table's index block towards its size. Otherwise long keys that compress well would give it
+/// an index block of gigabytes, which is built and read as a whole.
+const BOUNDED_INDEX_BLOCK: &str = "target_file_size_is_upper_bound=true";
 /// Format 6 adds each block's offset to its checksum, which detects misdirected writes.
 const TABLE_FORMAT: i32 = 6;
 const MAX_INFO_LOG_FILES: usize = 3;
@@ -143,7 +146,8 @@ pub(super) fn space(
     let mut space = Options::default();
     space.set_block_based_table_factory(&blocks);
     let named = format!(
-        "{PREPOPULATE_BLOCK_CACHE};{BOTTOMMOST_COMPACTION_DELAY};{MEMTABLE_RANGE_DELETION_LIMIT}"
+        "{PREPOPULATE_BLOCK_CACHE};{BOTTOMMOST_COMPACTION_DELAY};{MEMTABLE_RANGE_DELETION_LIMIT};\
+         {BOUNDED_INDEX_BLOCK}"
     );
     space = space.get_options_from_string(named)?;
     if options.table_files.is_some() {

@@ -3,8 +3,10 @@
 use super::{Operation, Stop};
 use crate::command::Admission;
 use crate::compute_pool::compute;
+use quire_documents::Catalog;
 use quire_errors::{CommandError, Result};
 use quire_memory::{MemoryConsumer, Tenant, unattributed};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Operation {
@@ -19,6 +21,11 @@ impl Operation {
         let unregistered = || CommandError::internal("the operation is not registered");
         let supervisor = self.this.upgrade().ok_or_else(unregistered)?;
         self.enter(|| compute(supervisor, work))
+    }
+
+    /// Returns the catalog version that the operation read last, if that is still in memory.
+    pub fn catalog(&self) -> Option<Arc<Catalog>> {
+        self.stats.catalog.lock().upgrade()
     }
 
     /// Makes the operation a candidate for cancellation if it has measurable memory. Returns

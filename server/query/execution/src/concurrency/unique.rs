@@ -1,7 +1,7 @@
 //! Unique index checks. Also generates a write's index keys, before the write takes the lock that
 //! orders all writes.
 
-use super::EXPENSIVE_KEY_COST;
+use super::key_limits::{check_key_cost, check_key_length, check_unique_key_count};
 use super::pending::AcceptedChange;
 use super::{ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
 use crate::DocumentRules;
@@ -14,7 +14,7 @@ use quire_documents::{
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
-use quire_query::interruption::{checkpoint, current_budget};
+use quire_query::interruption::checkpoint;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -227,6 +227,9 @@ impl PreparedChange {
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 _ if !is_member(index, &self.partial) => {}
                 Ok(keys) => {
+                    if let Err(error) = keys.iter().try_for_each(check_key_length) {
+                        self.unindexable = Some(key_error(&error));
+                    }
                     self.marks_multikey |= keys.multikey() & !index.multikey != 0;
                     if is_unique(index) {
                         self.held.extend(named(index, &keys));
@@ -235,7 +238,9 @@ impl PreparedChange {
                 Err(error) => self.unindexable = Some(key_error(&error)),
             }
         }
-        let affordable = check_key_cost(generator.cost()).map_err(|error| key_error(&error));
+        let affordable = check_key_cost(generator.cost())
+            .and_then(|()| self.row_key.as_deref().map_or(Ok(()), check_key_length))
+            .map_err(|error| key_error(&error));
         if let Err(error) = affordable.and_then(|()| check_unique_key_count(self.held.len())) {
             self.held.clear();
             self.unindexable = Some(error);
@@ -371,35 +376,6 @@ impl PreparedChange {
     }
 }
 
-/// Lowers the limit on a document's index entries if memory is small. Applying an update holds several
-/// copies of the old and the new entries, and cannot be cancelled.
-pub(crate) fn check_key_cost(cost: usize) -> Result<(), KeyError> {
-    const MEMORY_LIMIT_DIVISOR: usize = 32;
-
-    let is_too_large = cost > EXPENSIVE_KEY_COST
-        && current_budget()
-            .is_some_and(|budget| cost > budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR);
-    if is_too_large { Err(KeyError::TooLarge) } else { Ok(()) }
-}
-
-/// Limits a document's unique keys. They are tracked under the sequencer's lock, where the memory limit
-/// cannot stop an operation.
-fn check_unique_key_count(keys: usize) -> Result<()> {
-    const ALWAYS_ALLOWED: usize = 10_000;
-    const BUDGET_BYTES_PER_KEY: usize = 512;
-
-    if keys > ALWAYS_ALLOWED
-        && let Some(budget) = current_budget()
-        && keys > budget.bytes_max() / BUDGET_BYTES_PER_KEY
-    {
-        let message = format!(
-            "the document's {keys} unique index keys need too much memory; raise memory.limitGB"
-        );
-        return Err(CommandError::new(Code::ExceededMemoryLimit, message));
-    }
-    Ok(())
-}
-
 fn affected_indexes(collection: &Collection, keeps_id: bool) -> impl Iterator<Item = &Arc<Index>> {
     let stored = collection.indexes.iter().filter(|index| index.storage == IndexStorage::Entries);
     stored.filter(move |index| !(keeps_id && index.is_on_id()))
@@ -436,7 +412,7 @@ pub fn key_error(error: &KeyError) -> CommandError {
         KeyError::InvalidCoordinatePair(_) => Code::Location(13026),
         KeyError::InvalidLocationArray => Code::Location(16804),
         KeyError::PointOutOfBounds { .. } => Code::Location(13027),
-        KeyError::TooLarge => Code::TransactionTooLargeForCache,
+        KeyError::TooLarge | KeyError::KeyTooLong { .. } => Code::TransactionTooLargeForCache,
         // Repeat the interruption check to learn why the operation was interrupted.
         KeyError::Interrupted => match checkpoint() {
             Err(reason) => return reason,

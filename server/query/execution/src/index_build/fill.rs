@@ -3,8 +3,7 @@
 
 use super::sorted_run::{RunBuilder, RunEntry, RunMerge, RunRows};
 use super::{building, still_building};
-use crate::concurrency::ApplyCost;
-use crate::concurrency::check_key_cost;
+use crate::concurrency::{ApplyCost, check_key_cost, check_key_length};
 use crate::sequencer::RowTracker;
 use crate::wait::yield_now;
 use crate::{LogShare, Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
@@ -168,6 +167,9 @@ impl<'a> FillPhase<'a> {
             match keys {
                 Ok(keys) if keys.is_empty() => {}
                 Ok(keys) => {
+                    if let Err(error) = keys.iter().try_for_each(check_key_length) {
+                        return Ok(Err(error));
+                    }
                     *multikey |= keys.multikey();
                     scan.entries.add(position, &keys, key)?;
                 }

@@ -2,7 +2,7 @@
 
 use super::covered_scan::CoveredDocuments;
 use super::seek_policy::SeekPolicy;
-use super::step::{EntryBuffer, LOOKUPS_MAX, ScanContext};
+use super::step::{EntryBuffer, ScanContext};
 use super::{Hit, VisitHit};
 use crate::local_failure;
 use quire_bson::RawDoc;
@@ -147,7 +147,7 @@ impl ScanContext<'_> {
                         ahead.push(entry, is_wanted);
                         // With inexact bounds, the document decides whether its group is finished.
                         let is_due = is_wanted && !keys.is_exact
-                            || ahead.len() >= LOOKUPS_MAX
+                            || ahead.len() >= walk.lookups_max()
                             || walk.slice.is_over();
                         if is_due { walk.visit(&mut ahead, true, &mut visit) } else { Ok(None) }
                     }

@@ -7,7 +7,7 @@
 use super::VisitHit;
 use super::interruptible::scan_index;
 use super::sort_merge::{KeySuffix, SortedPart};
-use super::step::{LOOKUPS_MAX, ScanContext};
+use super::step::ScanContext;
 use quire_documents::{Direction, ReadView};
 use quire_errors::Result;
 use quire_query::pipeline::Stopped;
@@ -103,7 +103,7 @@ impl ScanContext<'_> {
                 return Ok(Some(Stopped::Yield));
             }
             found.clear();
-            at_once = at_once.saturating_mul(2).min(LOOKUPS_MAX);
+            at_once = at_once.saturating_mul(2).min(self.lookups_max());
         }
     }
 }

@@ -409,6 +409,7 @@ impl Scan {
             sampler: None,
             text_scores: None,
             memory: Arc::clone(&self.memory),
+            _definitions: None,
             reported: true,
             account: None,
             pins_snapshot: false,

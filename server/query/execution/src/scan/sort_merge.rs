@@ -5,7 +5,7 @@
 //! write.
 
 use super::interruptible::scan_index;
-use super::step::{LOOKUPS_MAX, ScanContext};
+use super::step::ScanContext;
 use super::{RepeatableKey, VisitHit};
 use crate::local_failure;
 use quire_documents::{Direction, Index, IndexEntry, Range, ReadView};
@@ -245,7 +245,7 @@ impl MergeScan {
             if walk.slice.is_over() {
                 return Ok(Some(Stopped::Yield));
             }
-            at_once = at_once.saturating_mul(2).min(LOOKUPS_MAX);
+            at_once = at_once.saturating_mul(2).min(walk.lookups_max());
         }
     }
 }

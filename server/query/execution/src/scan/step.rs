@@ -22,7 +22,7 @@ use std::borrow::Cow;
 use std::ops::{Bound, ControlFlow};
 
 /// Maximum number of rows fetched in one batch.
-pub(super) const LOOKUPS_MAX: usize = 128;
+const LOOKUPS_MAX: usize = 128;
 
 /// Maximum number of non-matching index entries that a scan reads in one batch.
 const SKIPPED_MAX: u32 = 1024;
@@ -156,7 +156,7 @@ impl ScanContext<'_> {
             }
             named.clear();
             outcome = walk.visit(&mut ahead, true, show);
-            at_once = at_once.saturating_mul(2).min(LOOKUPS_MAX);
+            at_once = at_once.saturating_mul(2).min(walk.lookups_max());
             match outcome {
                 Ok(None) => ControlFlow::Continue(()),
                 _ => ControlFlow::Break(()),
@@ -218,7 +218,11 @@ impl ScanContext<'_> {
     }
 
     pub(super) fn lookups_at_once(&self) -> usize {
-        usize::try_from(self.wanted).unwrap_or(usize::MAX).clamp(1, LOOKUPS_MAX)
+        usize::try_from(self.wanted).unwrap_or(usize::MAX).clamp(1, self.lookups_max())
+    }
+
+    pub(super) fn lookups_max(&self) -> usize {
+        self.view.rows_per_fetch(self.collection).min(LOOKUPS_MAX)
     }
 
     /// Fetches and visits the documents of the buffered index entries, and records the resume

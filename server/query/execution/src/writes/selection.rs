@@ -120,6 +120,7 @@ impl Search {
         checkpoint()?;
         writer.sequencer.wait_for_long_hold().await;
         let view = writer.view().await?;
+        writer.watch.reads(&view);
         let Some(collection) = view.catalog().find(writer.namespace).cloned() else {
             return Ok(None);
         };

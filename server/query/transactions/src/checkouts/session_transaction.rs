@@ -33,7 +33,7 @@ pub struct SessionTransaction {
     /// A token that is dropped with the transaction. The transaction's cursors hold weak references
     /// to it, to detect that the transaction has ended.
     life: Arc<()>,
-    _claim: QuotaClaim,
+    pub claim: QuotaClaim,
     stats: Arc<TransactionStats>,
 }
 
@@ -49,7 +49,7 @@ impl SessionTransaction {
         stats.open.fetch_add(1, Ordering::Relaxed);
         let (life, stats) = (Arc::default(), stats.clone());
         let (info, client) = (Arc::new(info), client.clone());
-        SessionTransaction { number, open, info, client, life, _claim: claim, stats }
+        SessionTransaction { number, open, info, client, life, claim, stats }
     }
 
     /// Returns whether the transaction has expired, or can no longer commit because uncommitted

@@ -13,6 +13,7 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{Bytes, Timestamp};
 use quire_records::Row;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// A lookup table of the rows already written to the current write batch. It is built lazily, since
 /// most changes do not read the existing row.
@@ -64,7 +65,7 @@ impl Step<'_> {
             let keys = self.new_keys(index, &mut generator, partial)?;
             self.put_entries(index, &keys, &row_key, |_| true);
         }
-        self.put_row(id, &row_key, row);
+        self.put_row(&collection, &row_key, row);
         Ok(())
     }
 
@@ -83,14 +84,14 @@ impl Step<'_> {
             before.filter(|_| !collection.has_secondary_entries())
         {
             self.recount(id, bytes, new)?;
-            self.put_row(id, row_key, Row { inserted_at, ..new });
+            self.put_row(&collection, row_key, Row { inserted_at, ..new });
             return Ok(());
         }
         let old = self.prior_version(&collection, row_key, logged_version)?;
         let row = Row { inserted_at: old.row.inserted_at, ..new };
         self.recount(id, old.row.bytes, row)?;
         self.reindex_row(&collection, row_key, (old.indexed.as_raw(), row), partial)?;
-        self.put_row(id, row_key, row);
+        self.put_row(&collection, row_key, row);
         Ok(())
     }
 
@@ -117,7 +118,7 @@ impl Step<'_> {
         let row = Row { revision: patch.revision, inserted_at: old.inserted_at, doc: doc.as_raw() };
         self.recount(id, old.doc.as_bytes().len(), row)?;
         self.reindex_row(&collection, row_key, (old.doc, row), partial)?;
-        self.put_row(id, row_key, row);
+        self.put_row(&collection, row_key, row);
         Ok(())
     }
 
@@ -193,7 +194,14 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn put_row(&mut self, id: CollectionId, row_key: &[u8], row: Row<'_>) {
+    fn put_row(&mut self, collection: &Collection, row_key: &[u8], row: Row<'_>) {
+        let id = collection.id;
+        let bytes = row.doc.as_bytes().len();
+        if bytes > collection.document_bytes_bound as usize {
+            Arc::make_mut(&mut self.catalog).raise_document_bound(id, bytes);
+            self.edited.insert(id);
+        }
+
         let key = Key::Row { collection: id.0, row_key };
         let value = |out: &mut Vec<u8>| row.encode_into(out);
         self.batch.put_with(space(KeySpace::Rows), |out| key.encode_into(out), value);

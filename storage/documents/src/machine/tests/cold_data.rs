@@ -36,7 +36,7 @@ impl OutageEngine {
     fn reader(&self, space: Space) -> EngineResult<&MemoryEngine> {
         if !RESIDENT_SPACES.contains(&space) {
             if self.cached_reads.load(SeqCst) == 0 {
-                check_may_wait(&[CacheMiss::Key(space, Vec::new())])?;
+                check_may_wait(&[CacheMiss::of_key(space, &[])])?;
                 return Err(EngineError::Unavailable("outage".to_owned()));
             }
             self.cached_reads.fetch_sub(1, SeqCst);

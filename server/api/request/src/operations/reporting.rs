@@ -1,0 +1,64 @@
+//! Applies an operation's limits to the work that reports it, such as the profiler's filter.
+
+use super::Operation;
+use crate::compute_pool::ComputeFuture;
+use quire_errors::Result;
+use quire_execution::wait::BoxedFuture;
+use quire_memory::{MemoryBudget, Tenant};
+use quire_query::abort::catch_abort;
+use quire_query::interruption::Supervisor;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long a report ignores interruptions, so that operations that timed out are reported too.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+impl Operation {
+    /// Runs `report` after the command's handler. Fails if the memory limit aborts it.
+    pub async fn supervise_report(self: &Arc<Self>, report: BoxedFuture<'_, ()>) -> Result<()> {
+        let supervisor = ReportSupervisor { operation: self.clone(), started: Instant::now() };
+        let mut report = pin!(ComputeFuture::new(report, Arc::new(supervisor), self.pool.as_ref()));
+        poll_fn(|cx| self.enter(|| catch_abort(|| report.as_mut().poll(cx)))?.map(Ok)).await
+    }
+}
+
+struct ReportSupervisor {
+    operation: Arc<Operation>,
+    started: Instant,
+}
+
+impl Supervisor for ReportSupervisor {
+    fn on_start(&self) -> Result<()> {
+        self.operation.pool.on_start();
+        Ok(())
+    }
+
+    fn on_tick(&self) -> Result<()> {
+        if self.started.elapsed() < GRACE_PERIOD && self.operation.pool.on_tick(&|| Ok(()))? {
+            return Ok(());
+        }
+        self.operation.on_tick()
+    }
+
+    fn on_end(&self) {
+        self.operation.on_end();
+    }
+
+    fn on_growth(&self) -> Result<()> {
+        self.operation.on_growth()
+    }
+
+    fn tenant(&self) -> Tenant {
+        self.operation.tenant
+    }
+
+    fn memory(&self) -> Option<&Arc<MemoryBudget>> {
+        self.operation.memory.as_ref()
+    }
+
+    fn blocked(&self) {
+        self.operation.blocked();
+    }
+}

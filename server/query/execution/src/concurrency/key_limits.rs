@@ -1,0 +1,52 @@
+//! The limits on a document's index keys that follow the memory limit. The primary checks them before
+//! it proposes a write, because applying the write cannot be cancelled.
+
+use super::EXPENSIVE_KEY_COST;
+use quire_documents::KeyError;
+use quire_errors::{Code, CommandError, Result};
+use quire_query::interruption::current_budget;
+
+/// Lowers the limit on a document's index entries if memory is small. Applying an update holds several
+/// copies of the old and the new entries.
+pub(crate) fn check_key_cost(cost: usize) -> Result<(), KeyError> {
+    const MEMORY_LIMIT_DIVISOR: usize = 32;
+
+    let is_too_large = cost > EXPENSIVE_KEY_COST
+        && current_budget()
+            .is_some_and(|budget| cost > budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR);
+    if is_too_large { Err(KeyError::TooLarge) } else { Ok(()) }
+}
+
+/// Limits a document's unique keys. They are tracked under the sequencer's lock, where the memory limit
+/// cannot stop an operation.
+pub(super) fn check_unique_key_count(keys: usize) -> Result<()> {
+    const ALWAYS_ALLOWED: usize = 10_000;
+    const BUDGET_BYTES_PER_KEY: usize = 512;
+
+    if keys > ALWAYS_ALLOWED
+        && let Some(budget) = current_budget()
+        && keys > budget.bytes_max() / BUDGET_BYTES_PER_KEY
+    {
+        let message = format!(
+            "the document's {keys} unique index keys need too much memory; raise memory.limitGB"
+        );
+        return Err(CommandError::new(Code::ExceededMemoryLimit, message));
+    }
+    Ok(())
+}
+
+/// Limits the length of one key, of which a flush or compaction holds dozens of copies.
+pub(crate) fn check_key_length(key: &[u8]) -> Result<(), KeyError> {
+    const ALWAYS_ALLOWED_BYTES: usize = 1 << 20;
+    const MEMORY_LIMIT_DIVISOR: usize = 256;
+
+    if key.len() > ALWAYS_ALLOWED_BYTES
+        && let Some(budget) = current_budget()
+    {
+        let bytes_max = budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR;
+        if key.len() > bytes_max {
+            return Err(KeyError::KeyTooLong { bytes_max });
+        }
+    }
+    Ok(())
+}
