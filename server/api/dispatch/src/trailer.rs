@@ -187,6 +187,10 @@ impl<'a> Trailer<'a> {
             }
         }
 
+        // A real overload can close a change stream's cursor, which the driver must then reopen.
+        if failures.is_change_stream && summary.labels.contains(&SYSTEM_OVERLOADED) {
+            all.push(error_labels::RESUMABLE_CHANGE_STREAM);
+        }
         if self.request.is_some_and(|request| request.could_repeat_effect()) {
             all.retain(|label| *label != RETRYABLE);
         }

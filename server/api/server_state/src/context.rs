@@ -4,6 +4,7 @@ use crate::server::Server;
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_documents::{Catalog, Namespace, ReadView};
 use quire_errors::{CommandError, Result};
+use quire_execution::Watch;
 use quire_execution::writes::WriteContext;
 use quire_failpoints::FailCommand;
 use quire_groups::RaftGroup;
@@ -132,10 +133,12 @@ impl<'a> Context<'a> {
     /// Returns the data that the command reads: its transaction's view if it has one, otherwise its
     /// read concern's snapshot or the latest state.
     pub fn view(&self) -> Result<ReadView> {
-        if let Some(transaction) = self.transaction {
-            return transaction.open().view();
-        }
-        self.concerns.view(self.group())
+        let view = match self.transaction {
+            Some(transaction) => transaction.open().view()?,
+            None => self.concerns.view(self.group())?,
+        };
+        self.operation.reads(&view);
+        Ok(view)
     }
 
     /// Returns the catalog that the command reads from.

@@ -42,7 +42,9 @@ pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
         let reported = OperationReport::of_command(context.operation, context.request, finished);
         // The profiling future is boxed so that commands that are not profiled do not pay for its
         // size.
-        Box::pin(report_operation(context, &reported, interest)).await;
+        let report = Box::pin(report_operation(context, &reported, interest));
+        // An aborted report does not change the command's outcome, and the memory limit logs it.
+        let _ = context.operation.supervise_report(report).await;
     }
 }
 

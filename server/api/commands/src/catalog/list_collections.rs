@@ -7,6 +7,7 @@ use quire_compat::stable_api::Api;
 use quire_documents::Catalog;
 use quire_errors::Result;
 use quire_query::filter::Filter;
+use quire_query::interruption::yield_point;
 use quire_request::command::{
     AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
     RequiredPrivileges, Resource,
@@ -87,6 +88,7 @@ pub(super) fn entries(
     let emulated_version = context.server.info().emulated_version;
     let mut entries = Vec::new();
     for collection in catalog.collections_of(database) {
+        yield_point();
         entries.push(listing::collection(emulated_version, collection, name_only));
         entries.extend(listing::buckets(collection, name_only));
     }

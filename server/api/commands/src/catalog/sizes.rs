@@ -8,6 +8,7 @@ use quire_documents::{Collection, IndexState, ReadView};
 use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_oplog::oplog_view;
+use quire_query::interruption::checkpoint;
 use quire_server_state::Server;
 
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,7 @@ pub struct Sizes {
 
 impl Sizes {
     pub fn of(server: &Server, view: &ReadView, collection: &Collection) -> Result<Sizes> {
+        checkpoint()?;
         let counts = view.counts(collection.id).map_err(local_failure)?;
         let documents = &server.groups().of(collection.namespace.database()).documents;
         let mut stored = documents.stored_bytes(collection, counts);

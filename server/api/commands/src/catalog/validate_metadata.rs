@@ -5,6 +5,7 @@ use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_compat::stable_api::check_pipeline;
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
+use quire_query::interruption::yield_point;
 use quire_request::command::{
     AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
     RequiredPrivileges, Resource,
@@ -53,6 +54,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| {
         reply.append_array("apiVersionErrors", |errors| {
             for found in catalog.collections().filter(is_selected) {
+                yield_point();
                 let Err(error) = check(found) else { continue };
                 errors.push_with(|b| {
                     b.append_str("ns", &found.namespace.to_string());

@@ -216,7 +216,12 @@ pub async fn open_cursor(
     operation.stats.note_plan(plan_summary.clone());
     operation.stats.sorts.store(query.sorts(), Ordering::Relaxed);
     let wanted = options.batch_size.unwrap_or(FIRST_BATCH);
-    let wanted = options.limit.map_or(wanted, |limit| wanted.min(limit));
+    let mut wanted = options.limit.map_or(wanted, |limit| wanted.min(limit));
+    // Drivers resume a change stream if `getMore` finds no memory for an event, but not if this command does.
+    if query.is_change_stream() && context.server.workspace().memory.is_tight() {
+        wanted = 0;
+    }
+
     let mut held_back = None;
     let empty =
         ReplyBatch { is_only_batch: options.single_batch, ..ReplyBatch::begin("firstBatch") };

@@ -4,7 +4,9 @@
 use super::VirtualCollection;
 use crate::context::Context;
 use quire_bson::DocBuf;
-use quire_documents::{Collection, Direction, Namespace, Range, ReadView};
+use quire_documents::{
+    Collection, CollectionId, Direction, Namespace, Range, ReadView, TimeSeries,
+};
 use quire_errors::Result;
 use quire_execution::{DocumentGenerator, local_failure};
 use quire_request::namespaces::namespace;
@@ -20,10 +22,12 @@ const ROWS_BYTES_MAX: usize = 1 << 20;
 pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<VirtualCollection> {
     let name = requested.collection().strip_prefix(SYSTEM_BUCKETS)?;
     let catalog = context.catalog().ok()?;
-    let collection = catalog.find_by_name(requested.database(), name)?.clone();
+    let collection = catalog.find_by_name(requested.database(), name)?;
     collection.time_series()?;
+    let (id, options) = (collection.id, collection.options.clone());
     Some(VirtualCollection::from_makers(move || BucketGenerator {
-        collection: collection.clone(),
+        collection: id,
+        options: options.clone(),
         after: None,
         ended: false,
     }))
@@ -39,20 +43,21 @@ pub fn series_of(context: &Context<'_>, requested: &Namespace) -> Result<Option<
 
 /// Scans a time series and produces one bucket per measurement.
 struct BucketGenerator {
-    collection: Arc<Collection>,
+    collection: CollectionId,
+    options: DocBuf,
     after: Option<Vec<u8>>,
     ended: bool,
 }
 
 impl DocumentGenerator for BucketGenerator {
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
-        let Some(series) = self.collection.time_series().filter(|_| !self.ended) else {
+        let Some(series) = TimeSeries::of(self.options.as_raw()).filter(|_| !self.ended) else {
             return Ok(Vec::new());
         };
         let lower = self.after.take().map_or(Bound::Unbounded, Bound::Excluded);
         let range = Range { lower, ..Range::ALL };
         let (mut buckets, mut bytes, mut last) = (Vec::new(), 0_usize, None);
-        view.scan_rows(self.collection.id, &range, Direction::Forward, &mut |row_key, row| {
+        view.scan_rows(self.collection, &range, Direction::Forward, &mut |row_key, row| {
             bytes += row.doc.as_bytes().len();
             buckets
                 .push(SingleBucket::new(series, row_key, row.doc).map(|bucket| bucket.document()));

@@ -77,7 +77,7 @@ struct Rank {
 
 #[derive(Clone, Copy)]
 enum QueueOrder {
-    /// Clients whose previous login succeeded go first. This resists strangers with many addresses.
+    /// Clients whose previous login succeeded go first. This resists attackers with many addresses.
     FamiliarFirst,
     /// Hierarchical round robin: a failure moves its address behind the other addresses, its user behind
     /// the other users at that address, and its client behind the other clients of that user. This

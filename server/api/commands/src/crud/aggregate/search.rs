@@ -2,7 +2,7 @@
 
 use crate::crud::preparation::PreparedQuery;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
-use quire_documents::{Collection, ReadView};
+use quire_documents::{CollectionId, Namespace, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{DocumentGenerator, find_again};
@@ -62,7 +62,9 @@ pub fn prepare(
     };
     let mut hits = Hits {
         service: context.server.search().clone(),
-        collection: collection.clone(),
+        collection: collection.id,
+        namespace: collection.namespace.clone(),
+        uuid: collection.uuid,
         query,
         demand,
         state: state.clone(),
@@ -88,7 +90,9 @@ pub fn not_first(stage: &str) -> CommandError {
 /// The source of a search stage's documents. It is blocked until the index is up to date.
 struct Hits {
     service: Arc<SearchService>,
-    collection: Arc<Collection>,
+    collection: CollectionId,
+    namespace: Namespace,
+    uuid: [u8; 16],
     query: SearchQuery,
     demand: Demand,
     state: Arc<SearchState>,
@@ -100,7 +104,7 @@ struct Hits {
 
 impl Hits {
     fn try_search(&mut self) -> Result<()> {
-        match self.service.search(self.collection.id, &self.query, self.demand, self.requested)? {
+        match self.service.search(self.collection, &self.query, self.demand, self.requested)? {
             SearchOutcome::Blocked(blocker) => self.blocker = Some(blocker),
             SearchOutcome::Results(results) => {
                 if self.demand.metadata {
@@ -118,9 +122,8 @@ impl Hits {
 impl DocumentGenerator for Hits {
     /// Yields each hit as the pair of its document and its metadata.
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
-        let Collection { id, namespace, uuid, .. } = &*self.collection;
-        find_again(view.catalog(), *id, namespace, *uuid)?;
-        let rows = CollectionRows { view, collection: *id };
+        find_again(view.catalog(), self.collection, &self.namespace, self.uuid)?;
+        let rows = CollectionRows { view, collection: self.collection };
 
         if self.results.is_none() {
             self.try_search()?;
