@@ -5,6 +5,7 @@ use crate::{Executor, control, job};
 use parking_lot::Mutex;
 use quire_errors::Result;
 use quire_execution::wait::{BoxedFuture, Either, race};
+use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture, InlineComputePool};
 use quire_server_state::Server;
 use quire_tasks::{Next, RoundResult, Task, run_blocking};
 use std::path::PathBuf;
@@ -90,7 +91,14 @@ fn run_until_cancelled(
     execute: Executor,
     cancelled: oneshot::Receiver<()>,
 ) -> Result<()> {
-    match Handle::current().block_on(race(cancelled, job::run(server, execute))) {
+    let supervisor = BackgroundSupervisor::new(Arc::new(InlineComputePool), "admin")
+        .with_memory(server.workspace().memory.clone());
+    let jobs = ComputeFuture::new(
+        Box::pin(job::run(server, execute)),
+        Arc::new(supervisor),
+        &InlineComputePool,
+    );
+    match Handle::current().block_on(race(cancelled, jobs)) {
         Either::First(_) => Ok(()),
         Either::Second(outcome) => outcome,
     }

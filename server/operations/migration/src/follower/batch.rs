@@ -7,7 +7,7 @@ use crate::error::diverged;
 use crate::local_primary::{LocalPrimary, RowChanges, StoredRow};
 use crate::multiset::MultisetDifference;
 use crate::time_series;
-use quire_bson::{DocBuf, RawValue, shell_value};
+use quire_bson::{DocBuf, RawDoc, RawValue, shell_value};
 use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
 use std::collections::btree_map::Entry;
@@ -20,9 +20,12 @@ const BATCH_BYTES_TARGET: usize = 512 << 10;
 /// The estimated size of a row's key and metadata.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
-/// The number of bytes added to a batch's size for each time series bucket, because even a small
-/// compressed bucket can unpack to a thousand measurements.
-const BUCKET_OVERHEAD_BYTES: usize = 16 << 10;
+/// The size of the unpacked time series buckets at which a batch should be committed. A small bucket
+/// can unpack to megabytes, because each of its measurements repeats the metadata.
+const UNPACKED_BYTES_TARGET: usize = 4 << 20;
+
+/// A bucket that a batch changes repeatedly is measured again once it has grown by this much.
+const MEASURE_EVERY_BYTES: usize = 1 << 10;
 
 /// A batch of uncommitted writes to Quire, held as each document's state before and after.
 #[derive(Default)]
@@ -43,9 +46,8 @@ impl NetChanges {
 
     /// Returns whether the batch is large enough to be committed.
     pub(super) fn is_full(&self) -> bool {
-        let time_series = self.collections.values().filter(|batch| batch.is_time_series());
-        let buckets: usize = time_series.map(|batch| batch.rows.len()).sum();
-        self.bytes + buckets * BUCKET_OVERHEAD_BYTES >= BATCH_BYTES_TARGET
+        let unpacked: usize = self.collections.values().map(|batch| batch.unpacked_bytes).sum();
+        self.bytes >= BATCH_BYTES_TARGET || unpacked >= UNPACKED_BYTES_TARGET
     }
 
     /// Returns whether the batch writes to a capped collection.
@@ -78,8 +80,7 @@ impl NetChanges {
     ) -> Result<()> {
         let row = NetRow { before: None, after: Some(doc) };
         self.bytes += row.bytes();
-        self.collection_batch(local, collection)?.rows.push(row);
-        Ok(())
+        self.collection_batch(local, collection)?.push(row)
     }
 
     /// Adds a write from MongoDB. Fails if it inserts a document that exists in Quire, or changes
@@ -125,6 +126,7 @@ impl NetChanges {
                 mirror: time_series::mirror_of(&local.catalog(), collection)?,
                 rows: Vec::new(),
                 latest_rows: HashMap::new(),
+                unpacked_bytes: 0,
             }),
         })
     }
@@ -141,9 +143,26 @@ struct CollectionBatch {
     rows: Vec<NetRow>,
     /// Maps each encoded `_id` to the index of its latest entry in `rows`.
     latest_rows: HashMap<Vec<u8>, usize>,
+    /// The size of the measurements in the old and new versions of `rows`, if they are buckets.
+    unpacked_bytes: usize,
 }
 
 impl CollectionBatch {
+    fn push(&mut self, row: NetRow) -> Result<()> {
+        self.unpacked_bytes += self.unpacked_size(row.before.as_ref().map(StoredRow::doc))?;
+        self.unpacked_bytes += self.unpacked_size(row.after.as_deref().map(DocBuf::as_raw))?;
+        self.rows.push(row);
+        Ok(())
+    }
+
+    fn unpacked_size(&self, doc: Option<RawDoc<'_>>) -> Result<usize> {
+        if !self.is_time_series() {
+            return Ok(0);
+        }
+        let measurements = time_series::unpack(&self.collection, doc)?;
+        Ok(measurements.iter().map(|measurement| measurement.as_bytes().len()).sum())
+    }
+
     fn is_time_series(&self) -> bool {
         self.mirror.id != self.collection.id
     }
@@ -153,7 +172,7 @@ impl CollectionBatch {
         let key = self.mirror.id_key(change.id());
         let before = match self.latest_rows.get(&key) {
             Some(&index) if self.rows[index].after.is_some() => {
-                return self.rows[index].apply(change);
+                return self.apply_again(index, change);
             }
             // An earlier write in this batch deleted the document, so ignore its stored version.
             Some(_) => None,
@@ -166,8 +185,18 @@ impl CollectionBatch {
         let growth = row.apply(change)?;
 
         self.latest_rows.insert(key, self.rows.len());
-        self.rows.push(row);
+        self.push(row)?;
         Ok(initial_bytes + growth)
+    }
+
+    fn apply_again(&mut self, index: usize, change: &DocumentChange) -> Result<usize> {
+        let growth = self.rows[index].apply(change)?;
+        let row = &self.rows[index];
+        let has_crossed_step = row.bytes() % MEASURE_EVERY_BYTES < growth;
+        if has_crossed_step {
+            self.unpacked_bytes += self.unpacked_size(row.after.as_deref().map(DocBuf::as_raw))?;
+        }
+        Ok(growth)
     }
 
     /// Translates the changes to time series buckets into inserts and deletes of measurements.

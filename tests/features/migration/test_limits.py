@@ -1,0 +1,42 @@
+"""Sources whose data is too much for a target with little memory."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime, timedelta
+from pathlib import Path
+
+import pytest
+from migration import Migration
+from pymongo.database import Database
+
+from harness.programs import mongod, quired
+from harness.waiting import eventually
+
+LIMIT_KIB = 512 << 10
+
+
+@pytest.fixture
+def shop(migration: Migration) -> Database:
+    migration.target.replica_set(quired(), 1, "--memoryLimitGB", "0.5")
+    return migration.source.replica_set(mongod("7.0.34"), 1).client.shop
+
+
+def test_buckets_with_large_metadata_are_unpacked_in_small_batches(migration: Migration, shop: Database) -> None:
+    series = shop.create_collection("series", timeseries={"timeField": "time", "metaField": "meta"})
+    series.drop_indexes()
+    times = (datetime(2026, 1, day) + timedelta(seconds=second) for day in range(1, 25) for second in range(1000))
+    series.insert_many({"time": time, "meta": 1} for time in times)
+    series.update_many({}, {"$set": {"meta": "x" * 12_000}})
+
+    migration.start()
+    assert migration.target.client.shop.series.count_documents({}) == 24_000
+    status = Path(f"/proc/{migration.target.primary().pid}/status").read_text()
+    assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) < LIMIT_KIB * 1.1
+
+
+def test_long_index_key_is_reported(migration: Migration, shop: Database) -> None:
+    shop.orders.create_index("text")
+    migration.start()
+    shop.orders.insert_one({"text": "x" * 3_000_000})
+    eventually(lambda: "1/256 of the memory limit" in str(migration.status()), "the error")
