@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -56,7 +56,7 @@ class Bystander:
 
 
 @contextmanager
-def repeating(step: Callable[[], None]) -> Iterator[None]:
+def repeating(step: Callable[[], None]) -> Iterator[Future[None]]:
     """Repeats `step` on another thread during the block, and raises its exception afterwards."""
     done = threading.Event()
 
@@ -68,7 +68,7 @@ def repeating(step: Callable[[], None]) -> Iterator[None]:
     with ThreadPoolExecutor(1) as thread:
         outcome = thread.submit(repeat)
         try:
-            yield
+            yield outcome
         finally:
             done.set()
         outcome.result()

@@ -10,15 +10,15 @@ import random
 import re
 from collections import Counter
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
 from tempfile import TemporaryDirectory
 
 import generator
 import pytest
 from attacker import Attacker, prepare
 from generator import Attack, Example
-from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating, status_mib
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating
 
 from harness.replica_set import ReplicaSet
 from harness.server import Server
@@ -65,18 +65,23 @@ def term(cluster: ReplicaSet) -> int:
     return cluster.admin("replSetGetStatus")["term"]
 
 
-def send_attacks(attacker: Attacker, queue: Iterator[Attack], members: list[Server]) -> Counter[int]:
+def send_attacks(attacker: Attacker, queue: Iterator[Attack], observers: list[Future[None]]) -> Counter[int]:
     outcomes: Counter[int] = Counter()
     with closing(attacker):
         for attack in queue:
             outcomes.update(attacker.send(attack, MAX_TIME_MILLIS))
             assert INTERNAL_ERROR not in outcomes, str(attack)
-
-            # The peak stays, so every attacker stops here. One of the printed attacks is the cause.
-            if any(status_mib(member.pid, "VmHWM") > TOLERATED_MIB for member in members):
-                print("The memory limit was exceeded during", attack)
+            if any(observer.done() for observer in observers):
+                print("A check failed during", attack)
                 break
     return outcomes
+
+
+def check_term(cluster: ReplicaSet, expected: int) -> None:
+    if term(cluster) != expected:
+        for member in cluster.members:
+            print(member.address, *[line[:400] for line in member.lines if '"c":"COMMAND"' not in line][-30:], sep="\n")
+        pytest.fail("an election occurred")
 
 
 def check_memory(members: list[Server], attackers: list[Attacker]) -> None:
@@ -100,12 +105,14 @@ def attack_and_restart(attacks: list[Attack]) -> None:
         attackers = [Attacker(targets) for _ in range(ATTACKERS)]
 
         queue = iter(attacks)
-        with repeating(bystander.work), repeating(lambda: check_memory(cluster.members, attackers)), ThreadPoolExecutor(ATTACKERS) as threads:
-            outcomes = sum(threads.map(lambda attacker: send_attacks(attacker, queue, cluster.members), attackers), Counter())
+        checks = [bystander.work, lambda: check_memory(cluster.members, attackers), lambda: check_term(cluster, first_term)]
+        with ExitStack() as observing, ThreadPoolExecutor(ATTACKERS) as threads:
+            observers = [observing.enter_context(repeating(check)) for check in checks]
+            outcomes = sum(threads.map(lambda attacker: send_attacks(attacker, queue, observers), attackers), Counter())
         peaks = [round(memory_mib(member)) for member in cluster.members]
         print(f"{len(attacks)} attacks, replies {outcomes.most_common(6)}, peaks {peaks} MiB, {bystander.rounds} rounds of the bystander")
         check_memory(cluster.members, attackers)
-        assert term(cluster) == first_term, "an election occurred"
+        check_term(cluster, first_term)
 
         # A kill makes the members replay their logs, and rebuild everything that derives from the data.
         cluster.forget_clients()

@@ -16,13 +16,15 @@ from attacker import OP_MSG, encode
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
 from pymongo import IndexModel
-from pymongo.errors import OperationFailure
+from pymongo.errors import ExecutionTimeout, OperationFailure
 
+from harness.replica_set import ReplicaSet
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
 
 OP_COMPRESSED = 2012
 ZLIB = 2
+OLD_READERS_ENDED = 7148003
 
 
 @pytest.fixture
@@ -74,12 +76,16 @@ def computing(expression: Document, n: int = 0) -> Document:
     return {"aggregate": 1, "pipeline": [{"$documents": [{"n": n}]}, {"$project": {"x": expression}}], "cursor": {}}
 
 
-def endless(elements: int) -> Document:
+def endless_loop(elements: object) -> Document:
     """Holds an array of this length, and computes for hours."""
     step: Document = {"$add": ["$$value", 1]}
-    for length in [1000, 1000, "$n"]:
-        step = {"$reduce": {"input": {"$range": [0, length]}, "initialValue": "$n", "in": step}}
-    return computing(step, elements)
+    for length in [1000, 1000, elements]:
+        step = {"$reduce": {"input": {"$range": [0, length]}, "initialValue": elements, "in": step}}
+    return step
+
+
+def endless(elements: int) -> Document:
+    return computing(endless_loop("$n"), elements)
 
 
 def script(body: str) -> Document:
@@ -277,6 +283,150 @@ def test_capped_eviction_with_an_expensive_partial_filter_does_not_stall(client:
     log.insert_many({"numbers": [1] * 1000} for _ in range(15))
     log.insert_one({"text": "x" * 999_900})
     eventually(lambda: log.count_documents({}) == 1, "the old documents to be evicted")
+
+
+@pytest.mark.tier2
+def test_index_scan_fetches_few_large_documents_together(server: Server, client: Client) -> None:
+    items = client.hostile.items
+    items.create_index("key")
+    items.insert_many({"_id": number, "key": -number} for number in range(1000))
+    for number in range(500, 580):
+        items.update_one({"_id": number}, {"$set": {"text": "x" * 8_000_000}})
+    server.stop()
+    server.start()
+
+    with server.client() as restarted:
+        for condition in [{"key": {"$lte": 0}}, {"_id": {"$in": list(range(1000))}}]:
+            assert len(list(restarted.hostile.items.find(condition, {"text": 0}))) == 1000
+
+
+@pytest.mark.parametrize("hint", [{"_id": 1}, {"$natural": 1}])
+def test_borrowed_document_counts_for_its_reader(client: Client, hint: Document) -> None:
+    client.hostile.items.insert_one({"_id": 1, "n": 10_000, "text": "x" * 15_000_000})
+    with running(client, {"find": "items", "filter": {"$expr": endless_loop("$n")}, "hint": hint}, connections=1):
+        eventually(lambda: any(operation.get("inUseTrackedMemBytes", 0) > 15_000_000 for operation in hostile_operations(client)), "the document to be charged")
+
+
+@pytest.mark.tier2
+def test_sizes_of_many_collections_are_computed_without_a_stall() -> None:
+    with Server(*LIMIT) as server, server.client() as client:
+        client.hostile.items.insert_one({"numbers": list(range(300_000))})
+        for number in range(300):
+            client.hostile.items.aggregate([{"$out": f"copy{number}"}])
+
+        for database, command in [("admin", "listDatabases"), ("hostile", "dbStats")]:
+            client[database].command(command)
+            with pytest.raises(ExecutionTimeout):
+                client[database].command(command, maxTimeMS=20)
+
+
+def test_length_of_a_key_follows_the_limit(client: Client) -> None:
+    database, text = client.hostile, "x" * 3_000_000
+    database.indexed.create_index("text")
+    database.filled.insert_one({"text": text})
+    database.create_collection("clustered", clusteredIndex={"key": {"_id": 1}, "unique": True})
+    for write in [
+        lambda: database.indexed.insert_one({"text": text}),
+        lambda: database.indexed.insert_one({"_id": text}),
+        lambda: database.clustered.insert_one({"_id": text}),
+        lambda: database.filled.create_index("text"),
+    ]:
+        with pytest.raises(OperationFailure, match="1/256 of the memory limit"):
+            write()
+
+
+def test_profiler_filter_is_interrupted_and_blocks_nobody(client: Client) -> None:
+    loop = endless_loop({"$add": ["$millis", 10_000]})
+    client.hostile.command("profile", 1, filter={"$expr": {"$cond": [{"$eq": ["$op", "query"]}, loop, False]}})
+    with running(client, {"find": "items"}, connections=8):
+        eventually(lambda: len(hostile_operations(client)) == 8, "all filters to run")
+        Bystander(client.other).work()
+
+
+def read_snapshot(client: Client, held: ExitStack) -> None:
+    client.hostile.command("find", "items", readConcern={"level": "snapshot"})
+
+
+def open_transaction(client: Client, held: ExitStack) -> None:
+    session = held.enter_context(client.start_session())
+    session.start_transaction()
+    client.hostile.items.find_one(session=session)
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("read", [read_snapshot, open_transaction])
+def test_readers_do_not_accumulate_old_catalogs(client: Client, read: Callable[[Client, ExitStack], None]) -> None:
+    client.hostile.items.insert_one({})
+    with ExitStack() as held:
+        for number in range(4000):
+            client.hostile.command("create", f"view{number}", viewOn="items")
+            read(client, held)
+        Bystander(client.other).work()
+
+
+@pytest.mark.tier2
+def test_operations_on_a_secondary_do_not_accumulate_old_catalogs() -> None:
+    with ReplicaSet().start(2, *LIMIT) as cluster, cluster.client() as client, ExitStack() as held:
+        (secondary,) = cluster.secondaries()
+        client.hostile.items.insert_one({"n": 1000})
+        client.hostile.command("create", "view", viewOn="items")
+        for number in range(180):
+            send_without_reading(secondary, held, {"find": "items", "filter": {"$expr": endless_loop("$n")}})
+            redefine_view(client, number)
+        secondary.wait_for_log(OLD_READERS_ENDED)
+        assert memory_mib(secondary) <= TOLERATED_MIB
+
+
+def redefine_view(client: Client, number: int) -> None:
+    client.hostile.command("collMod", "view", viewOn="items", pipeline=[{"$match": {"a": f"{number:03500000}"}}])
+
+
+def test_replaced_definitions_count_for_their_database(client: Client) -> None:
+    client.other.items.insert_one({})
+    client.hostile.command("create", "view", viewOn="items")
+    sessions = []
+    with pytest.raises(OperationFailure, match="memory.requestsGB"):
+        for number in range(60):
+            sessions.append(client.start_session())
+            sessions[-1].start_transaction()
+            client.other.items.insert_one({}, session=sessions[-1])
+            redefine_view(client, number)
+
+    for session in sessions:
+        session.commit_transaction()
+    redefine_view(client, 0)
+
+
+def test_cursors_on_dropped_indexes_are_limited(client: Client) -> None:
+    items = client.hostile.items
+    items.insert_many({"key": number} for number in range(10))
+    with pytest.raises(OperationFailure, match="request memory limit"):
+        for _ in range(60):
+            items.create_index("key", storageEngine={"wiredTiger": {"configString": " " * 3_500_000}})
+            client.hostile.command("find", "items", hint="key_1", batchSize=1)
+            items.drop_indexes()
+
+
+@pytest.mark.tier2
+def test_cold_reads_of_large_documents_take_turns(server: Server, client: Client) -> None:
+    for number in range(70):
+        client.hostile.items.insert_one({"_id": number, "text": "x" * 15_000_000})
+    client.admin.command("configureFailPoint", "quireDisk", mode="alwaysOn", data={"target": "reads", "action": "delay", "delayMS": 200})
+    with ExitStack() as held:
+        reads = [{"find": "items", "filter": {"_id": number}, "projection": {"text": 0}} for number in range(70)]
+        for connection in [send_without_reading(server, held, read) for read in reads]:
+            connection.recv(1)
+
+
+def test_change_stream_resumes_after_a_shortage_of_memory(server: Server, client: Client) -> None:
+    client.hostile.items.insert_one({})
+    client.hostile.create_collection("events")
+    cursor = client.hostile.command("aggregate", "events", pipeline=[{"$changeStream": {}}], cursor={})["cursor"]
+    client.hostile.events.insert_one({"text": "x" * 15_000_000})
+    with ExitStack() as held, pytest.raises(OperationFailure) as refusal:
+        hoard_errors(server, client, held)
+        client.hostile.command("getMore", cursor["id"], collection="events")
+    assert refusal.value.has_error_label("ResumableChangeStreamError")
 
 
 def test_full_catalog_leaves_room_for_small_databases(client: Client) -> None:
