@@ -148,6 +148,38 @@ pub fn check_may_wait(misses: &[CacheMiss]) -> EngineResult<()> {
 /// Loads the data that `reads` needs in parallel, if the disk under `reader` is slow. `reads` may
 /// run several times or not at all, and must continue after a failed read.
 pub fn prefetch(reader: &dyn Read, reads: impl Fn()) {
+    prefetch_with(reader, reads, |prefetcher, misses| prefetcher.load(&misses));
+}
+
+/// Like [`prefetch`], but does not queue behind other reads of large values. It is for applying the log,
+/// on which all writers depend. Each caller can load 16 MiB beyond the engine's limit.
+pub fn prefetch_with_priority(reader: &dyn Read, reads: impl Fn()) {
+    const BATCH_BYTES_MAX: usize = 16 << 20;
+
+    prefetch_with(reader, reads, |prefetcher, misses| {
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        for mut miss in misses {
+            let (CacheMiss::Key { value_bound, .. } | CacheMiss::Range { value_bound, .. }) =
+                &mut miss;
+            let ValueBound(bytes) = std::mem::replace(value_bound, ValueBound(0));
+            if batch_bytes + bytes > BATCH_BYTES_MAX {
+                prefetcher.load(&batch);
+                batch.clear();
+                batch_bytes = 0;
+            }
+            batch.push(miss);
+            batch_bytes += bytes;
+        }
+        prefetcher.load(&batch);
+    });
+}
+
+fn prefetch_with(
+    reader: &dyn Read,
+    reads: impl Fn(),
+    load: impl Fn(&dyn Prefetcher, Vec<CacheMiss>),
+) {
     let Some(prefetcher) = reader.prefetcher() else { return };
     if is_cache_only() {
         return;
@@ -157,7 +189,7 @@ pub fn prefetch(reader: &dyn Read, reads: impl Fn()) {
         if misses.is_empty() {
             return;
         }
-        prefetcher.load(&misses);
+        load(prefetcher, misses);
     }
 }
 

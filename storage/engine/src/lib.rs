@@ -22,7 +22,7 @@ mod rocks;
 pub use batch::{Batch, BatchOperation};
 pub use cold_reads::{
     CacheMiss, DiskScheduler, Prefetcher, ValueBound, cache_only, check_may_wait, get_each,
-    prefetch,
+    prefetch, prefetch_with_priority,
 };
 pub use engine::{
     BucketStats, Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange,

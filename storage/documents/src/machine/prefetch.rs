@@ -5,7 +5,7 @@ use super::Documents;
 use super::step::read_rows;
 use crate::ReadView;
 use crate::effect::{Effect, Effects};
-use quire_engine::cache_only;
+use quire_engine::{cache_only, prefetch_with_priority};
 use quire_log::{Entry, EntryKind, PrefetchJob};
 
 impl Documents {
@@ -25,7 +25,9 @@ impl Documents {
         if misses.is_empty() {
             return None;
         }
-        Some(Box::new(move || view.prefetch(|| read_inputs(&view, &effects))))
+        Some(Box::new(move || {
+            prefetch_with_priority(view.reader(), || read_inputs(&view, &effects))
+        }))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{SAMPLE_MICROS_MAX, SLOW_MICROS};
 use crate::{
     Batch, Direction, DiskScheduler, Durability, Engine, KeyRange, Overlay, Read, RocksEngine,
-    RocksOptions, Space, cache_only,
+    RocksOptions, Space, ValueBound, cache_only, prefetch_with_priority,
 };
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -180,4 +180,19 @@ fn cache_only_read_fails_until_prefetched() {
     crate::Prefetcher::load(&*engine.store, &misses);
     let (result, misses) = cache_only(|| engine.get(ROWS, &key(7)));
     assert_eq!((result.unwrap(), misses), (Some(value(7)), Vec::new()));
+}
+
+#[test]
+fn priority_prefetch_does_not_queue_behind_large_reads() {
+    let (engine, _directory) = cold_engine(Some(&Arc::default()));
+    let bound = ValueBound(engine.store.options.cache_bytes);
+    let _running = engine.store.disk.large_reads.admit(bound.0);
+
+    let reads = || {
+        let _bound = bound.enter();
+        (0..KEYS).step_by(APART).for_each(|number| drop(engine.get(ROWS, &key(number))));
+    };
+    assert_ne!(cache_only(reads).1, []);
+    prefetch_with_priority(&engine, reads);
+    assert_eq!(cache_only(reads).1, []);
 }
