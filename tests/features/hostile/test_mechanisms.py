@@ -397,6 +397,15 @@ def test_replaced_definitions_count_for_their_database(client: Client) -> None:
     redefine_view(client, 0)
 
 
+def test_failed_changes_reserve_nothing(client: Client) -> None:
+    items = client.hostile.create_collection("items", validator={"text": {"$ne": "x" * 3_500_000}})
+    with client.start_session() as session, session.start_transaction():
+        items.insert_one({}, session=session)
+        with pytest.raises(ExecutionTimeout):
+            client.hostile.command("collMod", "items", validationLevel="off", maxTimeMS=500)
+    eventually(lambda: client.admin.command("serverStatus")["requestMemory"]["bytes"] < MIB, "the reservation to be released")
+
+
 def test_cursors_on_dropped_indexes_are_limited(client: Client) -> None:
     items = client.hostile.items
     items.insert_many({"key": number} for number in range(10))
@@ -415,6 +424,17 @@ def test_cold_reads_of_large_documents_take_turns(server: Server, client: Client
     with ExitStack() as held:
         reads = [{"find": "items", "filter": {"_id": number}, "projection": {"text": 0}} for number in range(70)]
         for connection in [send_without_reading(server, held, read) for read in reads]:
+            connection.recv(1)
+
+
+@pytest.mark.tier2
+def test_scans_under_many_named_snapshots_obey_the_limit(server: Server, client: Client) -> None:
+    for number in range(14):
+        client.hostile.items.insert_one({"_id": number, "text": "x" * 15_000_000})
+        client.admin.command("quireSnapshot", f"snapshot{number}")
+    with ExitStack() as held:
+        scan = {"find": "items", "projection": {"text": 0}}
+        for connection in [send_without_reading(server, held, scan) for _ in range(20)]:
             connection.recv(1)
 
 

@@ -3,8 +3,9 @@
 use crate::collection_cache::charge_until_freed;
 use quire_documents::{Catalog, CatalogError, Collection, Effect};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
+use quire_memory::{MemoryCharge, MemoryUser};
 use quire_query::interruption::current_budget;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The definitions of one database, and of all databases, may use the memory limit divided by these.
@@ -27,34 +28,55 @@ pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Res
     })?;
 
     let Some(budget) = current_budget() else { return Ok(()) };
-    check_growth(catalog, &changed, budget.process.limit_bytes())?;
-    charge_replaced_entries(catalog, effects, &budget)
+    check_growth(catalog, &changed, budget.process.limit_bytes())
 }
 
-/// Charges the current tenant for the large entries that it replaces, which the readers of all tenants
-/// may keep in memory. A drop is never refused.
-fn charge_replaced_entries(
-    catalog: &Catalog,
-    effects: &[Effect],
-    budget: &Arc<MemoryBudget>,
-) -> Result<()> {
-    for effect in effects.iter().filter(|effect| effect.changes_catalog()) {
-        let Some(replaced) = effect.collection().and_then(|id| catalog.collection(id)) else {
-            continue;
-        };
-        let bytes = replaced.definition_bytes();
-        if bytes <= Collection::NEGLIGIBLE_DEFINITION_BYTES {
-            continue;
-        }
+/// The current tenant's reservations for the large entries that a change replaces, which the readers of
+/// all tenants may keep in memory.
+pub(crate) struct ReplacedEntries<'c>(Vec<(&'c Collection, MemoryCharge)>);
 
-        let mut charge = MemoryCharge::new(budget, MemoryUser::Transactions);
-        match effect {
-            Effect::DropCollection { .. } | Effect::DropIndex { .. } => charge.hold_anyway(bytes),
-            _ => charge.hold(bytes)?,
+impl<'c> ReplacedEntries<'c> {
+    /// Fails if the tenant's share is full, except for drops and the end of an index build.
+    pub(crate) fn reserve(catalog: &'c Catalog, effects: &[Effect]) -> Result<ReplacedEntries<'c>> {
+        let mut reserved = Vec::new();
+        let Some(budget) = current_budget() else { return Ok(ReplacedEntries(reserved)) };
+
+        let changes = effects.iter().filter(|effect| effect.changes_catalog());
+        let must_succeed = changes.clone().all(|effect| {
+            matches!(
+                effect,
+                Effect::DropCollection { .. }
+                    | Effect::DropIndex { .. }
+                    | Effect::IndexReady { .. }
+            )
+        });
+        let ids: BTreeSet<_> = changes
+            .flat_map(|effect| [effect.collection(), effect.other_collection()])
+            .flatten()
+            .collect();
+
+        for replaced in ids.into_iter().filter_map(|id| catalog.collection(id)) {
+            let bytes = replaced.definition_bytes();
+            if bytes <= Collection::NEGLIGIBLE_DEFINITION_BYTES {
+                continue;
+            }
+
+            let mut charge = MemoryCharge::new(&budget, MemoryUser::Transactions);
+            match must_succeed {
+                true => charge.hold_anyway(bytes),
+                false => charge.hold(bytes)?,
+            }
+            reserved.push((replaced.as_ref(), charge));
         }
-        charge_until_freed(replaced, charge);
+        Ok(ReplacedEntries(reserved))
     }
-    Ok(())
+
+    /// Attaches the reservations to their entries, once the change has been proposed.
+    pub(crate) fn keep_until_freed(self) {
+        for (replaced, charge) in self.0 {
+            charge_until_freed(replaced, charge);
+        }
+    }
 }
 
 /// Limits the catalog, which every member must load to start. A change that does not enlarge it is

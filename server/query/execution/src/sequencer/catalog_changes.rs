@@ -5,7 +5,7 @@
 
 use super::rejection::lost;
 use super::{LogShare, ProposalPace, Sequencer};
-use crate::catalog_check::check_catalog_change;
+use crate::catalog_check::{ReplacedEntries, check_catalog_change};
 use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::{ApplyCost, BatchRejection};
 use quire_consensus::{Membership, Submitted, Ticket};
@@ -96,6 +96,7 @@ impl Sequencer {
         }
         check_catalog_change(&catalog, &effects)?;
         state.control.check_collections_unlocked(&effects)?;
+        let replaced = ReplacedEntries::reserve(&catalog, &effects)?;
 
         if self.documents.uses_object_storage()
             && effects.last().is_some_and(Effect::changes_snapshots)
@@ -107,6 +108,7 @@ impl Sequencer {
         let mut entry = state.control.plan(&catalog, effects, self.clock.now_millis());
         let submitted =
             self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)?;
+        replaced.keep_until_freed();
         Ok((Some(submitted), value))
     }
 

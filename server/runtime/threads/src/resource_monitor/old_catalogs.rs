@@ -4,6 +4,7 @@
 
 use quire_documents::Catalog;
 use quire_memory::{MemoryConsumer, MemoryPressure, Tenant};
+use quire_request::operations::Operation;
 use quire_server_state::Server;
 use quire_tasks::Next;
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ fn limit_readers(server: &Server, bytes_max: usize) {
     let Some((bytes, heaviest)) = retained.max() else { return };
 
     let is_old = |catalog: Arc<Catalog>| !Arc::ptr_eq(&catalog, &current);
-    for operation in server.operations().list() {
+    for operation in replicated_operations(server) {
         if operation.tenant == heaviest && operation.catalog().is_some_and(is_old) {
             operation.cancel();
         }
@@ -66,11 +67,20 @@ fn limit_readers(server: &Server, bytes_max: usize) {
 
 fn catalogs_by_tenant(server: &Server) -> BTreeMap<Tenant, Vec<Arc<Catalog>>> {
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
-    for operation in server.operations().list() {
+    for operation in replicated_operations(server) {
         by_tenant.entry(operation.tenant).or_default().extend(operation.catalog());
     }
     server.transactions().checkouts().for_each_transaction(|_, transaction| {
         by_tenant.entry(transaction.claim.tenant()).or_default().push(transaction.open.catalog());
     });
     by_tenant
+}
+
+/// Omits the operations on the `local` database, which has a catalog of its own.
+fn replicated_operations(server: &Server) -> impl Iterator<Item = Arc<Operation>> {
+    server
+        .operations()
+        .list()
+        .into_iter()
+        .filter(|operation| !operation.namespace.starts_with("local."))
 }
