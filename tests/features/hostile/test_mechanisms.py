@@ -10,12 +10,13 @@ import zlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from datetime import datetime
 
 import pytest
 from attacker import OP_MSG, encode
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
-from pymongo import IndexModel
+from pymongo import IndexModel, UpdateOne
 from pymongo.errors import ExecutionTimeout, OperationFailure
 
 from harness.replica_set import ReplicaSet
@@ -224,6 +225,21 @@ def test_idle_database_leaves_a_share_for_others(server: Server, client: Client,
             other.items.insert_one({"text": "x" * 1_000_000}, session=session)
 
 
+def test_largest_message_leaves_room_for_cursors_and_other_databases(client: Client) -> None:
+    items = client.hostile.items
+    items.insert_many({"_id": number, "text": "x" * 1000} for number in range(5000))
+    large = {"text": "x" * 100_000}
+
+    with ThreadPoolExecutor(1) as thread, client.start_session() as session, session.start_transaction():
+        items.delete_one({"_id": 0}, session=session)
+        waiting = thread.submit(items.bulk_write, [UpdateOne({"_id": 0}, {"$set": large})] * 470)
+        eventually(lambda: client.admin.command("serverStatus")["requestMemory"]["bytes"] > 128 * MIB, "the message to exceed the share")
+
+        assert len(list(items.find())) == 5000
+        client.other.items.insert_many(dict(large) for _ in range(450))
+    waiting.result()
+
+
 def test_compressed_messages_count_with_their_full_size(server: Server) -> None:
     body = encode({"find": "items", "comment": "x" * 15_000_000})[16:]
     payload = struct.pack("<iiB", OP_MSG, len(body), ZLIB) + zlib.compress(body)
@@ -331,8 +347,32 @@ def test_length_of_a_key_follows_the_limit(client: Client) -> None:
         lambda: database.clustered.insert_one({"_id": text}),
         lambda: database.filled.create_index("text"),
     ]:
-        with pytest.raises(OperationFailure, match="1/256 of the memory limit"):
+        with pytest.raises(OperationFailure, match="index key must not exceed 65536 bytes"):
             write()
+
+
+@pytest.mark.tier2
+def test_lookups_among_the_longest_keys_obey_the_limit(client: Client) -> None:
+    items = client.hostile.items
+    items.create_index("key")
+    # Neighbours share a long prefix, so that a table's index cannot shorten the keys.
+    prefixes = (os.urandom(8).hex() + "x" * 65_000 for _ in range(5000))
+    for prefix in prefixes:
+        items.insert_one({"key": [prefix + last for last in "abc"]})
+
+    with ThreadPoolExecutor(300) as threads:
+        assert not any(threads.map(lambda _: items.find_one({"key": os.urandom(4).hex()}), range(3000)))
+
+
+@pytest.mark.tier2
+def test_bucket_of_a_wide_measurement_is_built_without_a_stall(server: Server, client: Client) -> None:
+    series = client.hostile.create_collection("series", timeseries={"timeField": "time"})
+    series.insert_one({"time": datetime(2026, 1, 1)} | {f"{number:x}": None for number in range(1_500_000)})
+    client.admin.command("setParameter", quireCpuStallMillis=500)
+    with ExitStack() as held:
+        count = {"count": "system.buckets.series", "query": {"absent": None}}
+        for connection in [send_without_reading(server, held, count) for _ in range(8)]:
+            connection.recv(1)
 
 
 def test_profiler_filter_is_interrupted_and_blocks_nobody(client: Client) -> None:

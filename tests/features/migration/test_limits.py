@@ -39,4 +39,4 @@ def test_long_index_key_is_reported(migration: Migration, shop: Database) -> Non
     shop.orders.create_index("text")
     migration.start()
     shop.orders.insert_one({"text": "x" * 3_000_000})
-    eventually(lambda: "1/256 of the memory limit" in str(migration.status()), "the error")
+    eventually(lambda: "index key must not exceed 65536 bytes" in str(migration.status()), "the error")

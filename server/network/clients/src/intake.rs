@@ -1,8 +1,8 @@
 //! Memory accounting for incoming messages.
 //!
 //! Each connection reserves memory from the server's budget for the bytes received and for
-//! executing the request. When memory is short, reading pauses, and one waiting connection at a
-//! time may exceed the budget, so that partially received messages cannot deadlock. A message that
+//! executing the request. When memory is short, reading pauses, and one waiting connection of a
+//! tenant may exceed the budget, so that partially received messages cannot deadlock. A message that
 //! still gets no memory is discarded and rejected.
 
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft, Tenant};
@@ -56,13 +56,13 @@ impl Intake {
         }
         let deadline = Instant::now() + WAIT_MAX;
         while Instant::now() < deadline {
-            self.overdraft = self.memory.budget().overdraw();
             if self.overdraft.is_none() {
-                tokio::time::sleep(POLL_EVERY).await;
+                self.overdraft = self.memory.budget().overdraw(tenant);
             }
             if self.try_hold(tenant, wanted) {
                 return Ok(());
             }
+            tokio::time::sleep(POLL_EVERY).await;
         }
         Err(self.memory.reject())
     }
@@ -70,16 +70,22 @@ impl Intake {
     /// Reserves `bytes` for the current message's tenant. Until that succeeds, the received bytes keep
     /// counting for the previous tenant.
     fn try_hold(&mut self, tenant: Tenant, bytes: usize) -> bool {
+        if let Some(overdraft) = &mut self.overdraft
+            && overdraft.try_hold(tenant, bytes - IDLE_BYTES)
+        {
+            self.memory.hold_anyway(IDLE_BYTES);
+            return true;
+        }
+
         let mut replacement = (tenant != self.tenant).then(|| {
             tenant.enter(|| MemoryCharge::new(self.memory.budget(), MemoryUser::Connections))
         });
         let charge = replacement.as_mut().unwrap_or(&mut self.memory);
-        if self.overdraft.is_some() {
-            charge.hold_anyway(bytes);
-        } else if !charge.try_hold(bytes) {
+        if !charge.try_hold_deferrable(bytes) {
             return false;
         }
 
+        self.overdraft = None;
         if let Some(replacement) = replacement {
             self.memory = replacement;
             self.tenant = tenant;
@@ -134,7 +140,7 @@ mod tests {
 
     #[tokio::test]
     async fn overdraft_lets_one_partial_message_finish() {
-        let budget = Arc::new(MemoryBudget::new(100_000));
+        let budget = Arc::new(MemoryBudget::new(130_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
         assert!(
             first.reserve(Tenant::ANONYMOUS, 40_000).await.is_ok()
@@ -145,7 +151,7 @@ mod tests {
             "one connection may exceed the budget"
         );
         assert!(
-            third.reserve(Tenant::ANONYMOUS, 30_000).await.is_err(),
+            third.reserve(Tenant::ANONYMOUS, 60_000).await.is_err(),
             "no memory was released meanwhile"
         );
         assert!(
@@ -160,7 +166,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiter_gets_released_memory() {
-        let budget = Arc::new(MemoryBudget::new(120_000));
+        let budget = Arc::new(MemoryBudget::new(160_000));
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
         assert!(
             first.reserve(Tenant::ANONYMOUS, 80_000).await.is_ok()

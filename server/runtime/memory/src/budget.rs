@@ -9,13 +9,18 @@ use crate::fair_quota::{FairQuota, QuotaClaim};
 use crate::process::{MemoryPressure, ProcessMemory};
 use crate::spills::SpillCounters;
 use crate::tenant::Tenant;
+use parking_lot::Mutex;
 use quire_errors::CommandError;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// When the process is near its limit, each tenant may still hold the budget divided by this.
 const ALLOWANCE_DIVISOR: usize = 16;
+
+/// One tenant can keep its overdraft for as long as it likes, so the others need a second one.
+const OVERDRAFTS_MAX: usize = 2;
 
 /// A category of memory use, reported separately in statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +67,8 @@ pub struct MemoryBudget {
     pub process: ProcessMemory,
     pub consumers: MemoryConsumers,
     pub spilled: SpillCounters,
-    /// True while one caller has permission to exceed the memory limit ([`Overdraft`]).
-    overdrawn: AtomicBool,
+    /// The tenants that have an [`Overdraft`].
+    overdrawn: Mutex<BTreeSet<Tenant>>,
 }
 
 /// The bytes in use and the number of rejected reservations for one category of memory use.
@@ -103,7 +108,7 @@ impl MemoryBudget {
             // Stages may reserve the whole budget, and their operations need some memory besides.
             consumers: MemoryConsumers::new(bytes_max.saturating_add(bytes_max / 4)),
             spilled: SpillCounters::default(),
-            overdrawn: AtomicBool::new(false),
+            overdrawn: Mutex::default(),
         }
     }
 
@@ -185,24 +190,55 @@ impl MemoryBudget {
         self.used.fetch_sub(bytes, Ordering::AcqRel);
     }
 
-    /// Returns a permit to exceed the budget, or `None` if another caller holds it or the process is
-    /// near its limit. The single permit prevents a deadlock between requests that each hold part of
-    /// the memory they need.
-    pub fn overdraw(self: &Arc<Self>) -> Option<Overdraft> {
-        if self.is_under_pressure() {
+    /// Lets one of the tenant's messages exceed the budget. This prevents a deadlock between messages
+    /// that each hold part of the memory they need. Fails if the tenant already has an overdraft, too many
+    /// others do, or the process is near its limit.
+    pub fn overdraw(self: &Arc<Self>, tenant: Tenant) -> Option<Overdraft> {
+        let mut overdrawn = self.overdrawn.lock();
+        if self.is_under_pressure()
+            || overdrawn.len() >= OVERDRAFTS_MAX
+            || overdrawn.contains(&tenant)
+        {
             return None;
         }
-        (!self.overdrawn.swap(true, Ordering::AcqRel)).then(|| Overdraft(self.clone()))
+        overdrawn.insert(tenant);
+        Some(Overdraft { budget: self.clone(), tenant, bytes: 0 })
     }
 }
 
-/// A permit to exceed the memory limit, released on drop.
+/// A reservation for one message, released on drop. It is outside the tenant's share, so that it does not
+/// make the tenant's smaller requests fail.
 #[derive(Debug)]
-pub struct Overdraft(Arc<MemoryBudget>);
+pub struct Overdraft {
+    budget: Arc<MemoryBudget>,
+    tenant: Tenant,
+    bytes: usize,
+}
+
+impl Overdraft {
+    /// Moves the reservation to `tenant`, and raises it to `bytes`. Fails if that tenant has another one.
+    #[must_use]
+    pub fn try_hold(&mut self, tenant: Tenant, bytes: usize) -> bool {
+        if tenant != self.tenant {
+            let mut overdrawn = self.budget.overdrawn.lock();
+            if overdrawn.contains(&tenant) {
+                return false;
+            }
+            overdrawn.remove(&self.tenant);
+            overdrawn.insert(tenant);
+            self.tenant = tenant;
+        }
+
+        self.budget.record(MemoryUser::Connections, bytes.saturating_sub(self.bytes));
+        self.bytes = self.bytes.max(bytes);
+        true
+    }
+}
 
 impl Drop for Overdraft {
     fn drop(&mut self) {
-        self.0.overdrawn.store(false, Ordering::Release);
+        self.budget.release(MemoryUser::Connections, self.bytes);
+        self.budget.overdrawn.lock().remove(&self.tenant);
     }
 }
 
@@ -240,6 +276,13 @@ impl MemoryCharge {
     #[must_use]
     pub fn try_hold_optional(&mut self, bytes: usize) -> bool {
         self.try_hold_within(bytes, |share| share / 2)
+    }
+
+    /// Like [`MemoryCharge::try_hold`], for a caller that can wait, such as an incoming message. It leaves
+    /// a quarter of the tenant's share to those that cannot.
+    #[must_use]
+    pub fn try_hold_deferrable(&mut self, bytes: usize) -> bool {
+        self.try_hold_within(bytes, |share| share - share / 4)
     }
 
     fn try_hold_within(&mut self, bytes: usize, usable: fn(usize) -> usize) -> bool {
@@ -362,7 +405,7 @@ mod tests {
         let refused = MemoryCharge::new(&budget, MemoryUser::Stages).hold(50);
 
         assert_eq!(refused, Err(MemoryExhausted::Process { used: 870, bytes_max: 1000 }));
-        assert!(budget.is_tight() && budget.overdraw().is_none());
+        assert!(budget.is_tight() && budget.overdraw(Tenant::ANONYMOUS).is_none());
     }
 
     #[test]
@@ -398,12 +441,19 @@ mod tests {
     }
 
     #[test]
-    fn only_one_overdraft_at_a_time() {
+    fn two_tenants_can_each_have_one_overdraft() {
         let budget = Arc::new(MemoryBudget::new(100));
-        let first = budget.overdraw();
-        assert!(first.is_some() && budget.overdraw().is_none());
+        let [a, b, c] = ["a", "b", "c"].map(Tenant::of_database);
+        let mut first = budget.overdraw(a).unwrap();
+        assert!(first.try_hold(a, 500) && budget.overdraw(a).is_none());
+        assert!(a.enter(|| MemoryCharge::new(&budget, MemoryUser::Cursors)).try_hold(100));
+
+        let mut second = budget.overdraw(b).unwrap();
+        assert!(budget.overdraw(c).is_none() && !second.try_hold(a, 300));
+
         drop(first);
-        assert!(budget.overdraw().is_some());
+        assert!(second.try_hold(a, 300) && budget.overdraw(b).is_some());
+        assert_eq!(budget.used(), 300);
     }
 
     #[test]

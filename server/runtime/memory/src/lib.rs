@@ -5,6 +5,7 @@
 //! | `process` | the resident memory of the process | shrinks the caches, and reports the pressure |
 //! | `budget` | memory that is reserved ahead, or kept between requests | refuses the reservation |
 //! | `consumers` | the measured memory of running operations | cancels the largest |
+//! | `unchecked_growth` | steps that cannot be cancelled | runs one at a time |
 
 mod budget;
 mod consumers;
@@ -12,6 +13,7 @@ mod fair_quota;
 mod process;
 mod spills;
 mod tenant;
+pub mod unchecked_growth;
 
 pub use budget::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryShare, MemoryUser, Overdraft};
 pub use consumers::{MemoryConsumer, MemoryConsumers};

@@ -394,11 +394,11 @@ fn index_block_counts_towards_the_size_of_a_table() {
     let rows = engine.store.family(ROWS).unwrap();
     engine.store.db.set_options_cf(rows, &[("target_file_size_base", "1048576")]).unwrap();
 
-    // The keys compress to almost nothing, and differ only at the end, so the index cannot shorten them.
+    // The keys compress to almost nothing, and pairs differ only at the end, so the index cannot shorten them.
     for _ in 0..2 {
         let mut batch = Batch::new();
         for number in 0..60 {
-            batch.put(ROWS, &[&[7; 100_000][..], &[number]].concat(), b"");
+            batch.put(ROWS, &[&[number / 2; 100_000][..], &[number]].concat(), b"");
         }
         engine.write(&batch, Durability::Unsynced).unwrap();
         engine.flush().unwrap();

@@ -46,9 +46,15 @@ const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=
 const LEVEL_SIZE_RATIO: f64 = 5.0;
 /// On blocks of 16 KiB, Zstd's level 1 compresses as well as its default level, and is faster.
 const BOTTOMMOST_COMPRESSION_LEVEL: &str = "bottommost_compression_opts={level=1;enabled=true}";
-/// Counts a table's index block towards its size. Otherwise long keys that compress well would give it
-/// an index block of gigabytes, which is built and read as a whole.
-const BOUNDED_INDEX_BLOCK: &str = "target_file_size_is_upper_bound=true";
+/// Bounds the index data that one reader loads. Long keys that compress well can make a table consist almost
+/// entirely of its index. The index therefore counts towards the table's size, and is split into partitions
+/// of 1 MiB, of which an ordinary table has one. The limit on a key's length bounds the top level.
+const BOUNDED_INDEX: &str = "target_file_size_is_upper_bound=true;\
+    block_based_table_factory={index_type=kTwoLevelIndexSearch;metadata_block_size=1048576;\
+    metadata_cache_options={top_level_index_pinning=kFlushedAndSimilar;partition_pinning=kNone}}";
+/// A compaction builds a table's index in memory, so tables are smaller if the cache is.
+const TABLE_BYTES_MIN: usize = 16 << 20;
+const TABLE_BYTES_MAX: usize = 64 << 20;
 /// Format 6 adds each block's offset to its checksum, which detects misdirected writes.
 const TABLE_FORMAT: i32 = 6;
 const MAX_INFO_LOG_FILES: usize = 3;
@@ -146,10 +152,13 @@ pub(super) fn space(
     let mut space = Options::default();
     space.set_block_based_table_factory(&blocks);
     let named = format!(
-        "{PREPOPULATE_BLOCK_CACHE};{BOTTOMMOST_COMPACTION_DELAY};{MEMTABLE_RANGE_DELETION_LIMIT};\
-         {BOUNDED_INDEX_BLOCK}"
+        "{PREPOPULATE_BLOCK_CACHE};{BOTTOMMOST_COMPACTION_DELAY};{MEMTABLE_RANGE_DELETION_LIMIT}"
     );
     space = space.get_options_from_string(named)?;
+    space = space.get_options_from_string(BOUNDED_INDEX)?;
+    space.set_target_file_size_base(
+        (options.cache_bytes / 4).clamp(TABLE_BYTES_MIN, TABLE_BYTES_MAX) as u64,
+    );
     if options.table_files.is_some() {
         space = space.get_options_from_string(
             write_stalls::SUSPENDED.map(|(name, value)| format!("{name}={value}")).join(";"),

@@ -77,17 +77,20 @@ impl<'a> SingleBucket<'a> {
         ObjectId::from_bytes(bytes)
     }
 
-    pub fn document(&self) -> DocBuf {
+    /// Builds the bucket. Calls `yield_point` for each field, because there can be millions.
+    pub fn document(&self, yield_point: fn()) -> DocBuf {
         let TimeSeries { time_field, meta_field } = self.series;
         // If a field is duplicated, the first occurrence wins.
         let mut seen = HashSet::new();
         let is_column =
             |field: &RawElement<'a>| Some(field.key()) != meta_field && seen.insert(field.key());
-        let columns: Vec<RawElement<'a>> = self.measurement.iter().filter(is_column).collect();
+        let columns: Vec<RawElement<'a>> =
+            self.measurement.iter().inspect(|_| yield_point()).filter(is_column).collect();
         let is_exact = self.measurement.as_bytes().len() <= EXACT_BOUNDS_BYTES_MAX;
         let append_bound =
             |bound: &mut DocBuilder, time: Option<RawValue<'a>>, extreme: RawValue<'a>| {
                 for column in &columns {
+                    yield_point();
                     let value = match column.key() == time_field {
                         true => time.unwrap_or_else(|| column.value()),
                         false if is_exact => column.value(),
@@ -109,6 +112,7 @@ impl<'a> SingleBucket<'a> {
         }
         b.append_with("data", |data| {
             for column in &columns {
+                yield_point();
                 data.append_with(column.key(), |values| _ = values.append("0", column.value()));
             }
         });

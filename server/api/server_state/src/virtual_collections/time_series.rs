@@ -9,6 +9,7 @@ use quire_documents::{
 };
 use quire_errors::Result;
 use quire_execution::{DocumentGenerator, local_failure};
+use quire_query::interruption::yield_point;
 use quire_request::namespaces::namespace;
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use quire_time_series::system_buckets::SingleBucket;
@@ -59,8 +60,10 @@ impl DocumentGenerator for BucketGenerator {
         let (mut buckets, mut bytes, mut last) = (Vec::new(), 0_usize, None);
         view.scan_rows(self.collection, &range, Direction::Forward, &mut |row_key, row| {
             bytes += row.doc.as_bytes().len();
-            buckets
-                .push(SingleBucket::new(series, row_key, row.doc).map(|bucket| bucket.document()));
+            buckets.push(
+                SingleBucket::new(series, row_key, row.doc)
+                    .map(|bucket| bucket.document(yield_point)),
+            );
             if buckets.len() < ROWS_MAX && bytes < ROWS_BYTES_MAX {
                 return ControlFlow::Continue(());
             }

@@ -17,6 +17,7 @@ use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_documents::{Namespace, TimeSeries};
 use quire_errors::Result;
 use quire_execution::writes::unpack_bucket;
+use quire_query::interruption::yield_point;
 use quire_time_series::system_buckets::{SYSTEM_BUCKETS, SingleBucket};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -188,7 +189,7 @@ fn split_bucket(
     let mut kept = Vec::new();
     for (index, measurement) in measurements.iter().enumerate() {
         let key = hasher.hash_one((original_id.as_bytes(), index)).to_be_bytes();
-        let single = SingleBucket::new(series, &key, measurement.as_raw())?.document();
+        let single = SingleBucket::new(series, &key, measurement.as_raw())?.document(yield_point);
         if !is_deleted[index] {
             kept.push(single.clone());
         }

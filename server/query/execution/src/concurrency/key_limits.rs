@@ -35,16 +35,20 @@ pub(super) fn check_unique_key_count(keys: usize) -> Result<()> {
     Ok(())
 }
 
-/// Limits the length of one key, of which a flush or compaction holds dozens of copies.
+/// Limits the length of one key. The top level of a table's index has up to 64 keys, and each concurrent
+/// reader can load its own copy.
 pub(crate) fn check_key_length(key: &[u8]) -> Result<(), KeyError> {
-    const ALWAYS_ALLOWED_BYTES: usize = 1 << 20;
-    const MEMORY_LIMIT_DIVISOR: usize = 256;
+    const ALWAYS_ALLOWED_BYTES: usize = 64 << 10;
+    const MEMORY_LIMIT_DIVISOR: usize = 16_384;
+    /// With keys of this length, the top level is as large as its table, so longer ones cost no more.
+    const SATURATING_BYTES: usize = 1 << 20;
 
     if key.len() > ALWAYS_ALLOWED_BYTES
         && let Some(budget) = current_budget()
     {
-        let bytes_max = budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR;
-        if key.len() > bytes_max {
+        let bytes_max =
+            (budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR).max(ALWAYS_ALLOWED_BYTES);
+        if key.len() > bytes_max && bytes_max < SATURATING_BYTES {
             return Err(KeyError::KeyTooLong { bytes_max });
         }
     }

@@ -7,9 +7,9 @@
 //! on the proposer's thread, is never aborted.
 
 use super::interruption::{check_growth, checkpoint, current_budget, current_supervisor};
-use super::unchecked_growth::{end_turn, take_turn};
 use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
 use quire_errors::{CommandError, Result};
+use quire_memory::unchecked_growth::{end_turn, take_turn};
 use std::any::Any;
 use std::cell::Cell;
 use std::marker::PhantomData;

@@ -9,9 +9,9 @@
 //! allocated another MiB, a call to [`checkpoint`] costs only three loads.
 
 use super::abort::abort_point;
-use super::unchecked_growth::end_turn;
 use quire_allocator::{has_allocated_step, start_step};
 use quire_errors::Result;
+use quire_memory::unchecked_growth::end_turn;
 use quire_memory::{MemoryBudget, Tenant};
 use std::cell::{Cell, RefCell};
 use std::mem;

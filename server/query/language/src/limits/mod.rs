@@ -4,4 +4,3 @@ pub mod abort;
 pub mod helper_threads;
 pub mod interruption;
 pub(crate) mod merge_sort;
-pub(crate) mod unchecked_growth;

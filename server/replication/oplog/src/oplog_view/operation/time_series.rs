@@ -8,6 +8,7 @@ use crate::oplog_view::Modification;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
 use quire_documents::{Effect, Effects, Namespace, UpdatedRow};
 use quire_errors::{Code, CommandError, Result};
+use quire_query::interruption::yield_point;
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 use quire_time_series::system_buckets::{SingleBucket, view_definition};
 
@@ -76,7 +77,7 @@ fn bucket_write(op: &str, namespace: &Namespace, bucket: &SingleBucket<'_>) -> D
     if op == "d" {
         b.append_with("o", append_id);
     } else {
-        b.append_doc("o", bucket.document().as_raw());
+        b.append_doc("o", bucket.document(yield_point).as_raw());
         b.append_with("o2", append_id);
     }
     b.finish()

@@ -1,0 +1,120 @@
+//! Lets only one operation at a time allocate much memory between two checks of the limit.
+//!
+//! Code such as a derived `clone` can neither fail nor be aborted. One such step fits into the
+//! headroom below the limit, but not one on every thread. When memory is scarce, the allocator therefore
+//! makes a thread wait for its turn, which lasts until its next successful check or until it has
+//! freed the memory of its failed operation.
+//!
+//! A waiting thread can hold any lock, including one that the holder of the turn needs. The holder
+//! therefore loses its turn when the kernel reports that it sleeps.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::{Condvar, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A holder that computes for longer than this loses its turn too.
+const TURN_MAX: Duration = Duration::from_secs(2);
+
+/// Shorter sleeps are ordinary lock contention.
+const SLEEP_MAX: Duration = Duration::from_millis(20);
+const CHECK_EVERY: Duration = Duration::from_millis(4);
+
+static TURN: Mutex<Option<GrowthTurn>> = Mutex::new(None);
+static TURN_ENDED: Condvar = Condvar::new();
+
+thread_local! {
+    /// When this thread's turn started, which also identifies it.
+    static OWN_TURN: Cell<Option<Instant>> = const { Cell::new(None) };
+}
+
+struct GrowthTurn {
+    started: Instant,
+    /// The holder's `stat` file, if `/proc` is available.
+    thread_stat: Option<File>,
+    last_seen_running: Instant,
+}
+
+impl GrowthTurn {
+    fn observe_holder(&mut self) {
+        if !self.thread_stat.as_ref().is_some_and(is_asleep) {
+            self.last_seen_running = Instant::now();
+        }
+    }
+
+    fn is_forfeited(&self) -> bool {
+        self.last_seen_running.elapsed() >= SLEEP_MAX || self.started.elapsed() >= TURN_MAX
+    }
+}
+
+fn is_asleep(thread_stat: &File) -> bool {
+    // The file starts with "id (name) state".
+    let mut start = [0; 48];
+    thread_stat.read_at(&mut start, 0).is_ok() && start.windows(4).any(|text| text == b") S ")
+}
+
+/// Waits for the turn. Runs inside the allocator, so it must not allocate. A thread that has lost its
+/// turn finishes its step without waiting again.
+pub fn take_turn() {
+    if OWN_TURN.get().is_some() {
+        return;
+    }
+
+    let mut turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    while let Some(other) = turn.as_mut() {
+        other.observe_holder();
+        if other.is_forfeited() {
+            break;
+        }
+        (turn, _) =
+            TURN_ENDED.wait_timeout(turn, CHECK_EVERY).unwrap_or_else(PoisonError::into_inner);
+    }
+
+    let started = Instant::now();
+    OWN_TURN.set(Some(started));
+    let thread_stat = File::open("/proc/thread-self/stat").ok();
+    *turn = Some(GrowthTurn { started, thread_stat, last_seen_running: started });
+}
+
+/// Ends this thread's turn, if it has one.
+#[inline]
+pub fn end_turn() {
+    if let Some(started) = OWN_TURN.take() {
+        TURN.lock().unwrap_or_else(PoisonError::into_inner).take_if(|turn| turn.started == started);
+        TURN_ENDED.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_asleep;
+    use parking_lot::Mutex;
+    use std::fs::File;
+    use std::sync::mpsc::channel;
+    use std::thread;
+    use std::time::{Duration, Instant};
+
+    #[test]
+    fn only_a_blocked_thread_is_asleep() {
+        let own_stat = || File::open("/proc/thread-self/stat").unwrap();
+        assert!(!is_asleep(&own_stat()));
+
+        let lock = Mutex::new(());
+        let (sender, receiver) = channel();
+        thread::scope(|scope| {
+            let _held = lock.lock();
+            scope.spawn(|| {
+                sender.send(own_stat()).unwrap();
+                drop(lock.lock());
+            });
+
+            let blocked = receiver.recv().unwrap();
+            let started = Instant::now();
+            while !is_asleep(&blocked) {
+                assert!(started.elapsed() < Duration::from_secs(60));
+                thread::yield_now();
+            }
+        });
+    }
+}
