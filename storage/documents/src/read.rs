@@ -48,6 +48,16 @@ pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 /// scan.
 pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
+/// Decodes a borrowed row. If it is large, the memory limit can abort the reader before it copies the row.
+#[inline]
+fn decode_row(value: &[u8]) -> Option<Row<'_>> {
+    const LARGE_BYTES: usize = 1 << 20;
+    if value.len() >= LARGE_BYTES {
+        quire_bson::call_decode_hook();
+    }
+    Row::decode(value)
+}
+
 impl ReadView {
     pub(crate) fn new(reader: Arc<dyn Read>, catalog: Arc<Catalog>) -> ReadView {
         ReadView { reader, catalog, stored: None }
@@ -84,15 +94,14 @@ impl ReadView {
         let key = Key::Row { collection: collection.0, row_key }.encode();
         let mut outcome = Ok(());
         let _bound = self.value_bound(collection).enter();
-        let found =
-            self.reader.get_with(
-                space(KeySpace::Rows),
-                &key,
-                &mut |value| match Row::decode(value) {
-                    Some(row) => visit(row),
-                    None => outcome = Err(corrupt_row(collection, row_key)),
-                },
-            )?;
+        let found = self.reader.get_with(
+            space(KeySpace::Rows),
+            &key,
+            &mut |value| match decode_row(value) {
+                Some(row) => visit(row),
+                None => outcome = Err(corrupt_row(collection, row_key)),
+            },
+        )?;
         outcome.map(|()| found)
     }
 
@@ -141,7 +150,7 @@ impl ReadView {
         let mut outcome = Ok(());
         self.reader.get_many(space(KeySpace::Rows), &keys, &mut |n, value| match value {
             None => visit(n, None),
-            Some(value) => match Row::decode(value) {
+            Some(value) => match decode_row(value) {
                 Some(row) => visit(n, Some(row)),
                 None => outcome = Err(corrupt_row(collection, row_keys[n])),
             },
@@ -177,7 +186,7 @@ impl ReadView {
         let mut visit_stored = |key: &[u8], value: &[u8]| {
             let _pinned = ExternalMemory::borrowed(value.len());
             let row_key = without_id(key);
-            match Row::decode(value) {
+            match decode_row(value) {
                 Some(row) => visit(row_key, row),
                 None => {
                     outcome = Err(corrupt_row(collection, row_key));

@@ -101,8 +101,11 @@ impl MemoryConsumers {
         });
         let total: usize = running.iter().map(|measured| measured.bytes).sum();
         self.measured_bytes.store(total, Ordering::Relaxed);
-        let heaviest = bytes_by_tenant(&running).into_iter().max_by_key(|(_, bytes)| *bytes);
-        *self.heaviest_tenant.lock() = heaviest.map(|(tenant, _)| tenant);
+        let heaviest = bytes_by_tenant(&running)
+            .into_iter()
+            .max_by_key(|(_, bytes)| *bytes)
+            .map(|(tenant, _)| tenant);
+        *self.heaviest_tenant.lock() = heaviest;
 
         // Measure the process second. Otherwise memory that an earlier victim frees in between would
         // count as used, but no longer as ending.
@@ -124,8 +127,12 @@ impl MemoryConsumers {
             freed += victim.bytes;
         }
 
+        // Victims that are slow to end must not be replaced faster than they free their memory.
+        let has_backlog = |growing: &dyn MemoryConsumer| {
+            total - largest > self.bytes_max && heaviest == Some(growing.tenant())
+        };
         if let Some(growing) = growing
-            && process.pressure() == MemoryPressure::OverLimit
+            && (process.pressure() == MemoryPressure::OverLimit || has_backlog(growing))
             && growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
             && !growing.is_ending()
         {
@@ -227,6 +234,13 @@ mod tests {
     fn many_small_operations_do_not_displace_another_tenant() {
         let sizes = [("b", 40), ("a", 20), ("a", 22), ("a", 21)];
         assert_eq!(victims(&ProcessMemory::unlimited(), &sizes), [22]);
+    }
+
+    #[test]
+    fn tenant_cannot_grow_while_its_victims_hold_their_memory() {
+        let process = ProcessMemory::unlimited();
+        assert_eq!(victims(&process, &[("a", 5), ("a", 50), ("a", 60), ("a", 70)]), [5, 60, 70]);
+        assert_eq!(victims(&process, &[("b", 5), ("a", 50), ("a", 60), ("a", 70)]), [60, 70]);
     }
 
     #[test]

@@ -67,7 +67,8 @@ impl MemoryMonitor {
         process.measure(|process| process.pressure() >= MemoryPressure::ShrinkCaches);
         let cache_bytes =
             process.next_cache_capacity(self.cache_bytes, self.configured_cache_bytes);
-        if cache_bytes != self.cache_bytes {
+        // Blocks that were in use at the last eviction can keep the cache above an unchanged capacity.
+        if cache_bytes != self.cache_bytes || process.pressure() >= MemoryPressure::Spill {
             self.server.groups().replicated().documents.limit_caches(cache_bytes);
             self.cache_bytes = cache_bytes;
         }
@@ -76,8 +77,6 @@ impl MemoryMonitor {
             for group in self.server.groups().all() {
                 clear_collection_caches(&group.documents.catalog());
             }
-            // Blocks that were in use at the last eviction can keep the cache above its capacity.
-            self.server.groups().replicated().documents.limit_caches(cache_bytes);
             self.cleared_at = Instant::now();
         }
 

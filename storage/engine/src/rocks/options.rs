@@ -5,9 +5,9 @@ use rocksdb::Env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Bounds of the total memtable size. Larger memtables reduce flush and compaction work, but
+/// The total size of the memtables. Larger memtables reduce flush and compaction work, but
 /// lengthen log replay after a crash (about 100 MB/s).
-const MIN_MEMTABLE_BYTES: usize = 64 << 20;
+const DEFAULT_MEMTABLE_BYTES: usize = 64 << 20;
 const MAX_MEMTABLE_BYTES: usize = 256 << 20;
 /// Memtables get one eighth of the memory setting; the rest is read cache.
 const MEMTABLE_DIVISOR: usize = 8;
@@ -64,7 +64,7 @@ impl RocksOptions {
             large_value_spaces: &[],
             resident_spaces: &[],
             cache_bytes: 256 << 20,
-            memtable_bytes: MIN_MEMTABLE_BYTES,
+            memtable_bytes: DEFAULT_MEMTABLE_BYTES,
             page_bytes: PAGE_BYTES,
             open_files_max: 1000,
             background_jobs: background_jobs(),
@@ -76,8 +76,9 @@ impl RocksOptions {
 
     /// Sets the memory budget and derives the memtable size from it.
     pub fn with_memory(self, bytes: usize) -> RocksOptions {
-        let memtable_bytes =
-            (bytes / MEMTABLE_DIVISOR).clamp(MIN_MEMTABLE_BYTES, MAX_MEMTABLE_BYTES);
+        // Memtables that wait for a flush can exceed their budget severalfold, which a small server must fit.
+        let bytes_min = (bytes / 4).clamp(DEFAULT_MEMTABLE_BYTES / 2, DEFAULT_MEMTABLE_BYTES);
+        let memtable_bytes = (bytes / MEMTABLE_DIVISOR).clamp(bytes_min, MAX_MEMTABLE_BYTES);
         RocksOptions { cache_bytes: bytes, memtable_bytes, ..self }
     }
 
