@@ -84,7 +84,7 @@ pub enum KeyError {
     TooLarge,
     /// Indexing fails with code 388 because one key is too long for the memory limit.
     #[error(
-        "an index key must not exceed {bytes_max} bytes; use a hashed index, or raise memory.limitGB"
+        "an index key must not exceed {bytes_max} bytes; index a shorter value, or raise memory.limitGB"
     )]
     KeyTooLong { bytes_max: usize },
     /// Key generation was interrupted; see [`KeyGenerator::interruptible`].

@@ -7,6 +7,7 @@
 use crate::{FlatPoint, GeometryError, Result};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::OnceLock;
 
 /// The default budget: a few seconds of CPU time, enough to validate a polygon with 7,000 square
 /// holes.
@@ -27,24 +28,41 @@ const LINE_DISCOUNT: usize = 32;
 /// Up to this many edges, quadratic work is negligible.
 pub(crate) const FEW_EDGES: usize = 256;
 
+/// About ten milliseconds of work.
+const LONG_STEP_COMPARISONS: usize = 1 << 19;
+
+static LONG_STEP_HOOK: OnceLock<fn()> = OnceLock::new();
+
+/// Sets the function that is called before S2 computes for long, unless one is already set. It may block
+/// or unwind.
+#[inline]
+pub fn set_long_step_hook(hook: fn()) {
+    LONG_STEP_HOOK.get_or_init(|| hook);
+}
+
 /// The remaining budget for geometry computations, in edge comparisons.
 #[derive(Debug)]
-pub struct GeometryBudget(Cell<usize>);
+pub struct GeometryBudget {
+    initial: usize,
+    remaining: Cell<usize>,
+    is_interruptible: bool,
+}
 
 impl Default for GeometryBudget {
     fn default() -> GeometryBudget {
-        GeometryBudget::new(COMPARISONS_MAX)
+        GeometryBudget::new(COMPARISONS_MAX, true)
     }
 }
 
 impl GeometryBudget {
-    pub fn new(comparisons: usize) -> GeometryBudget {
-        GeometryBudget(Cell::new(comparisons))
+    /// Only an interruptible computation calls the hook of [`set_long_step_hook`].
+    pub fn new(comparisons: usize, is_interruptible: bool) -> GeometryBudget {
+        GeometryBudget { initial: comparisons, remaining: Cell::new(comparisons), is_interruptible }
     }
 
     /// Returns the number of comparisons left in the budget.
     pub fn remaining(&self) -> usize {
-        self.0.get()
+        self.remaining.get()
     }
 
     pub(crate) fn charge_line(&self, line: &[FlatPoint]) -> Result<()> {
@@ -67,11 +85,23 @@ impl GeometryBudget {
     }
 
     fn charge(&self, comparisons: usize, excess: &str) -> Result<()> {
-        let remaining = self.0.get();
-        self.0.set(remaining.saturating_sub(comparisons));
-        match comparisons <= remaining {
-            true => Ok(()),
-            false => Err(GeometryError::new(format!("the shape has {excess}"))),
+        let before = self.remaining();
+        self.remaining.set(before.saturating_sub(comparisons));
+        if comparisons > before {
+            return Err(GeometryError::new(format!("the shape has {excess}")));
+        }
+
+        if self.initial - self.remaining() >= LONG_STEP_COMPARISONS {
+            self.announce_long_step();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn announce_long_step(&self) {
+        if self.is_interruptible
+            && let Some(hook) = LONG_STEP_HOOK.get()
+        {
+            hook();
         }
     }
 }

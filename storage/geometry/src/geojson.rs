@@ -45,6 +45,12 @@ fn has_document(coordinates: RawValue<'_>) -> bool {
 }
 
 pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
+    // The budget does not cover reading the coordinates.
+    const LONG_READ_BYTES: usize = 1 << 20;
+    if doc.as_bytes().len() >= LONG_READ_BYTES {
+        budget.announce_long_step();
+    }
+
     let kind = doc.get("type").and_then(RawValue::as_str);
     let Some(kind) = kind else {
         return Err(GeometryError::new("GeoJSON \"type\" must be a string"));

@@ -375,6 +375,21 @@ def test_bucket_of_a_wide_measurement_is_built_without_a_stall(server: Server, c
             connection.recv(1)
 
 
+def test_complex_polygons_leave_the_serving_threads() -> None:
+    # The edges of this comb lie close together, so validating it takes quadratic time.
+    teeth = [[number / 1e5, 1 + number % 2 * 10] for number in range(4001)]
+    comb = {"type": "Polygon", "coordinates": [[[0, 0], *teeth, [0.04, 0], [0, 0]]]}
+    point = {"type": "Point", "coordinates": [1, 1]}
+    find = {"find": "items", "filter": {"shape": {"$geoIntersects": {"$geometry": point}}}}
+    connections = min(20 * os.cpu_count(), 180)
+
+    with Server(*LIMIT) as server, server.client(maxPoolSize=200) as client:
+        client.hostile.items.insert_one({"shape": comb})
+        # On the serving threads, one request would have to end before the next could start.
+        with running(client, find, connections):
+            eventually(lambda: len(hostile_operations(client)) > connections / 2, "most requests to wait for a CPU")
+
+
 def test_profiler_filter_is_interrupted_and_blocks_nobody(client: Client) -> None:
     loop = endless_loop({"$add": ["$millis", 10_000]})
     client.hostile.command("profile", 1, filter={"$expr": {"$cond": [{"$eq": ["$op", "query"]}, loop, False]}})
@@ -476,6 +491,20 @@ def test_scans_under_many_named_snapshots_obey_the_limit(server: Server, client:
         scan = {"find": "items", "projection": {"text": 0}}
         for connection in [send_without_reading(server, held, scan) for _ in range(20)]:
             connection.recv(1)
+
+
+@pytest.mark.tier2
+def test_concurrent_transactions_on_large_documents_obey_the_limit(client: Client) -> None:
+    items = client.hostile.items
+    for number in range(80):
+        items.insert_one({"_id": number, "text": "x" * 12_000_000})
+
+    def increment(number: int) -> None:
+        with suppress(OperationFailure), client.start_session() as session, session.start_transaction():
+            items.update_one({"_id": number % 80}, {"$inc": {"count": 1}}, session=session)
+
+    with ThreadPoolExecutor(80) as threads:
+        list(threads.map(increment, range(320)))
 
 
 def test_change_stream_resumes_after_a_shortage_of_memory(server: Server, client: Client) -> None:

@@ -14,7 +14,7 @@ use crate::fair_semaphore::{FairPermit, FairSemaphore, PermitDuration};
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_memory::Tenant;
-use quire_query::interruption::{CpuLease, advance_epoch};
+use quire_query::interruption::{CpuLease, advance_epoch, expects_long_step};
 use quire_request::compute_pool::{ComputePermit, ComputePool};
 use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
 use std::cell::RefCell;
@@ -183,7 +183,8 @@ impl ComputePool for ComputeThreads {
             return Ok(true);
         }
 
-        if ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited)) < TICKS_SERVING {
+        let computed = ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited));
+        if computed < TICKS_SERVING && !expects_long_step() {
             return Ok(true);
         }
         if !self.holds_thread() {

@@ -55,6 +55,10 @@ impl KeyBudget {
         KEY_COST_MAX.saturating_sub(self.spent)
     }
 
+    pub(super) fn is_interruptible(&self) -> bool {
+        self.may_continue.is_some()
+    }
+
     /// Adds to the cost of generating a document's index keys, and fails if the limit is exceeded
     /// or the operation was interrupted. After one failure, all later calls fail too.
     pub(super) fn charge(&mut self, cost: usize) -> Result<(), KeyError> {

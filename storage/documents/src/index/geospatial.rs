@@ -108,7 +108,7 @@ pub(super) fn add_sphere_cells(
     // Allow slightly more comparisons than the budget has left, so that running out is reported as
     // an exceeded budget, not as invalid geometry.
     let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
-    let geometry = GeometryBudget::new(comparisons);
+    let geometry = GeometryBudget::new(comparisons, budget.is_interruptible());
     let found = Location::index_cells(value, &geometry);
     budget.charge((comparisons - geometry.remaining()) / COMPARISONS_PER_UNIT)?;
     cells.extend(found.map_err(KeyError::InvalidGeometry)?);

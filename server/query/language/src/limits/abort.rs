@@ -6,7 +6,9 @@
 //! in between, holds an [`AbortShield`]. Work that runs under no account, such as applying a log entry
 //! on the proposer's thread, is never aborted.
 
-use super::interruption::{check_growth, checkpoint, current_budget, current_supervisor};
+use super::interruption::{
+    announce_long_step, check_growth, checkpoint, current_budget, current_supervisor,
+};
 use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
 use quire_errors::{CommandError, Result};
 use quire_memory::unchecked_growth::{end_turn, take_turn};
@@ -28,6 +30,7 @@ struct Aborted(CommandError);
 #[inline]
 pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
     quire_bson::set_decode_hook(abort_point);
+    quire_geometry::set_long_step_hook(on_long_step);
     set_overrun_hook(on_overrun);
 
     // Do not attribute the unchecked allocations of this thread's previous work to `work`.
@@ -87,6 +90,14 @@ pub(crate) fn checkpoint_or_abort() {
 extern "C" fn on_overrun() {
     if may_stop_here() && current_budget().is_some_and(|budget| budget.process.is_scarce()) {
         take_turn();
+    }
+}
+
+/// Called before a library computes for long, with no way to interrupt it.
+fn on_long_step() {
+    if may_stop_here() {
+        announce_long_step();
+        checkpoint_or_abort();
     }
 }
 

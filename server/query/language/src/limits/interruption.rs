@@ -9,7 +9,7 @@
 //! allocated another MiB, a call to [`checkpoint`] costs only three loads.
 
 use super::abort::abort_point;
-use quire_allocator::{has_allocated_step, start_step};
+use quire_allocator::{MemoryAccount, has_allocated_step, start_step};
 use quire_errors::Result;
 use quire_memory::unchecked_growth::end_turn;
 use quire_memory::{MemoryBudget, Tenant};
@@ -71,13 +71,20 @@ pub trait CpuLease: Send + Sync {
 }
 
 /// A global counter that advances every few milliseconds to trigger interruption checks. Always
-/// odd, so it never equals `NOT_STARTED`.
+/// odd, so it never equals `NOT_STARTED` or `MUST_POLL`.
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
 /// The value of `LAST_EPOCH` before a computation makes its first interruption check.
 const NOT_STARTED: u32 = 0;
 
+/// The value of `LAST_EPOCH` with which the next checkpoint does not wait for a tick.
+const MUST_POLL: u32 = 2;
+
+/// With this much data, the step to the next checkpoint can be long, such as copying or hashing it.
+const LONG_STEP_BYTES: usize = 4 << 20;
+
 thread_local! {
+    static EXPECTS_LONG_STEP: Cell<bool> = const { Cell::new(false) };
     /// The value of the global tick counter `EPOCH` when this thread last checked for interruption.
     static LAST_EPOCH: Cell<u32> = const { Cell::new(NOT_STARTED) };
     static SUPERVISOR: RefCell<Option<Arc<dyn Supervisor>>> = const { RefCell::new(None) };
@@ -106,6 +113,19 @@ pub fn yield_point() {
     let _ = checkpoint();
 }
 
+/// Makes the next [`checkpoint`] leave a thread that serves other clients.
+pub(super) fn announce_long_step() {
+    EXPECTS_LONG_STEP.set(true);
+    if LAST_EPOCH.get() != NOT_STARTED {
+        LAST_EPOCH.set(MUST_POLL);
+    }
+}
+
+/// Tells [`Supervisor::on_tick`] whether the next checkpoint may be far away.
+pub fn expects_long_step() -> bool {
+    EXPECTS_LONG_STEP.get()
+}
+
 #[cold]
 fn poll_supervisor(epoch: u32) -> Result<()> {
     let Some(supervisor) = current_supervisor() else {
@@ -116,14 +136,18 @@ fn poll_supervisor(epoch: u32) -> Result<()> {
 
     // Check the memory first, because the supervisor may block.
     let answer = check_growth(supervisor.as_ref()).and_then(|()| match LAST_EPOCH.get() {
+        NOT_STARTED if expects_long_step() => {
+            supervisor.on_start().and_then(|()| supervisor.on_tick())
+        }
         NOT_STARTED => supervisor.on_start(),
         last_epoch if last_epoch != epoch => supervisor.on_tick(),
         _ => Ok(()),
     });
+    EXPECTS_LONG_STEP.set(false);
 
     // After an interruption, force the next checkpoint to poll again, in case this error is
     // ignored.
-    LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
+    LAST_EPOCH.set(if answer.is_ok() { epoch } else { MUST_POLL });
     answer
 }
 
@@ -133,6 +157,9 @@ pub(super) fn check_growth(supervisor: &dyn Supervisor) -> Result<()> {
     if has_allocated_step() {
         supervisor.on_growth()?;
         start_step();
+        if MemoryAccount::current().is_some_and(|account| account.bytes() >= LONG_STEP_BYTES) {
+            announce_long_step();
+        }
     }
     end_turn();
     Ok(())
@@ -185,6 +212,7 @@ impl Supervision<'_> {
 
 impl Drop for Supervision<'_> {
     fn drop(&mut self) {
+        EXPECTS_LONG_STEP.set(false);
         let last_epoch = LAST_EPOCH.replace(self.previous_epoch);
         SUPERVISOR.with_borrow_mut(|current| mem::swap(current, self.previous));
         if last_epoch != NOT_STARTED

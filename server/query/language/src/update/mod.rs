@@ -167,6 +167,7 @@ impl Update {
     /// Applies the update to a stored document. `position` is the array position that the filter
     /// matched.
     pub fn apply(&self, doc: RawDoc<'_>, position: Option<usize>) -> Result<UpdateOutcome> {
+        checkpoint()?;
         let Some((after, replaced_paths)) = self.changed(doc, position, false)? else {
             return Ok(UpdateOutcome::NoChange);
         };
