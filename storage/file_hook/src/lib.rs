@@ -1,5 +1,5 @@
 //! Lets Rust code serve RocksDB's reads of table files (SST and blob files). RocksDB's C API has no
-//! such hook, so this crate contains Quire's only C++ code, which also shrinks the block cache.
+//! such hook, so this crate contains Quire's only C++ code. It also fills two other gaps of that API.
 //!
 //! # Safety argument
 //!
@@ -11,11 +11,13 @@
 //! - **Unwinding.** A panic in an `extern "C"` function aborts the process, as does an exception in
 //!   the `noexcept` functions that Rust calls.
 //! - **Layout.** `hook.cc` repeats `Outcome`, `Callbacks` and RocksDB's private `rocksdb_env_t`, and
-//!   `block_cache.cc` its `rocksdb_options_t`. Compare those two with `db/c.cc` when upgrading RocksDB.
+//!   the other files its `rocksdb_options_t` and `rocksdb_iterator_t`. Compare these with `db/c.cc` when upgrading RocksDB.
 
 mod block_cache;
+mod partial_seek;
 
 pub use block_cache::evict_excess_blocks;
+pub use partial_seek::{SeekEnd, partial_seek};
 
 use std::ffi::{CStr, OsStr, c_char, c_void};
 use std::io;

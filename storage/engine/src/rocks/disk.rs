@@ -7,6 +7,7 @@
 mod large_reads;
 
 use super::errors::is_cache_miss;
+use super::tombstone_scan::LONG_RUN;
 use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
 use crate::{Direction, KeyRange, TableFiles};
@@ -199,7 +200,7 @@ impl Store {
     /// Reads a key, or the first entry of a range and about `bytes` more, and discards the data.
     fn touch(
         &self,
-        reads: ReadOptions,
+        mut reads: ReadOptions,
         miss: &CacheMiss,
         mut bytes: usize,
     ) -> Result<(), rocksdb::Error> {
@@ -211,6 +212,7 @@ impl Store {
                 let (lower, upper) = (lower.as_ref(), upper.as_ref());
                 let range =
                     KeyRange { lower: lower.map(Vec::as_slice), upper: upper.map(Vec::as_slice) };
+                reads.set_max_skippable_internal_keys(LONG_RUN);
                 let Ok(mut entries) = self.iterator(reads, (*space, *direction), range) else {
                     return Ok(());
                 };

@@ -47,6 +47,15 @@ impl KeyInterval {
         }
     }
 
+    /// Keeps `key` and the keys that a scan reaches after it.
+    pub(super) fn start_at(&mut self, key: &[u8], direction: Direction) {
+        match direction {
+            Direction::Forward if key > self.from.as_slice() => self.from = key.to_vec(),
+            Direction::Backward if key < self.to.as_slice() => self.to = successor(key),
+            Direction::Forward | Direction::Backward => {}
+        }
+    }
+
     /// Keeps the keys that a scan reaches after `key`.
     pub(super) fn start_after(&mut self, key: &[u8], direction: Direction) {
         match direction {
@@ -149,8 +158,8 @@ impl EmptyRanges {
         Some(part)
     }
 
-    /// Ends a probe. `found` holds the sequence number of the state that it read, and its first
-    /// live key if there is one. It is `None` if the read failed.
+    /// Ends a probe. `found` holds the sequence number of the state that it read, and the first
+    /// key that may be live. It is `None` if the read failed.
     pub(super) fn end_probe(&self, space: Space, found: Option<(u64, Option<&[u8]>)>) {
         let mut state = self.state.lock();
         let Some(known) = state.spaces.get_mut(&space) else { return };

@@ -5,6 +5,9 @@
 //! therefore gives up after a few tombstones. The scan then reads only the parts of its range that
 //! `empty_ranges` does not know to be empty, and records the runs that it finds there.
 //!
+//! A long run, also of versions that are newer than the snapshot, is crossed in steps. Between them, the
+//! scan can yield or be aborted.
+//!
 //! An iterator also gives up when it misses the block cache, so that the scan can wait for the disk.
 
 #[cfg(test)]
@@ -18,6 +21,7 @@ use super::read::{RocksSnapshot, successor};
 use crate::cold_reads::{CacheMiss, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
+use quire_file_hook::{SeekEnd, partial_seek};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::Bound;
 
@@ -27,6 +31,10 @@ pub(super) const SKIPPED_MAX: u64 = 64;
 /// The limit grows by this factor whenever a scan reaches it again, so that a scan over many runs
 /// needs few iterators.
 const LIMIT_GROWTH: u64 = 8;
+/// The limit stops growing at this number of entries, which take about a millisecond.
+pub(super) const LONG_RUN: u64 = 4096;
+/// The number of entries in one step through a long run.
+const STEP_ENTRIES: u64 = 4 * LONG_RUN;
 /// RocksDB's value for an iterator that never gives up.
 const NO_LIMIT: u64 = 0;
 
@@ -84,7 +92,16 @@ impl Store {
                 PassEnd::Interrupted | PassEnd::Missed => {
                     last.iter().for_each(|last| part.start_after(last, direction));
                     self.probe(scan, &part);
-                    limit = limit.saturating_mul(LIMIT_GROWTH);
+
+                    let before = part.clone();
+                    if limit >= LONG_RUN {
+                        (self.options.on_long_scan)();
+                        self.skip_one_step(snapshot, scan, &mut part)?;
+                    }
+                    // If the step failed, a longer pass reports the error.
+                    if part == before {
+                        limit = limit.saturating_mul(LIMIT_GROWTH);
+                    }
                     match direction {
                         Direction::Forward => rest.from = part.from,
                         Direction::Backward => rest.to = part.to,
@@ -135,21 +152,60 @@ impl Store {
         }
     }
 
-    /// Finds the first live key of `keys` in the current state, and records the range before it as
+    /// Removes a bounded number of invisible entries from the start of `keys`.
+    fn skip_one_step(
+        &self,
+        snapshot: &RocksSnapshot<'_>,
+        scan @ (_, direction): (Space, Direction),
+        keys: &mut KeyInterval,
+    ) -> EngineResult<()> {
+        let mut reads = ReadOptions::default();
+        reads.set_snapshot(snapshot);
+
+        match (self.seek_one_step(reads, scan, keys)?, direction) {
+            (SeekEnd::At(key), _) => keys.start_at(&key, direction),
+            (SeekEnd::Exhausted, Direction::Forward) => keys.from.clone_from(&keys.to),
+            (SeekEnd::Exhausted, Direction::Backward) => keys.to.clone_from(&keys.from),
+            (SeekEnd::Failed, _) => {}
+        }
+        Ok(())
+    }
+
+    /// Seeks the first live key of `keys` in the current state, and records the range that it crosses as
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
-        let may_block = self.disk.needs_prefetching();
-        let miss = || [CacheMiss::of_range(scan.0, keys.as_range(), scan.1, false)];
-        if may_block && check_may_wait(&miss()).is_err() {
-            return;
-        }
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let seek = || self.iterator(ReadOptions::default(), scan, keys.as_range());
-        let entries = if may_block { self.disk.wait(seek) } else { seek() };
-        let entries = entries.ok().filter(|entries| entries.status().is_ok());
+        let end = self.seek_one_step(ReadOptions::default(), scan, &keys);
+
         // The iterator's state is no newer than this.
         let since = self.db.latest_sequence_number();
-        self.empty.end_probe(scan.0, entries.as_ref().map(|entries| (since, entries.key())));
+        let found = match &end {
+            Ok(SeekEnd::At(key)) => Some((since, Some(key.as_slice()))),
+            Ok(SeekEnd::Exhausted) => Some((since, None)),
+            Ok(SeekEnd::Failed) | Err(_) => None,
+        };
+        self.empty.end_probe(scan.0, found);
+    }
+
+    /// Seeks the first visible key of `keys`, but stops after [`STEP_ENTRIES`] invisible entries.
+    fn seek_one_step(
+        &self,
+        mut reads: ReadOptions,
+        (space, direction): (Space, Direction),
+        keys: &KeyInterval,
+    ) -> EngineResult<SeekEnd> {
+        reads.set_iterate_range(keys.from.as_slice()..keys.to.as_slice());
+        reads.set_max_skippable_internal_keys(STEP_ENTRIES);
+        let Some(family) = self.options.spaces.get(usize::from(space.0)) else {
+            return Ok(SeekEnd::Failed);
+        };
+        let seek = || partial_seek(&self.db, family, &reads, direction == Direction::Forward);
+
+        if !self.disk.needs_prefetching() {
+            return Ok(seek());
+        }
+        check_may_wait(&[CacheMiss::of_range(space, keys.as_range(), direction, false)])?;
+        Ok(self.disk.wait(seek))
     }
 
     /// Returns an iterator that is positioned at the first entry of `range`, in scan order.

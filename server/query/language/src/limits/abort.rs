@@ -7,7 +7,7 @@
 //! on the proposer's thread, is never aborted.
 
 use super::interruption::{
-    announce_long_step, check_growth, checkpoint, current_budget, current_supervisor,
+    announce_long_step, check_growth, checkpoint, current_budget, current_supervisor, yield_point,
 };
 use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
 use quire_errors::{CommandError, Result};
@@ -93,17 +93,23 @@ extern "C" fn on_overrun() {
     }
 }
 
-/// Called before a library computes for long, with no way to interrupt it.
-fn on_long_step() {
-    if may_stop_here() {
-        announce_long_step();
-        checkpoint_or_abort();
+/// Called before a library computes for long, with no way to interrupt it. Leaves a thread that serves other
+/// clients, and aborts an interrupted operation.
+pub fn on_long_step() {
+    if is_protected() || current_supervisor().is_none() {
+        return;
     }
+
+    announce_long_step();
+    if may_stop_here() { checkpoint_or_abort() } else { yield_point() }
 }
 
 fn may_stop_here() -> bool {
-    let is_protected = SHIELDS.get() > 0 || MemoryAccount::current().is_none();
-    CATCHERS.get() > 0 && !is_protected && !thread::panicking()
+    CATCHERS.get() > 0 && !is_protected()
+}
+
+fn is_protected() -> bool {
+    SHIELDS.get() > 0 || MemoryAccount::current().is_none() || thread::panicking()
 }
 
 /// Prevents aborts on this thread until it is dropped.

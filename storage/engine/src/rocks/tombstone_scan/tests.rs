@@ -2,6 +2,7 @@
 
 use crate::{Batch, Direction, Durability, Engine, KeyRange, Read, Space};
 use crate::{MemoryFileSystem, RocksEngine, RocksOptions};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -10,10 +11,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const SPACE: Space = Space(0);
 const DIRECTIONS: [Direction; 2] = [Direction::Forward, Direction::Backward];
 
+thread_local! {
+    static STEPS: Cell<u32> = const { Cell::new(0) };
+}
+
 fn engine() -> RocksEngine {
     let memory_files = Some(MemoryFileSystem::new().unwrap());
     let options = RocksOptions::data("/data", &["index"]);
-    RocksEngine::open(RocksOptions { memory_files, page_bytes: 0, ..options }).unwrap()
+    let on_long_scan = || STEPS.set(STEPS.get() + 1);
+    RocksEngine::open(RocksOptions { on_long_scan, memory_files, page_bytes: 0, ..options })
+        .unwrap()
 }
 
 fn write(engine: &RocksEngine, puts: &[u32], deletes: &[u32]) {
@@ -126,4 +133,41 @@ fn concurrent_put_into_probed_range_is_found() {
         }
         is_done.store(true, Ordering::Relaxed);
     });
+}
+
+#[test]
+fn long_runs_are_crossed_in_steps_without_missing_a_key() {
+    let step = super::STEP_ENTRIES as u32;
+    // Some runs end exactly where a step does.
+    let gaps = [8 * step, 1, 5000].into_iter().chain(step - 1..step + 5);
+    let mut live = vec![2 * step];
+    for gap in gaps {
+        live.push(live.last().unwrap() + gap);
+    }
+    let end = live.last().unwrap() + 2 * step;
+    let others: Vec<u32> = (0..end).filter(|key| !live.contains(key)).collect();
+
+    for direction in DIRECTIONS {
+        let engine = engine();
+        let steps_of = |reader: &dyn Read| {
+            let mut found = first(reader, (0, end), direction, usize::MAX);
+            found.sort_unstable();
+            assert_eq!(found, live, "{direction:?}");
+            STEPS.take()
+        };
+
+        write(&engine, &live, &[]);
+        let old = engine.snapshot();
+        write(&engine, &others, &[]);
+        for _ in 0..2 * step {
+            write(&engine, &live[..1], &[]);
+        }
+        assert!(steps_of(&*old) >= 16, "newer versions");
+
+        let _keeps_tombstones = engine.snapshot();
+        write(&engine, &[], &others);
+        engine.flush().unwrap();
+        assert!(steps_of(&engine) >= 16, "tombstones");
+        assert_eq!(steps_of(&engine), 0, "the runs are known");
+    }
 }
