@@ -39,6 +39,7 @@ mod capped;
 mod import;
 mod key_limits;
 mod key_names;
+mod lookup_budget;
 mod pending;
 mod proposed_position;
 mod recent_writes;
@@ -63,6 +64,7 @@ pub use unique::{duplicate, key_error};
 pub use write_locks::TransactionId;
 
 use batch::Draft;
+use lookup_budget::LookupBudget;
 use pending::Pending;
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, Effects, EntryNames, KeyError, NextIds, ReadView,
@@ -70,6 +72,7 @@ use quire_documents::{
 use quire_errors::Result;
 use quire_log::Timestamp;
 use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
 use unique::PreparedChange;
 use write_locks::WriteLocks;
 
@@ -117,6 +120,7 @@ pub struct ConcurrencyControl {
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
     locks: WriteLocks,
+    lookups: LookupBudget,
     /// The next free collection and index ids. Lower ids may be reserved by open transactions.
     reserved: NextIds,
     entry_sizes: EntrySizes,
@@ -133,9 +137,16 @@ impl ConcurrencyControl {
             lost_ranges: VecDeque::new(),
             evicted: HashMap::new(),
             locks: WriteLocks::default(),
+            lookups: LookupBudget::new(|| Duration::ZERO),
             reserved: NextIds::default(),
             entry_sizes: EntrySizes::default(),
         }
+    }
+
+    /// Limits the time of each validation's unique key lookups, as measured by this clock.
+    #[must_use]
+    pub fn with_cpu_clock(self, cpu_clock: fn() -> Duration) -> ConcurrencyControl {
+        ConcurrencyControl { lookups: LookupBudget::new(cpu_clock), ..self }
     }
 
     /// Updates the log's progress. Drops pending writes that have been applied, or all of them if
@@ -145,6 +156,7 @@ impl ConcurrencyControl {
             self.discard_lost(progress.applied);
         }
         self.progress = progress;
+        self.lookups.reset();
         if progress.applied > self.proposed {
             // Some applied entries are not tracked as pending: another leader proposed them, or
             // this member had discarded them as lost.
@@ -225,7 +237,7 @@ impl ConcurrencyControl {
         draft: &mut Draft,
     ) -> Result<bool, BatchRejection> {
         let mut failed = false;
-        for PreparedWrites { collection, rules, changes, deferred, row_logging } in batch {
+        for PreparedWrites { collection, changes, deferred, row_logging } in batch {
             if *deferred > 0 && mode == BatchMode::Atomic {
                 return Err(key_error(&KeyError::TooLarge).into());
             }
@@ -246,7 +258,7 @@ impl ConcurrencyControl {
             let verdict = if is_stopped { ChangeVerdict::Skipped } else { ChangeVerdict::Deferred };
             draft.verdicts.extend(std::iter::repeat_n(verdict, *deferred));
             if collection.capped().is_some() {
-                self.evict(read, collection, rules, *row_logging, first, draft)?;
+                self.evict(read, collection, *row_logging, first, draft)?;
             }
         }
         Ok(true)

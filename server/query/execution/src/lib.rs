@@ -9,6 +9,7 @@ mod catalog_check;
 mod collection_cache;
 mod commit_deadline;
 pub mod concurrency;
+mod cpu_time;
 mod creation;
 mod document_generator;
 mod fault_injection;
@@ -38,6 +39,7 @@ pub use concurrency::{
     BatchRejection, ChangeVerdict, CurrentRow, ProposedPosition, RowChange, StatementRecord,
     duplicate, key_error,
 };
+pub use cpu_time::thread_cpu_time;
 pub use creation::{
     Creation, IdentitySource, NewCollection, check_case, check_creatable, check_writable,
     create_collection, create_collection_within, create_with_uuid, ensure_collection,

@@ -115,7 +115,8 @@ impl Sequencer {
         clock: Arc<dyn Clock>,
         applied: Arc<Signal>,
     ) -> Sequencer {
-        let control = ConcurrencyControl::new(progress(&documents, &replica, &applied));
+        let control = ConcurrencyControl::new(progress(&documents, &replica, &applied))
+            .with_cpu_clock(crate::thread_cpu_time);
         let long_holds = LongHolds::new(applied.clone());
         Sequencer {
             scheduler: Mutex::new(LogScheduler::new(&documents, &replica)),

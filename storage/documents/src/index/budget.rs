@@ -44,6 +44,8 @@ const COMPONENT_COST_PER_BYTE_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct KeyBudget {
     spent: usize,
+    /// A limit below [`KEY_COST_MAX`].
+    lowered_limit: Option<usize>,
     /// The value of `spent` at which to next check the limit and interruption.
     checked_up_to: usize,
     may_continue: Option<fn() -> bool>,
@@ -51,8 +53,12 @@ pub(super) struct KeyBudget {
 }
 
 impl KeyBudget {
+    fn limit(&self) -> usize {
+        self.lowered_limit.unwrap_or(KEY_COST_MAX)
+    }
+
     pub(super) fn remaining(&self) -> usize {
-        KEY_COST_MAX.saturating_sub(self.spent)
+        self.limit().saturating_sub(self.spent)
     }
 
     pub(super) fn is_interruptible(&self) -> bool {
@@ -67,7 +73,7 @@ impl KeyBudget {
     }
 
     fn check(&mut self) -> Result<(), KeyError> {
-        if self.spent > KEY_COST_MAX {
+        if self.spent > self.limit() {
             return Err(KeyError::TooLarge);
         }
         let is_due = self.spent >= POLL_EVERY;
@@ -75,7 +81,7 @@ impl KeyBudget {
         if self.is_interrupted {
             return Err(KeyError::Interrupted);
         }
-        self.checked_up_to = KEY_COST_MAX.min(self.spent + POLL_EVERY);
+        self.checked_up_to = self.limit().min(self.spent + POLL_EVERY);
         Ok(())
     }
 
@@ -138,6 +144,13 @@ pub struct KeyGenerator<'d> {
 impl<'d> KeyGenerator<'d> {
     pub fn new(doc: RawDoc<'d>, row_key_bytes: usize) -> KeyGenerator<'d> {
         KeyGenerator { doc, row_key_bytes, budget: KeyBudget::default(), id_cost: 0 }
+    }
+
+    /// Lowers the limit on the cost. Call it before generating any keys.
+    #[must_use]
+    pub fn within(mut self, cost_max: usize) -> KeyGenerator<'d> {
+        self.budget.lowered_limit = Some(cost_max.min(KEY_COST_MAX));
+        self
     }
 
     /// Makes key generation interruptible: it calls `may_continue` regularly, and fails permanently

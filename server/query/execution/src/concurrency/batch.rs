@@ -7,7 +7,6 @@ use super::unique::{self, PreparedChange};
 use super::write_locks::TransactionId;
 use super::{ApplyCost, CurrentRow, ProposedPosition};
 use crate::collection_cache::rules_of;
-use crate::rules::DocumentRules;
 use quire_bson::DocBuf;
 use quire_bson::difference::ReplacedPaths;
 use quire_documents::{
@@ -63,7 +62,6 @@ pub enum BatchMode {
 #[derive(Clone, Debug)]
 pub struct PreparedWrites<'a> {
     pub(super) collection: &'a Collection,
-    pub(super) rules: Arc<DocumentRules>,
     pub(super) changes: Vec<PreparedChange>,
     /// Number of trailing changes deferred to a later log entry for lack of space.
     pub(super) deferred: usize,
@@ -179,13 +177,7 @@ impl<'a> PreparedWrites<'a> {
         let mut changes = unique::prepare(collection, &rules, changes, row_logging, cost_target)?;
         read.prefetch(|| changes.iter().for_each(|change| change.read_inputs(read, collection)));
         unique::check_keys_absent(read, read_at, collection, &mut changes)?;
-        Ok(PreparedWrites {
-            collection,
-            rules,
-            deferred: count - changes.len(),
-            changes,
-            row_logging,
-        })
+        Ok(PreparedWrites { collection, deferred: count - changes.len(), changes, row_logging })
     }
 
     pub fn collection(&self) -> &'a Collection {

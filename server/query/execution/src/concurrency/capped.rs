@@ -6,27 +6,22 @@
 //! Any remaining excess, for example after lowering the cap, is trimmed incrementally later.
 
 use super::batch::Draft;
+use super::unique::PreparedChange;
 use super::{
-    ApplyCost, BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, RowChange,
-    unique,
+    BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, ENTRY_KEY_COST_TARGET,
+    RowChange,
 };
-use crate::rules::DocumentRules;
 use quire_bson::DocBuf;
 use quire_documents::{
     Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, Range, ReadView,
     Row, RowLogging, UpdatedRow,
 };
 use quire_errors::Result;
-use quire_query::interruption::supervised;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 /// A write batch may evict this many rows, plus two for each row that it writes.
 const ROWS_MAX: usize = 1000;
-
-/// Limits the evicted bytes times the size of the partial index filters, which are evaluated under the
-/// sequencer's lock. A background task evicts the rest.
-const FILTER_WORK_MAX: usize = 100_000_000;
 
 /// Maximum number of collections whose eviction position is cached.
 const CACHED_COLLECTIONS_MAX: usize = 1024;
@@ -141,20 +136,6 @@ impl Surplus {
     }
 }
 
-fn rows_within_filter_work(collection: &Collection, rows: &[(Vec<u8>, CurrentRow)]) -> usize {
-    let filters = collection.indexes.iter().filter_map(|index| index.spec.partial_filter.as_ref());
-    let filter_bytes: usize = filters.map(|filter| filter.as_bytes().len()).sum();
-
-    let mut work = 0;
-    for (count, (_, row)) in rows.iter().enumerate() {
-        work += row.doc.as_bytes().len() * filter_bytes;
-        if work > FILTER_WORK_MAX {
-            return count;
-        }
-    }
-    rows.len()
-}
-
 impl ConcurrencyControl {
     /// Evicts the oldest rows if the capped collection exceeds its limits. The collection's changes
     /// are `draft.effects[first..]`.
@@ -162,7 +143,6 @@ impl ConcurrencyControl {
         &mut self,
         view: &ReadView,
         collection: &Collection,
-        rules: &DocumentRules,
         row_logging: RowLogging,
         first: usize,
         draft: &mut Draft,
@@ -172,17 +152,22 @@ impl ConcurrencyControl {
             return Ok(());
         }
         let Some(excess) = self.excess(view, collection)? else { return Ok(()) };
-        let mut oldest =
+        let oldest =
             self.oldest(view, collection, excess.after(own, collection.stores_pre_images()))?;
-        let mut rows = std::mem::take(&mut oldest.rows);
-        let count = rows.len();
-        rows.truncate(rows_within_filter_work(collection, &rows));
-        let changes =
-            rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
-        // Do not allow key generation to yield, because this thread holds the sequencer's lock.
-        let prepare =
-            || unique::prepare(collection, rules, changes, row_logging, ApplyCost::UNLIMITED);
-        let changes = supervised(&mut None, prepare)?;
+
+        let count = oldest.rows.len();
+        let mut changes = Vec::with_capacity(count);
+        let mut key_cost_left = ENTRY_KEY_COST_TARGET;
+        for (row_key, seen) in oldest.rows {
+            let delete = RowChange::Delete { row_key, seen };
+            let mut change = PreparedChange::without_keys(collection, delete, row_logging);
+            if change.compute_evicted_keys(collection, &self.pending, key_cost_left).is_err() {
+                break;
+            }
+            key_cost_left = key_cost_left.saturating_sub(change.key_cost);
+            changes.push(change);
+        }
+
         draft.leaves_surplus |= oldest.is_partial || changes.len() < count;
         if !oldest.leaves_one {
             let through = changes.last().and_then(|last| last.row_key.clone());

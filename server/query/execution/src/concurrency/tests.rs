@@ -203,6 +203,39 @@ fn key_cost_of_measurement_counts_its_longer_row_key() {
 }
 
 #[test]
+fn eviction_releases_only_its_own_values_of_a_partial_index() {
+    // Each bit decides whether the writes before one insert are applied or pending.
+    for applied in 0..32 {
+        let mut primary = Primary::new();
+        let collection = primary.collection("capped").id;
+        let id = primary.documents.catalog().next_ids().index;
+        let filter = doc! { "member": true };
+        let spec = doc! { "v": 2, "name": "u", "key": { "u": 1 }, "unique": true, "partialFilterExpression": filter };
+        primary.plan(vec![
+            Effect::CreateIndex { collection, id, spec: DocBuf::from(&spec) },
+            Effect::IndexReady { collection, index: id },
+        ]);
+
+        // The collection holds two rows, so row 1 owns the value until row 4 evicts it.
+        for number in 0..6 {
+            if number == 0 || applied >> (number - 1) & 1 == 1 {
+                primary.apply();
+            }
+            let is_member = number % 2 == 1;
+            let doc = Arc::new(DocBuf::from(&doc! { "_id": number, "u": 1, "member": is_member }));
+            let change =
+                RowChange::Insert { doc, partial: Vec::from_iter(is_member.then_some(id)) };
+            let verdicts = primary.write(BatchMode::Ordered, vec![("capped", vec![change])]);
+            assert_eq!(
+                verdicts,
+                [if number == 3 { "duplicate" } else { "accepted" }],
+                "{applied:b}"
+            );
+        }
+    }
+}
+
+#[test]
 fn atomic_batch_spans_collections_in_one_entry() {
     let mut primary = Primary::new();
     primary.write(BatchMode::Ordered, vec![("b", vec![insert(doc! { "_id": 1, "u": "x" })])]);

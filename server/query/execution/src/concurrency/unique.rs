@@ -2,7 +2,7 @@
 //! orders all writes.
 
 use super::key_limits::{check_key_cost, check_key_length, check_unique_key_count};
-use super::pending::AcceptedChange;
+use super::pending::{AcceptedChange, Pending};
 use super::{ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
 use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
@@ -27,6 +27,8 @@ pub(super) struct PreparedChange {
     pub(super) seen: Option<CurrentRow>,
     /// Size of the old document, stored so that the document itself can be dropped.
     seen_bytes: usize,
+    /// The length of the old document's longest index key, which stays allowed if the limit is lowered.
+    seen_key_bytes: usize,
     /// The old document's indexed fields, if they are logged as a [`PriorVersion`].
     seen_indexed: Option<Arc<DocBuf>>,
     pub(super) unindexable: Option<CommandError>,
@@ -78,64 +80,7 @@ pub(super) fn prepare_one(
     change: RowChange,
     row_logging: RowLogging,
 ) -> Result<PreparedChange> {
-    // Reading a measurement decodes its whole column block, which is too slow for applying an entry.
-    let is_measurement =
-        !matches!(change, RowChange::Insert { .. }) && collection.time_series().is_some();
-    let row_logging = if is_measurement { RowLogging::SelfContained } else { row_logging };
-
-    let keeps_id = match &change {
-        RowChange::Update { seen, doc, .. } | RowChange::Replace { seen, doc, .. } => {
-            collection.stored_id_index().is_none() || has_same_id(seen.doc.as_raw(), doc.as_raw())
-        }
-        RowChange::Insert { .. } | RowChange::Delete { .. } => false,
-    };
-    let difference = match &change {
-        // An update that changes the type of `_id` is logged as a replacement: see `PriorRow`.
-        RowChange::Update { seen, doc, replaced_paths, .. } if keeps_id => {
-            Some(RowDifference::between(
-                seen.doc.as_raw(),
-                doc.as_raw(),
-                replaced_paths.as_ref(),
-                row_logging,
-            ))
-        }
-        _ => None,
-    };
-    let (row_key, seen, doc, partial) = match change {
-        RowChange::Insert { doc, partial } => {
-            let row_key = match collection.layout {
-                Layout::ById => Some(collection.row_key(doc.as_raw(), Timestamp::ZERO)),
-                Layout::ByRecordId | Layout::View => None,
-            };
-            (row_key, None, Some(doc), partial)
-        }
-        RowChange::Update { row_key, seen, doc, partial, .. }
-        | RowChange::Replace { row_key, seen, doc, partial } => {
-            (Some(row_key), Some(seen), Some(doc), partial)
-        }
-        RowChange::Delete { row_key, seen } => (Some(row_key), Some(seen), None, Vec::new()),
-    };
-    let seen_bytes = seen.as_ref().map_or(0, |seen| seen.doc.as_bytes().len());
-    let mut prepared = PreparedChange {
-        row_key,
-        seen,
-        seen_bytes,
-        seen_indexed: None,
-        absent_at: None,
-        unindexable: None,
-        marks_multikey: false,
-        key_cost: 0,
-        doc,
-        keeps_id,
-        difference,
-        partial,
-        released: Vec::new(),
-        held: Vec::new(),
-    };
-    if row_logging == RowLogging::SelfContained {
-        prepared.seen_indexed = prepared.needed_old_fields(collection);
-    }
-
+    let mut prepared = PreparedChange::without_keys(collection, change, row_logging);
     let partial_before = match &prepared.seen {
         Some(seen) => rules.partial_of(seen.doc.as_raw())?,
         None => Vec::new(),
@@ -146,6 +91,73 @@ pub(super) fn prepare_one(
 }
 
 impl PreparedChange {
+    pub(super) fn without_keys(
+        collection: &Collection,
+        change: RowChange,
+        row_logging: RowLogging,
+    ) -> PreparedChange {
+        // Reading a measurement decodes its whole column block, which is too slow for applying an entry.
+        let is_measurement =
+            !matches!(change, RowChange::Insert { .. }) && collection.time_series().is_some();
+        let row_logging = if is_measurement { RowLogging::SelfContained } else { row_logging };
+
+        let keeps_id = match &change {
+            RowChange::Update { seen, doc, .. } | RowChange::Replace { seen, doc, .. } => {
+                collection.stored_id_index().is_none()
+                    || has_same_id(seen.doc.as_raw(), doc.as_raw())
+            }
+            RowChange::Insert { .. } | RowChange::Delete { .. } => false,
+        };
+        let difference = match &change {
+            // An update that changes the type of `_id` is logged as a replacement: see `PriorRow`.
+            RowChange::Update { seen, doc, replaced_paths, .. } if keeps_id => {
+                Some(RowDifference::between(
+                    seen.doc.as_raw(),
+                    doc.as_raw(),
+                    replaced_paths.as_ref(),
+                    row_logging,
+                ))
+            }
+            _ => None,
+        };
+        let (row_key, seen, doc, partial) = match change {
+            RowChange::Insert { doc, partial } => {
+                let row_key = match collection.layout {
+                    Layout::ById => Some(collection.row_key(doc.as_raw(), Timestamp::ZERO)),
+                    Layout::ByRecordId | Layout::View => None,
+                };
+                (row_key, None, Some(doc), partial)
+            }
+            RowChange::Update { row_key, seen, doc, partial, .. }
+            | RowChange::Replace { row_key, seen, doc, partial } => {
+                (Some(row_key), Some(seen), Some(doc), partial)
+            }
+            RowChange::Delete { row_key, seen } => (Some(row_key), Some(seen), None, Vec::new()),
+        };
+        let seen_bytes = seen.as_ref().map_or(0, |seen| seen.doc.as_bytes().len());
+        let mut prepared = PreparedChange {
+            row_key,
+            seen,
+            seen_bytes,
+            seen_key_bytes: 0,
+            seen_indexed: None,
+            absent_at: None,
+            unindexable: None,
+            marks_multikey: false,
+            key_cost: 0,
+            doc,
+            keeps_id,
+            difference,
+            partial,
+            released: Vec::new(),
+            held: Vec::new(),
+        };
+        if row_logging == RowLogging::SelfContained {
+            prepared.seen_indexed = prepared.needed_old_fields(collection);
+        }
+        prepared
+    }
+
     pub(super) fn puts_row(&self) -> bool {
         self.doc.is_some()
     }
@@ -173,7 +185,7 @@ impl PreparedChange {
         if let Some(row_key) = row_key {
             let _ = view.get_row(collection.id, row_key, &mut |_| ());
         }
-        for (id, value) in self.new_values() {
+        for (id, value) in self.new_values().take_while(|_| checkpoint().is_ok()) {
             if let Some(index) = collection.index(*id) {
                 let _ = view.find_row_with_key(index, value, row_key);
             }
@@ -202,8 +214,12 @@ impl PreparedChange {
         let mut generator = self.key_generator(collection, &seen.doc);
         for index in affected_indexes(collection, self.keeps_id) {
             match generator.keys(index) {
-                Ok(keys) if is_unique(index) && is_member(index, partial_before) => {
-                    self.released.extend(named(index, &keys));
+                Ok(keys) if is_member(index, partial_before) => {
+                    self.seen_key_bytes =
+                        keys.iter().map(<[u8]>::len).fold(self.seen_key_bytes, usize::max);
+                    if is_unique(index) {
+                        self.released.extend(named(index, &keys));
+                    }
                 }
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 // If key generation fails, the old document has no entries in this index to remove.
@@ -211,6 +227,33 @@ impl PreparedChange {
             }
         }
         self.released.sort_unstable();
+        self.key_cost += generator.cost();
+        Ok(())
+    }
+
+    /// Like [`PreparedChange::compute_old_keys`], but for use under the sequencer's lock: it neither yields nor
+    /// evaluates partial filters, and fails if the keys cost more than `cost_max`.
+    pub(super) fn compute_evicted_keys(
+        &mut self,
+        collection: &Collection,
+        pending: &Pending,
+        cost_max: usize,
+    ) -> Result<(), KeyError> {
+        let (Some(seen), Some(row_key)) = (&self.seen, &self.row_key) else { return Ok(()) };
+        let mut generator = KeyGenerator::new(seen.doc.as_raw(), row_key.len()).within(cost_max);
+        for index in affected_indexes(collection, self.keeps_id) {
+            match generator.keys(index) {
+                Ok(keys) if is_unique(index) => self.released.extend(named(index, &keys)),
+                Err(error @ KeyError::TooLarge) => return Err(error),
+                Ok(_) | Err(_) => {}
+            }
+        }
+
+        // If a partial index excludes this row, another row may own the value. A stored owner is found
+        // despite a release, but a pending one would be hidden.
+        self.released.retain(|(index, value)| {
+            pending.holder(*index, value).is_none_or(|holder| holder == row_key)
+        });
         self.key_cost += generator.cost();
         Ok(())
     }
@@ -227,8 +270,10 @@ impl PreparedChange {
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 _ if !is_member(index, &self.partial) => {}
                 Ok(keys) => {
-                    if let Err(error) = keys.iter().try_for_each(check_key_length) {
-                        self.unindexable = Some(key_error(&error));
+                    let mut longer = keys.iter().filter(|key| key.len() > self.seen_key_bytes);
+                    if let Err(error) = longer.try_for_each(check_key_length) {
+                        let context = format!("cannot add a key to index {}", index.spec.name);
+                        self.unindexable = Some(key_error(&error).context(&context));
                     }
                     self.marks_multikey |= keys.multikey() & !index.multikey != 0;
                     if is_unique(index) {
@@ -238,8 +283,9 @@ impl PreparedChange {
                 Err(error) => self.unindexable = Some(key_error(&error)),
             }
         }
+        let new_row_key = self.row_key.as_deref().filter(|_| self.seen.is_none());
         let affordable = check_key_cost(generator.cost())
-            .and_then(|()| self.row_key.as_deref().map_or(Ok(()), check_key_length))
+            .and_then(|()| new_row_key.map_or(Ok(()), check_key_length))
             .map_err(|error| key_error(&error));
         if let Err(error) = affordable.and_then(|()| check_unique_key_count(self.held.len())) {
             self.held.clear();
@@ -451,7 +497,7 @@ impl ConcurrencyControl {
             && !change.absent_at.is_some_and(|read_at| {
                 self.pending.is_untouched_since(read_at, collection.id, row_key)
             })
-            && self.row_revision(read, collection.id, row_key)?.is_some()
+            && self.lookups.spend(|| self.row_revision(read, collection.id, row_key))?.is_some()
             && let Some(index) = collection.id_index()
         {
             return Ok(Some(duplicate(collection, index, doc.as_raw(), row_key)));
@@ -485,6 +531,18 @@ impl ConcurrencyControl {
         if let Some(holder) = self.pending.holder(index.id, value) {
             return Ok((Some(holder) != row_key).then(|| holder.to_vec()));
         }
+        self.lookups.spend(|| self.stored_holder(read, collection, index, value, row_key))
+    }
+
+    /// Returns the key of the stored row, other than `row_key`, that still owns a unique value.
+    fn stored_holder(
+        &self,
+        read: &ReadView,
+        collection: &Collection,
+        index: &Index,
+        value: &[u8],
+        row_key: Option<&[u8]>,
+    ) -> Result<Option<Vec<u8>>> {
         if index.is_on_id() {
             // A pending update leaves the stored entry valid. Only a pending delete releases it.
             return match self.pending.last_holder(index.id, value) {
@@ -543,6 +601,7 @@ fn taken_key<'c>(
     collection: &'c Collection,
     change: &'c PreparedChange,
 ) -> Result<Option<(&'c Index, &'c [u8])>> {
+    checkpoint()?;
     let row_key = change.row_key.as_deref();
     if let (Some(row_key), None) = (row_key, &change.seen)
         && let Some(index) = collection.id_index()
@@ -551,6 +610,7 @@ fn taken_key<'c>(
         return Ok(Some((index, row_key)));
     }
     for (id, value) in change.new_values() {
+        checkpoint()?;
         if let Some(index) = collection.index(*id)
             && view
                 .find_row_with_key(index, value, row_key)

@@ -178,6 +178,10 @@ impl ConcurrencyControl {
     ) -> Result<PlannedEntry, BatchRejection> {
         self.check_alive(transaction)?;
         self.check_not_busy()?;
+        // The locks have kept other writers from the transaction's unique values until now.
+        for locked in transaction.changes.iter_mut().take(transaction.locked) {
+            locked.change.absent_at = Some(Timestamp(u64::MAX));
+        }
         self.locks.release(transaction.id);
         transaction.locked = 0;
         check_created(read.catalog(), &transaction.created)?;
