@@ -261,18 +261,22 @@ impl SessionHeader {
     }
 }
 
-pub(crate) fn encode_part(statements: &[Statements]) -> Vec<u8> {
+/// Encodes the results that one log entry appends to a session record.
+pub(crate) fn encode_results(statements: &[Statements]) -> Vec<u8> {
     let mut out = BinaryWriter::with_capacity(32);
     out.u8(FORMAT);
     write_statements(&mut out, statements);
     out.finish()
 }
 
-pub(crate) fn decode_part(bytes: &[u8]) -> Result<Vec<Statements>, MalformedRecord> {
+/// Decodes a concatenation of the outputs of [`encode_results`].
+pub(crate) fn decode_results(bytes: &[u8]) -> Result<Vec<Statements>, MalformedRecord> {
     let mut input = BinaryReader::new(bytes);
-    check_format(&mut input)?;
-    let statements = read_statements(&mut input)?;
-    input.end()?;
+    let mut statements = Vec::new();
+    while input.end().is_err() {
+        check_format(&mut input)?;
+        statements.extend(read_statements(&mut input)?);
+    }
     Ok(statements)
 }
 

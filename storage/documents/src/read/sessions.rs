@@ -2,7 +2,7 @@
 
 use super::ReadView;
 use crate::engine_keys::{key_range, space};
-use crate::session::{SessionHeader, SessionKey, StatementResult, Statements, decode_part};
+use crate::session::{SessionHeader, SessionKey, StatementResult, Statements, decode_results};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use quire_records::codec::MalformedRecord;
@@ -56,26 +56,23 @@ impl ReadView {
         let part = |part| Key::SessionPart { session: &bytes, part }.encode();
         let range =
             Range { lower: Bound::Included(part(0)), upper: Bound::Excluded(part(header.parts)) };
-        let (mut found, mut outcome) = (0_u32, Ok(()));
+        let mut found = 0_u32;
+        let mut encoded = Vec::new();
         let sessions = space(KeySpace::Sessions);
-        self.reader().scan(sessions, key_range(&range), Direction::Forward, &mut |_, value| {
-            match decode_part(value) {
-                Ok(more) => statements.extend(more),
-                Err(why) => {
-                    outcome = Err(corrupt_record(session, why));
-                    return ControlFlow::Break(());
-                }
-            }
+        self.reader().scan(sessions, key_range(&range), Direction::Forward, &mut |_, part| {
+            encoded.extend_from_slice(part);
+            quire_bson::call_decode_hook();
             found = found.saturating_add(1);
             ControlFlow::Continue(())
         })?;
-        outcome?;
+
+        statements.extend(decode_results(&encoded).map_err(|why| corrupt_record(session, why))?);
         statements.sort_by_key(|range| range.first);
         let is_complete = found == header.parts;
         Ok(SessionRecord { txn_number: header.txn_number, is_complete, statements })
     }
 
-    /// Visits the session headers after `after` in key order, examining about `keys_max` keys.
+    /// Visits the session headers after `after` in key order, examining about `keys_max` keys or KiB.
     /// Returns the session to resume after, or `None` at the end.
     pub fn scan_sessions(
         &self,
@@ -100,7 +97,7 @@ impl ReadView {
             key_range(&range),
             Direction::Forward,
             &mut |key, value| {
-                seen = seen.saturating_add(1);
+                seen = seen.saturating_add(1 + value.len() / 1024);
                 let mut flow = ControlFlow::Continue(());
                 if let Some(Key::Session { session }) = Key::decode(KeySpace::Sessions, key) {
                     let session = SessionKey::from_bytes(session);

@@ -332,3 +332,20 @@ fn commit_entry_identifies_its_transaction() {
     let view = applied(vec![vec![commit(7)], vec![later]]).view();
     assert!(!view.session_header(&session(1)).unwrap().unwrap().is_transaction());
 }
+
+#[test]
+fn large_result_is_split_into_small_values() {
+    let large = StatementResult::Upserted(DocBuf::from(&doc! { "_id": "abc".repeat(700_000) }));
+    let mut effects = vec![
+        vec![recorded(5, 10, 0, 1, large.clone())],
+        vec![recorded(5, 11, 1, 1, upserted())],
+        vec![recorded(5, 12, 2, 1, large.clone())],
+    ];
+    let documents = applied(effects.clone());
+    let record = record(&documents.view()).unwrap();
+    assert!(record.is_complete && keys(&documents) > 60);
+    assert!([0, 1, 2].map(|id| record.result(id)) == [&large, &upserted(), &large].map(Some));
+
+    effects.push(vec![removal(12)]);
+    assert_eq!(keys(&applied(effects)), 0);
+}

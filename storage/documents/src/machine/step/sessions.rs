@@ -5,7 +5,7 @@
 
 use super::Step;
 use crate::engine_keys::space;
-use crate::session::{SessionHeader, SessionHeaderCache, SessionKey, Statements, encode_part};
+use crate::session::{SessionHeader, SessionHeaderCache, SessionKey, Statements, encode_results};
 use quire_engine::EngineError;
 use quire_keys::{Key, KeySpace};
 use quire_log::{Term, Timestamp};
@@ -19,6 +19,9 @@ pub(in crate::machine) struct EntryOrigin {
 /// Statement results larger than this are stored under a separate key, because the session record's
 /// header is rewritten often.
 const INLINE_BYTES_MAX: usize = 1024;
+
+/// Larger results are split, because a reader of a header also loads the value that follows it in its block.
+const PART_BYTES_MAX: usize = 64 << 10;
 
 /// A session record that spans at most this many extra keys is deleted key by key, avoiding a range
 /// tombstone.
@@ -67,9 +70,11 @@ impl<'a> Step<'a> {
         if is_first && bytes <= INLINE_BYTES_MAX {
             header.first = statements.to_vec();
         } else {
-            let key = Key::SessionPart { session: &session.to_bytes(), part: header.parts };
-            self.batch.put(space(KeySpace::Sessions), &key.encode(), &encode_part(statements));
-            header.parts = header.parts.saturating_add(1);
+            for part in encode_results(statements).chunks(PART_BYTES_MAX) {
+                let key = Key::SessionPart { session: &session.to_bytes(), part: header.parts };
+                self.batch.put(space(KeySpace::Sessions), &key.encode(), part);
+                header.parts = header.parts.saturating_add(1);
+            }
         }
         let key = Key::Session { session: &session.to_bytes() }.encode();
         self.batch.put(space(KeySpace::Sessions), &key, &header.encode());
