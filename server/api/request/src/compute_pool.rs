@@ -52,6 +52,16 @@ pub trait ComputePool: Send + Sync {
         None
     }
 
+    /// Returns a future to await before [`ComputePool::run_on_worker`], if the tenant must let others go first.
+    fn worker_turn(&self) -> Option<BoxedFuture<'static, ()>> {
+        None
+    }
+
+    /// Runs `compute` on a thread that serves connections, and charges its CPU time to the tenant.
+    fn run_on_worker(&self, compute: &mut dyn FnMut()) {
+        compute();
+    }
+
     /// Waits asynchronously for a permit to run on the compute pool.
     fn permit(&self) -> BoxedFuture<'static, ComputePermit>;
 
@@ -146,6 +156,8 @@ pub struct ComputeFuture<'a, T> {
     used_up: u32,
     /// Set while the request waits for a compute pool permit.
     permit: Option<BoxedFuture<'static, ComputePermit>>,
+    /// Set while the request waits for its turn on a thread that serves connections.
+    turn: Option<BoxedFuture<'static, ()>>,
 }
 
 impl<'a, T> ComputeFuture<'a, T> {
@@ -155,10 +167,31 @@ impl<'a, T> ComputeFuture<'a, T> {
         pool: &'a dyn ComputePool,
     ) -> ComputeFuture<'a, T> {
         let tenant = supervisor.tenant();
-        ComputeFuture { work, pool, supervisor: Some(supervisor), tenant, used_up: 0, permit: None }
+        ComputeFuture {
+            work,
+            pool,
+            supervisor: Some(supervisor),
+            tenant,
+            used_up: 0,
+            permit: None,
+            turn: None,
+        }
+    }
+
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.turn.is_none() && self.permit.is_none() {
+            self.turn = self.pool.worker_turn();
+        }
+        if let Some(turn) = &mut self.turn {
+            ready!(turn.as_mut().poll(cx));
+            self.turn = None;
+        }
+        Poll::Ready(())
     }
 
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
+        ready!(self.poll_turn(cx));
+
         let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
@@ -168,7 +201,7 @@ impl<'a, T> ComputeFuture<'a, T> {
         let mut outcome = Poll::Pending;
         let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
         let is_used_up = match acquired {
-            None => run_in_slices(SliceLength::Short, compute),
+            None => run_in_slices(SliceLength::Short, || pool.run_on_worker(&mut compute)),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
         };
         if is_used_up && outcome.is_pending() {

@@ -22,6 +22,11 @@ impl Tenant {
         Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
     }
 
+    /// Returns the tenant's position in a hash table of this size.
+    pub fn slot(self, slots: usize) -> usize {
+        self.0 as usize % slots
+    }
+
     /// Returns the tenant for which this thread works.
     pub fn current() -> Option<Tenant> {
         CURRENT.get()

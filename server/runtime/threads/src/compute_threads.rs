@@ -11,6 +11,7 @@
 //! Computations read that counter as a cheap clock.
 
 use crate::fair_semaphore::{FairPermit, FairSemaphore, PermitDuration};
+use crate::worker_admission::WorkerAdmission;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_memory::Tenant;
@@ -57,6 +58,7 @@ const BYTES_SERVING_MAX: usize = 512 << 10;
 pub struct ComputeThreads {
     cpu_permits: FairSemaphore,
     thread_slots: FairSemaphore,
+    workers: WorkerAdmission,
     ticker: Ticker,
 }
 
@@ -93,6 +95,7 @@ impl ComputeThreads {
         Ok(ComputeThreads {
             cpu_permits: FairSemaphore::new(cpus, PermitDuration::TimeSlice),
             thread_slots: FairSemaphore::new(HELD_MAX, PermitDuration::Unbounded),
+            workers: WorkerAdmission::new(cpus),
             ticker: Ticker::start()?,
         })
     }
@@ -223,6 +226,14 @@ impl ComputePool for ComputeThreads {
             runtime: Handle::try_current().ok()?.metrics(),
         };
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
+    }
+
+    fn worker_turn(&self) -> Option<BoxedFuture<'static, ()>> {
+        self.workers.turn(current_tenant())
+    }
+
+    fn run_on_worker(&self, compute: &mut dyn FnMut()) {
+        self.workers.measure(current_tenant(), compute);
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {

@@ -13,3 +13,4 @@ pub mod disk_waits;
 pub mod fair_semaphore;
 pub mod resource_monitor;
 mod search_tasks;
+mod worker_admission;
