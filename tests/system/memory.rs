@@ -117,7 +117,11 @@ fn concurrent_large_sorts_complete_or_are_rejected() {
                 }
                 let next = doc! { "getMore": id, "collection": "c", "batchSize": 100 };
                 let next = connection.reply("db", next);
-                if was_rejected(&next) {
+                if let Some((code, message)) = failure(&next) {
+                    // The cursor has advanced, so the error must not invite a retry.
+                    assert_eq!(code, MEMORY_REJECTED, "{message}");
+                    let labels = next.get_array("errorLabels").expect("labels");
+                    assert_eq!(labels, &[Bson::from("SystemOverloadedError")]);
                     return None;
                 }
                 reply = next;

@@ -156,7 +156,9 @@ pub(crate) fn process_host(
         shutdown: shutdown.clone(),
         traffic: Arc::new(Traffic::default()),
         connections: Arc::new(ConnectionRegistry::default()),
-        connections_max: machine::connections_possible(wanted),
+        connections_max: machine::connections_possible(
+            wanted.min(memory_limit::connections_max(settings)),
+        ),
         data: stores.directory.as_ref().map(|directory| directory.path().to_owned()),
         tls,
         login: login(settings, keys),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import resource
 import socket
 import struct
 import zlib
@@ -14,10 +15,11 @@ from datetime import datetime
 
 import pytest
 from attacker import OP_MSG, encode
+from bson import UUID_SUBTYPE, Binary, Int64
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
 from pymongo import IndexModel, UpdateOne
-from pymongo.errors import ExecutionTimeout, OperationFailure
+from pymongo.errors import DuplicateKeyError, ExecutionTimeout, OperationFailure
 
 from harness.replica_set import ReplicaSet
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
@@ -87,6 +89,12 @@ def endless_loop(elements: object) -> Document:
 
 def endless(elements: int) -> Document:
     return computing(endless_loop("$n"), elements)
+
+
+def comb(vertices: int) -> Document:
+    """Returns a polygon whose edges lie close together, so that validating it takes quadratic time."""
+    teeth = [[number / 1e5, 1 + number % 2 * 10] for number in range(vertices + 1)]
+    return {"type": "Polygon", "coordinates": [[[0, 0], *teeth, [vertices / 1e5, 0], [0, 0]]]}
 
 
 def script(body: str) -> Document:
@@ -302,6 +310,93 @@ def test_capped_eviction_with_an_expensive_partial_filter_does_not_stall(client:
 
 
 @pytest.mark.tier2
+def test_capped_eviction_of_complex_polygons_does_not_stall(client: Client) -> None:
+    log = client.hostile.create_collection("log", capped=True, size=4_000_000)
+    log.create_index("key", unique=True, partialFilterExpression={"shape": {"$geoWithin": {"$centerSphere": [[50, 50], 0.1]}}})
+    log.insert_many({"shape": comb(2000)} for _ in range(15))
+    log.insert_one({"text": "x" * 3_990_000})
+    assert log.count_documents({}) == 1
+
+
+@pytest.mark.tier2
+def test_scan_over_invisible_keys_is_interrupted(client: Client) -> None:
+    items = client.hostile.items
+    items.create_index("keys")
+    with client.start_session(snapshot=True) as session:
+        assert items.find_one(session=session) is None
+        for start in range(0, 2_000_000, 20_000):
+            items.insert_one({"keys": list(range(start, start + 20_000))})
+
+        for direction in [1, -1]:
+            with pytest.raises(ExecutionTimeout):
+                items.find_one({"keys": {"$gte": 0}}, sort=[("keys", direction)], max_time_ms=20, session=session)
+        assert items.find_one({"keys": {"$gte": 0}}, session=session) is None
+
+
+@pytest.mark.tier2
+def test_sessions_with_large_results_obey_the_limit(server: Server, client: Client) -> None:
+    client.hostile.items.insert_one({"text": "x" * 15_000_000})
+    sessions = [{"id": Binary(os.urandom(16), UUID_SUBTYPE)} for _ in range(120)]
+    modify = {"findAndModify": "items", "update": {"$inc": {"n": 1}}, "txnNumber": Int64(1)}
+    for session in sessions:
+        with ExitStack() as held:
+            send_without_reading(server, held, modify | {"lsid": session}).recv(1)
+    server.stop()
+    server.start()
+
+    for command in [modify, {"insert": "other", "documents": [{}], "txnNumber": Int64(2)}]:
+        with ExitStack() as held:
+            connections = [send_without_reading(server, held, command | {"lsid": session}) for session in sessions]
+            assert all(connection.recv(1) for connection in connections)
+    with server.client() as restarted:
+        assert restarted.hostile.items.find_one({}, {"n": 1})["n"] == len(sessions)
+
+
+@pytest.mark.tier2
+def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Client) -> None:
+    _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
+    connections = min(client.admin.command("serverStatus")["connections"]["available"] - 50, 10_000)
+    bystander = Bystander(client.bystander)
+    client.hostile.items.insert_one({"_id": 1, "text": "x" * 20_000})
+
+    update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$set": {"more": "x" * 15_000}}}]}
+    with ExitStack() as held, client.start_session() as session, session.start_transaction():
+        client.hostile.items.update_one({}, {"$set": {"n": 1}}, session=session)
+        for _ in range(connections):
+            send_without_reading(server, held, update)
+        bystander.work()
+
+
+def test_stored_long_key_does_not_prevent_updates() -> None:
+    with Server("--memoryLimitGB", "4") as server:
+        with server.client() as client:
+            client.db.items.create_index("text")
+            client.db.items.insert_one({"text": "x" * 100_000})
+        server.stop()
+        server.flags = list(LIMIT)
+
+        with server.start().client() as client:
+            assert client.db.items.update_one({}, {"$set": {"n": 1}}).modified_count == 1
+            with pytest.raises(OperationFailure, match="index text_1"):
+                client.db.items.update_one({}, {"$set": {"text": "x" * 200_000}})
+
+
+@pytest.mark.tier2
+def test_unique_checks_among_the_longest_keys_do_not_stall(client: Client) -> None:
+    items = client.hostile.items
+    items.create_index("key", unique=True)
+    items.insert_one({"key": "taken"})
+    for prefix in (os.urandom(8).hex() + "x" * 65_000 for _ in range(3000)):
+        items.insert_one({"key": [prefix + last for last in "abc"]})
+
+    # After a duplicate, the lookups are repeated under the sequencer's lock.
+    with pytest.raises(OperationFailure) as failure:
+        items.insert_one({"key": [*(os.urandom(4).hex() for _ in range(2000)), "taken"]})
+    assert isinstance(failure.value, DuplicateKeyError) or failure.value.code == OVERLOADED
+
+
+@pytest.mark.tier2
 def test_index_scan_fetches_few_large_documents_together(server: Server, client: Client) -> None:
     items = client.hostile.items
     items.create_index("key")
@@ -376,15 +471,12 @@ def test_bucket_of_a_wide_measurement_is_built_without_a_stall(server: Server, c
 
 
 def test_complex_polygons_leave_the_serving_threads() -> None:
-    # The edges of this comb lie close together, so validating it takes quadratic time.
-    teeth = [[number / 1e5, 1 + number % 2 * 10] for number in range(4001)]
-    comb = {"type": "Polygon", "coordinates": [[[0, 0], *teeth, [0.04, 0], [0, 0]]]}
     point = {"type": "Point", "coordinates": [1, 1]}
     find = {"find": "items", "filter": {"shape": {"$geoIntersects": {"$geometry": point}}}}
     connections = min(20 * os.cpu_count(), 180)
 
     with Server(*LIMIT) as server, server.client(maxPoolSize=200) as client:
-        client.hostile.items.insert_one({"shape": comb})
+        client.hostile.items.insert_one({"shape": comb(4000)})
         # On the serving threads, one request would have to end before the next could start.
         with running(client, find, connections):
             eventually(lambda: len(hostile_operations(client)) > connections / 2, "most requests to wait for a CPU")

@@ -5,7 +5,7 @@
 
 mod pre_auth;
 
-use crate::intake::{Intake, SHORT_BYTES};
+use crate::intake::{FEW_REQUESTS, Intake, SHORT_BYTES, URGENT_BYTES, work_bytes};
 use crate::listener::Undecided;
 use crate::reply_pace::{self, ReplyPace};
 use crate::script_threads::ScriptThreads;
@@ -21,6 +21,7 @@ use quire_protocol::{
     OpenReply, Rejected, ReplyTo, ReplyTooLarge, Request, Violation, decode, uncompressed_size,
 };
 use quire_request::client::Client;
+use quire_request::command::Admission;
 use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
@@ -284,12 +285,30 @@ impl<S: Socket> ServedConnection<S> {
         let decoded = work_on(plain_bytes, || decode(message, limits));
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
-        let tenant = || tenant_of(self.server.security(), &self.client, request.database());
-        if let Err(error) = self.intake.reserve_for_work(tenant, request.message_bytes()).await {
+        if let Err(error) = self.reserve_for_work(&request).await {
             let reply_to = (!request.more_to_come()).then(|| request.reply_to());
             return Ok(Err(Rejected::WithReply(MessageRejection::command(reply_to, error.into()))));
         }
         Ok(Ok(request))
+    }
+
+    /// Waits until there is memory to execute the request.
+    async fn reserve_for_work(&mut self, request: &Request) -> Result<(), MemoryExhausted> {
+        let bytes = request.message_bytes();
+        if bytes <= SHORT_BYTES && self.traffic.active.load(Ordering::Relaxed) < FEW_REQUESTS {
+            return Ok(());
+        }
+
+        // An unknown command fails at once, or opens a link between members.
+        let command = self.server.commands().find(request.command_name());
+        let is_ordinary =
+            command.is_some_and(|found| found.properties.admission == Admission::Ordinary);
+        if bytes <= URGENT_BYTES && !is_ordinary {
+            return Ok(());
+        }
+
+        let tenant = tenant_of(self.server.security(), &self.client, request.database());
+        self.intake.reserve(tenant, work_bytes(bytes)).await
     }
 
     /// Returns the message formats that the emulated version accepts.
@@ -516,9 +535,13 @@ impl<S: Socket> ServedConnection<S> {
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
         let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
-        // For an unauthenticated client, read only enough to detect a disconnect.
+        // For an unauthenticated client, or if memory is tight, read only enough to detect a disconnect.
         let bounds = pre_auth_limits(self.server.security(), &self.client, true);
-        let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);
+        let ahead_max = if bounds.is_some() || self.server.workspace().memory.is_tight() {
+            1
+        } else {
+            READ_AHEAD_MAX
+        };
         loop {
             let watch = watches && self.frames.pending_bytes() < ahead_max;
             tokio::select! {

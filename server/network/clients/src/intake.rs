@@ -11,8 +11,17 @@ use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-/// Messages up to this size are always accepted, so that an operator can still get through.
+/// Messages up to this size are received without a reservation.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
+
+/// While fewer requests are running, short ones also run without a reservation.
+pub(crate) const FEW_REQUESTS: u64 = 256;
+
+/// Handshakes, commits and aborts up to this size never wait for memory.
+pub(crate) const URGENT_BYTES: usize = 2 << 10;
+
+/// Approximate memory use of a running request apart from its message, including a short reply.
+const REQUEST_BYTES: usize = 32 << 10;
 
 /// The number of copies of a request's data that are in memory while it runs: the received
 /// documents, the pending rows and the log entry.
@@ -25,8 +34,16 @@ const IDLE_BYTES: usize = 4 << 10;
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
+/// Thousands of short requests can be waiting, so each polls less often as its wait grows.
+const POLL_DIVISOR: u32 = 4;
+
 /// How long a message may take to arrive while memory is short.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Returns the memory to reserve for executing a message of this size.
+pub(crate) fn work_bytes(message_bytes: usize) -> usize {
+    message_bytes.saturating_mul(COPIES).saturating_add(REQUEST_BYTES)
+}
 
 /// The memory that one connection has reserved from the server's budget.
 pub(crate) struct Intake {
@@ -54,15 +71,17 @@ impl Intake {
         if wanted <= self.memory.bytes() || self.try_hold(tenant, wanted) {
             return Ok(());
         }
-        let deadline = Instant::now() + WAIT_MAX;
-        while Instant::now() < deadline {
+        let started = Instant::now();
+        while started.elapsed() < WAIT_MAX {
             if self.overdraft.is_none() {
                 self.overdraft = self.memory.budget().overdraw(tenant);
             }
             if self.try_hold(tenant, wanted) {
                 return Ok(());
             }
-            tokio::time::sleep(POLL_EVERY).await;
+            let is_short = bytes <= work_bytes(SHORT_BYTES);
+            let backoff = if is_short { started.elapsed() / POLL_DIVISOR } else { Duration::ZERO };
+            tokio::time::sleep(POLL_EVERY + backoff).await;
         }
         Err(self.memory.reject())
     }
@@ -91,18 +110,6 @@ impl Intake {
             self.tenant = tenant;
         }
         true
-    }
-
-    /// Waits until there is memory to execute a message of this size.
-    pub(crate) async fn reserve_for_work(
-        &mut self,
-        tenant: impl FnOnce() -> Tenant,
-        bytes: usize,
-    ) -> Result<(), MemoryExhausted> {
-        match bytes <= SHORT_BYTES {
-            true => Ok(()),
-            false => self.reserve(tenant(), bytes.saturating_mul(COPIES)).await,
-        }
     }
 
     /// Returns the deadline for receiving the message. The timeout starts at the first call.

@@ -278,7 +278,7 @@ impl MemoryCharge {
         self.try_hold_within(bytes, |share| share / 2)
     }
 
-    /// Like [`MemoryCharge::try_hold`], for a caller that can wait, such as an incoming message. It leaves
+    /// Like [`MemoryCharge::try_hold`], for a caller that can wait or spill. It leaves
     /// a quarter of the tenant's share to those that cannot.
     #[must_use]
     pub fn try_hold_deferrable(&mut self, bytes: usize) -> bool {

@@ -83,7 +83,7 @@ impl MemoryConsumers {
     /// this size.
     pub(crate) fn risks_cancellation(&self, buffer_bytes: usize) -> bool {
         let free_bytes = self.bytes_max.saturating_sub(self.bytes());
-        buffer_bytes > (free_bytes / GROWING_BUFFERS).max(LARGE_OPERATION_BYTES / 2)
+        buffer_bytes > free_bytes / GROWING_BUFFERS
             && *self.heaviest_tenant.lock() == Tenant::current()
     }
 

@@ -28,6 +28,12 @@ pub fn cache_bytes(settings: &Settings) -> Option<u64> {
     settings.storage.cache_bytes.or((share < DEFAULT_CACHE_BYTES).then_some(share))
 }
 
+/// Returns how many connections fit the limit. Each can hold a short message without a reservation.
+pub fn connections_max(settings: &Settings) -> u64 {
+    const LIMIT_BYTES_PER_CONNECTION: u64 = 96 << 10;
+    limit_bytes(settings) / LIMIT_BYTES_PER_CONNECTION
+}
+
 /// Returns the server's budget. `release_free_pages` belongs to the global allocator.
 pub fn budget(settings: &Settings, release_free_pages: fn()) -> MemoryBudget {
     let limit = limit_bytes(settings);

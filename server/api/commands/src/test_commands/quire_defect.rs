@@ -13,7 +13,7 @@ use std::hint::black_box;
 
 pub const COMMAND: Command = Command::new(
     "quireDefect",
-    "Allocates without accounting, or computes without yielding until it is killed",
+    "With 'allocate', allocates without accounting; with 'spin', computes without yielding until it is killed",
     OVER_ALL_DATABASES,
     Audit::None,
     DataUse::Inspects,

@@ -16,6 +16,9 @@ pub(super) const STAGE_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// pressure.
 const SMALL_BYTES: usize = 16 << 10;
 
+/// A stage with less memory does not spill, which would create too many small files.
+const SPILLED_BYTES_MIN: usize = 1 << 20;
+
 /// A stage that uses `n` bytes reserves a further `n / AHEAD_PARTS` bytes in advance.
 const AHEAD_PARTS: usize = 8;
 
@@ -68,14 +71,24 @@ impl StageMemory {
             self.charge.hold_anyway(SMALL_BYTES);
             return Ok(());
         }
-        if self.may_spill && self.charge.budget().should_spill(self.used) {
+
+        let can_spill = self.may_spill && self.is_worth_spilling();
+        if can_spill && self.charge.budget().should_spill(self.used) {
             return Err(MemoryLimitHit::Server);
         }
+
+        // A stage that can spill leaves memory for those that cannot, and for replies.
+        let try_hold =
+            if can_spill { MemoryCharge::try_hold_deferrable } else { MemoryCharge::try_hold };
         let ahead = self.used.saturating_add(self.used / AHEAD_PARTS).min(STAGE_BYTES_MAX);
-        match self.charge.try_hold(ahead) || self.charge.try_hold(self.used) {
+        match try_hold(&mut self.charge, ahead) || try_hold(&mut self.charge, self.used) {
             true => Ok(()),
             false => Err(MemoryLimitHit::Server),
         }
+    }
+
+    pub(super) fn is_worth_spilling(&self) -> bool {
+        self.used >= SPILLED_BYTES_MIN
     }
 
     pub(super) fn release(&mut self, bytes: usize) {

@@ -18,10 +18,6 @@ use quire_memory::SpillingStage;
 use smallvec::SmallVec;
 use std::collections::BinaryHeap;
 
-/// Minimum size of a spilled run. With less memory available the sort fails, since there would be
-/// too many runs to merge.
-const RUN_BYTES_MIN: usize = 1 << 20;
-
 /// A row with its sort key, ordered by key and then by input sequence.
 #[derive(Debug)]
 struct Keyed {
@@ -201,8 +197,7 @@ impl Sorter {
     }
 
     fn spill_or_fail(&mut self, full: MemoryLimitHit) -> Result<()> {
-        let is_worth_spilling =
-            full == MemoryLimitHit::Stage || self.memory.used() >= RUN_BYTES_MIN;
+        let is_worth_spilling = full == MemoryLimitHit::Stage || self.memory.is_worth_spilling();
         let uses_disk = matches!(self.disk, DiskUse::Allowed(_));
         if uses_disk && is_worth_spilling { self.spill() } else { Err(self.memory_error(full)) }
     }

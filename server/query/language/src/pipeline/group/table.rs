@@ -52,10 +52,6 @@ type Key = SmallVec<[u8; 24]>;
 /// Estimated memory overhead per group, excluding its key and states.
 const GROUP_BYTES: usize = 256;
 
-/// Minimum size of the groups for a spill to help. Below this size, exhausting server memory fails
-/// the query.
-const SPILLED_BYTES_MIN: usize = 1 << 20;
-
 impl GroupTable {
     pub(super) fn new(workspace: &Workspace) -> GroupTable {
         GroupTable {
@@ -274,8 +270,7 @@ impl GroupTable {
 
     #[cold]
     fn spill_or_fail(&mut self, spec: &GroupSpec, full: MemoryLimitHit) -> Result<()> {
-        let is_worth_spilling =
-            full == MemoryLimitHit::Stage || self.memory.used() >= SPILLED_BYTES_MIN;
+        let is_worth_spilling = full == MemoryLimitHit::Stage || self.memory.is_worth_spilling();
         let store = match &spec.workspace.disk {
             // Spilling does not help if there is only one group, because a single group must fit in
             // memory.
