@@ -358,14 +358,18 @@ def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Clie
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
     connections = min(client.admin.command("serverStatus")["connections"]["available"] - 50, 10_000)
     bystander = Bystander(client.bystander)
-    client.hostile.items.insert_one({"_id": 1, "text": "x" * 20_000})
+    client.hostile.items.insert_one({"_id": 1, "text": "x" * 60_000})
 
     update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$set": {"more": "x" * 15_000}}}]}
     with ExitStack() as held, client.start_session() as session, session.start_transaction():
         client.hostile.items.update_one({}, {"$set": {"n": 1}}, session=session)
-        for _ in range(connections):
-            send_without_reading(server, held, update)
-        bystander.work()
+        sockets = [send_without_reading(server, held, {"ping": 1}) for _ in range(connections)]
+        assert all(connection.recv(1) for connection in sockets)
+        message = encode(update)
+        for connection in sockets:
+            connection.sendall(message)
+        for _ in range(20):
+            bystander.work()
 
 
 def test_stored_long_key_does_not_prevent_updates() -> None:

@@ -121,7 +121,7 @@ pub(super) fn announce_long_step() {
     }
 }
 
-/// Tells [`Supervisor::on_tick`] whether the next checkpoint may be far away.
+/// Returns whether the next checkpoint may be far away. Call it in [`Supervisor::on_tick`].
 pub fn expects_long_step() -> bool {
     EXPECTS_LONG_STEP.get()
 }
