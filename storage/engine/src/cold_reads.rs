@@ -19,7 +19,8 @@ const PREFETCH_ROUNDS: usize = 3;
 
 /// The process's hooks around reads from disk.
 pub trait DiskScheduler: Send + Sync {
-    /// Calls `read` exactly once, on this thread. It is expected to block on the disk.
+    /// Calls `read` exactly once, on this thread, or unwinds to abort the operation. `read` is expected to
+    /// block on the disk.
     fn wait(&self, read: &mut dyn FnMut());
 
     /// Called after each cache miss, before the disk is read. Tests use it to slow the disk down.

@@ -23,7 +23,10 @@ extern "C" bool quire_partial_seek(rocksdb_iterator_t* iterator, bool is_forward
   }
 
   const Status status = entries->status();
-  if (!entries->Valid() && !status.IsIncomplete()) return status.ok();
+  // Only its message distinguishes this status from a cache miss.
+  const bool has_skipped =
+      status.IsIncomplete() && status.ToString().find("keys skipped") != std::string::npos;
+  if (!entries->Valid() && !has_skipped) return status.ok();
 
   std::string key;
   if (!entries->GetProperty("rocksdb.iterator.internal-key", &key).ok()) return false;

@@ -20,11 +20,11 @@ pub enum SeekEnd {
     At(Vec<u8>),
     /// The range has no visible key.
     Exhausted,
+    /// A read failed, or a cache-only seek missed the cache.
     Failed,
 }
 
 /// Seeks the first or last key within the bounds of `reads`, as far as its limit of skipped entries allows.
-/// The options must not be cache-only.
 pub fn partial_seek(db: &DB, family: &str, reads: &ReadOptions, is_forward: bool) -> SeekEnd {
     let Some(family) = db.cf_handle(family) else { return SeekEnd::Failed };
     let mut end = SeekEnd::Exhausted;

@@ -71,6 +71,31 @@ def test_bulk_writer_that_waits_for_the_bucket_blocks_no_other(tmp_path):
             server.kill()
 
 
+def test_readers_that_wait_for_the_bucket_leave_threads_for_others(tmp_path):
+    readers = 600
+    with (
+        Server(*flags(str(tmp_path), 1)[:-1]) as server,
+        server.client(retryReads=False, maxPoolSize=None) as client,
+        ThreadPoolExecutor(readers) as threads,
+    ):
+        client.shop.items.insert_many({"_id": n} | measurement(0, n) for n in range(20 * readers))
+        settle(client)
+        server.stop()
+        server.start()
+        settle(client)
+        client.other.items.insert_one({"_id": 1})
+
+        for table in tmp_path.glob("tables/*"):
+            table.unlink()
+            os.mkfifo(table)
+        try:
+            reads = [threads.submit(client.shop.items.find_one, 20 * n) for n in range(readers)]
+            eventually(lambda: any(read.done() and "too many" in str(read.exception()) for read in reads), "a read to be rejected")
+            assert client.other.items.find_one(1)
+        finally:
+            server.kill()
+
+
 def test_cold_secondaries_apply_writes_during_an_outage(s3, url):
     # Only the primary reads the documents that change, so the secondaries do not cache them.
     with ReplicaSet(auth=True).start(3, *flags(url, 1)[:-1]) as cluster:

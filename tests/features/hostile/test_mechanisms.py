@@ -352,15 +352,46 @@ def test_sessions_with_large_results_obey_the_limit(server: Server, client: Clie
         assert restarted.hostile.items.find_one({}, {"n": 1})["n"] == len(sessions)
 
 
-@pytest.mark.tier2
-def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Client) -> None:
+def spare_connections(client: Client) -> int:
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
-    connections = min(client.admin.command("serverStatus")["connections"]["available"] - 50, 10_000)
+    return min(client.admin.command("serverStatus")["connections"]["available"] - 50, 10_000)
+
+
+@pytest.mark.tier2
+def test_pipelined_data_hides_no_disconnect(server: Server, client: Client) -> None:
+    wait = {"hello": 1, "topologyVersion": client.admin.command("hello")["topologyVersion"], "maxAwaitTimeMS": 3_600_000}
+    message = encode({"ping": 1, "comment": "x" * 200_000})
+    with ExitStack() as held:
+        sockets = [send_without_reading(server, held, wait) for _ in range(100)]
+        for part, connection in itertools.product([message[:64_000], message[64_000:128_000]], sockets):
+            # Close with a reset, which does not queue behind the data.
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            with suppress(BlockingIOError):
+                connection.send(part, socket.MSG_DONTWAIT)
+        Bystander(client.bystander).work()
+    eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 50, "the connections to close")
+
+
+@pytest.mark.tier2
+def test_idle_change_streams_leave_room_for_their_database(server: Server, client: Client) -> None:
+    client.hostile.create_collection("events")
+    with ExitStack() as held, client.start_session() as session:
+        for _ in range(spare_connections(client)):
+            opened = client.hostile.command("aggregate", "events", pipeline=[{"$changeStream": {}}], cursor={}, session=session)
+            wait = {"getMore": opened["cursor"]["id"], "collection": "events", "maxTimeMS": 600_000, "lsid": session.session_id}
+            send_without_reading(server, held, wait)
+        Bystander(client.hostile).work()
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("length", [1, 15_000])
+def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Client, length: int) -> None:
+    connections = spare_connections(client)
     bystander = Bystander(client.bystander)
     client.hostile.items.insert_one({"_id": 1, "text": "x" * 60_000})
 
-    update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$set": {"more": "x" * 15_000}}}]}
+    update = {"update": "items", "updates": [{"q": {"_id": 1}, "u": {"$set": {"more": "x" * length}}}]}
     with ExitStack() as held, client.start_session() as session, session.start_transaction():
         client.hostile.items.update_one({}, {"$set": {"n": 1}}, session=session)
         sockets = [send_without_reading(server, held, {"ping": 1}) for _ in range(connections)]

@@ -80,6 +80,7 @@ async fn respond(
         generic.read_preference = ReadPreference { mode: ReadPreferenceMode::SecondaryPreferred };
     }
     let new = new_operation(server, client, command, request, &generic);
+    client.note_tenant(new.tenant);
     let running = server.operations().begin(new);
     let operation = &running.operation;
     let injected = match server.failpoints().fail_command.is_on() {
@@ -111,7 +112,7 @@ async fn respond(
             count(server, command.class);
             query_stats::begin(&context);
             let mut execution = pin!(execute(*run, &context));
-            poll_fn(|cx| operation.enter(|| execution.as_mut().poll(cx))).await
+            poll_fn(|cx| operation.poll(|| execution.as_mut().poll(cx))).await
         }
         Some(error) => Err(error),
     };

@@ -64,7 +64,9 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
         Handler::Sync(run) => compute(supervisor, || run(context)),
         Handler::Async(run) => {
             let pool = context.server.compute_pool().as_ref();
-            let mut handler = pin!(ComputeFuture::new(run(context), supervisor, pool));
+            // A handler can do work before it returns its future, as for a lookup by `_id`.
+            let started = compute(supervisor.clone(), || Ok(run(context)))?;
+            let mut handler = pin!(ComputeFuture::new(started, supervisor, pool));
             let abortable = poll_fn(|cx| catch_abort(|| handler.as_mut().poll(cx))?);
             with_deadline(abortable, context).await
         }

@@ -6,6 +6,7 @@ use crate::tls::ClientTls;
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
+use quire_memory::Tenant;
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
@@ -41,6 +42,7 @@ pub struct Client {
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
     closed: AtomicBool,
+    last_tenant: Mutex<Tenant>,
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
@@ -70,6 +72,7 @@ impl Client {
             compressors: Mutex::new(Vec::new()),
             streamed: Mutex::new(None),
             closed: AtomicBool::new(false),
+            last_tenant: Mutex::new(Tenant::ANONYMOUS),
             remote_end: OnceLock::new(),
             tls: OnceLock::new(),
             declared: Default::default(),
@@ -82,6 +85,15 @@ impl Client {
     #[must_use]
     pub fn with_local_address(self, address: Option<SocketAddr>) -> Client {
         Client { local_address: address, ..self }
+    }
+
+    /// Returns the tenant of the latest operation. The connection's work between operations counts for it too.
+    pub fn last_tenant(&self) -> Tenant {
+        *self.last_tenant.lock()
+    }
+
+    pub fn note_tenant(&self, tenant: Tenant) {
+        *self.last_tenant.lock() = tenant;
     }
 
     pub fn mark_closed(&self) {

@@ -11,6 +11,7 @@
 //! Permits are held only while computing: a request releases its permit to wait for a commit or a
 //! cursor.
 
+use crate::client::Client;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{SliceLength, run_in_slices};
@@ -52,13 +53,13 @@ pub trait ComputePool: Send + Sync {
         None
     }
 
-    /// Returns a future to await before [`ComputePool::run_on_worker`], if the tenant must let others go first.
-    fn worker_turn(&self) -> Option<BoxedFuture<'static, ()>> {
+    /// Returns a future to await before the next step outside the pool, if the tenant must let others go first.
+    fn worker_turn(&self, _: Tenant) -> Option<BoxedFuture<'static, ()>> {
         None
     }
 
-    /// Runs `compute` on a thread that serves connections, and charges its CPU time to the tenant.
-    fn run_on_worker(&self, compute: &mut dyn FnMut()) {
+    /// Runs `compute` on a thread that serves connections, and charges its CPU time to the client's tenant.
+    fn run_on_worker(&self, _: &Client, compute: &mut dyn FnMut()) {
         compute();
     }
 
@@ -180,7 +181,7 @@ impl<'a, T> ComputeFuture<'a, T> {
 
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.turn.is_none() && self.permit.is_none() {
-            self.turn = self.pool.worker_turn();
+            self.turn = self.pool.worker_turn(self.tenant);
         }
         if let Some(turn) = &mut self.turn {
             ready!(turn.as_mut().poll(cx));
@@ -201,7 +202,7 @@ impl<'a, T> ComputeFuture<'a, T> {
         let mut outcome = Poll::Pending;
         let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
         let is_used_up = match acquired {
-            None => run_in_slices(SliceLength::Short, || pool.run_on_worker(&mut compute)),
+            None => run_in_slices(SliceLength::Short, compute),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
         };
         if is_used_up && outcome.is_pending() {

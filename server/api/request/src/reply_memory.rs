@@ -38,6 +38,10 @@ impl ReplyMemory {
             || charge.try_hold_optional(bytes.saturating_add(bytes / AHEAD_PARTS))
     }
 
+    pub fn is_reserved(&self) -> bool {
+        self.0.is_some()
+    }
+
     fn charge(&mut self, budget: &Arc<MemoryBudget>) -> &mut MemoryCharge {
         self.0.get_or_insert_with(|| MemoryCharge::new(budget, MemoryUser::Replies))
     }

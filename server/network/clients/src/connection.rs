@@ -33,9 +33,10 @@ use quire_transport::socket::Socket;
 use quire_transport::tls::{FirstBytes, TlsAcceptError};
 use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
@@ -44,8 +45,11 @@ use tokio::time::{Instant, Sleep};
 /// intervals.
 const IDLE: Duration = Duration::from_secs(1);
 
-/// Maximum bytes of pipelined requests to read while a command runs; the rest stays in the socket.
-const READ_AHEAD_MAX: usize = 64 << 10;
+/// How often a running command checks for a disconnect, once pipelined data hides it from reads.
+const HANG_UP_POLL: Duration = Duration::from_millis(500);
+
+/// Maximum size of a read without a reservation. It suffices to recognise a large message.
+const SHORT_READ_BYTES: usize = SHORT_BYTES + 1;
 
 /// Maximum size of a single read of a large message.
 const READ_STEP_MAX: usize = 1 << 20;
@@ -151,13 +155,31 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     pub(crate) async fn serve(mut self) -> CloseReason {
-        loop {
-            match self.serve_one().await {
-                Ok(None) => {}
-                Ok(Some((links, first))) => return Box::pin(self.hand_over(&links, &first)).await,
-                Err(ended) => return ended,
-            }
+        match self.serve_requests().await {
+            Ok((links, first)) => Box::pin(self.hand_over(&links, &first)).await,
+            Err(ended) => ended,
         }
+    }
+
+    /// Serves requests until one opens a link between members. The CPU time of each poll, including decoding and
+    /// encryption, counts for the client's tenant.
+    async fn serve_requests(&mut self) -> Result<MemberOpening, CloseReason> {
+        let pool = self.server.compute_pool().clone();
+        let client = self.client.clone();
+        let mut requests = pin!(async {
+            loop {
+                if let Some(opening) = self.serve_one().await? {
+                    return Ok(opening);
+                }
+            }
+        });
+
+        poll_fn(|cx| {
+            let mut outcome = Poll::Pending;
+            pool.run_on_worker(&client, &mut || outcome = requests.as_mut().poll(cx));
+            outcome
+        })
+        .await
     }
 
     /// Serves a rate-limited connection after its delay. Connections from other members are not
@@ -273,6 +295,10 @@ impl<S: Socket> ServedConnection<S> {
             Ok(message) => message,
             Err(rejection) => return Ok(Err(Rejected::WithReply(rejection))),
         };
+        if let Some(turn) = self.server.compute_pool().worker_turn(self.client.last_tenant()) {
+            turn.await;
+        }
+
         let bytes = message.len();
         let plain_bytes = uncompressed_size(&message).min(limits.message_bytes_max);
         if plain_bytes > bytes.max(SHORT_BYTES)
@@ -408,7 +434,9 @@ impl<S: Socket> ServedConnection<S> {
                     .extend_from_slice(first_byte.get(..read).unwrap_or_default());
                 read
             }
-            None => self.stream.read_buf(self.frames.read_buffer()).await?,
+            None => {
+                self.stream.read_buf(&mut self.frames.read_buffer().limit(SHORT_READ_BYTES)).await?
+            }
         };
         if read == 0 { Err(CloseReason::PeerLeft) } else { Ok(()) }
     }
@@ -416,7 +444,8 @@ impl<S: Socket> ServedConnection<S> {
     /// Reads available data, or returns `None` after an idle period.
     async fn read_unless_idle(&mut self) -> Option<io::Result<usize>> {
         let idle_timer = self.idle_timer.get_or_insert_with(|| Box::pin(tokio::time::sleep(IDLE)));
-        let reading = self.stream.read_buf(self.frames.read_buffer());
+        let mut buffer = self.frames.read_buffer().limit(SHORT_READ_BYTES);
+        let reading = self.stream.read_buf(&mut buffer);
         tokio::pin!(reading);
         // The idle timer is not reset on traffic, so wait for it to fire twice to be sure of one
         // full idle period.
@@ -483,6 +512,9 @@ impl<S: Socket> ServedConnection<S> {
             if request.more_to_come() {
                 return Ok(None);
             }
+            if !answer.memory.is_reserved() {
+                self.intake.hold_short_reply(answer.body.as_bytes().len());
+            }
             let id = self.response_id();
             let bytes = if reply_to.is_compressed() { answer.body.as_bytes().len() } else { 0 };
             let body = work_on(bytes, || self.write(reply_to, id, &answer));
@@ -535,24 +567,10 @@ impl<S: Socket> ServedConnection<S> {
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
         let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
-        // For an unauthenticated client, or if memory is tight, read only enough to detect a disconnect.
-        let bounds = pre_auth_limits(self.server.security(), &self.client, true);
-        let ahead_max = if bounds.is_some() || self.server.workspace().memory.is_tight() {
-            1
-        } else {
-            READ_AHEAD_MAX
-        };
-        loop {
-            let watch = watches && self.frames.pending_bytes() < ahead_max;
-            tokio::select! {
-                biased;
-                response = &mut work => return Ok(response),
-                read = read_ahead(&mut self.stream, &mut self.frames), if watch => {
-                    if read? == 0 {
-                        return Err(CloseReason::PeerLeft);
-                    }
-                }
-            }
+        tokio::select! {
+            biased;
+            response = &mut work => Ok(response),
+            reason = disconnect(&mut self.stream, &mut self.frames, client), if watches => Err(reason),
         }
     }
 
@@ -674,21 +692,28 @@ impl<S: AsyncWrite + Unpin> ServedConnection<S> {
     }
 }
 
-/// Reads pipelined data while a command runs. Few clients send any, so the buffer is allocated only
-/// when data arrives.
-async fn read_ahead<S: AsyncRead + Unpin>(
+/// Waits for a disconnect while a command runs. Pipelined requests stay in the socket, apart from their
+/// first bytes.
+async fn disconnect<S: AsyncRead + Unpin>(
     stream: &mut S,
     frames: &mut FrameBuffer,
-) -> io::Result<usize> {
-    if frames.pending_bytes() > 0 {
-        return stream.read_buf(frames.read_buffer()).await;
+    client: &Client,
+) -> CloseReason {
+    if frames.pending_bytes() == 0 {
+        let mut first = [0u8; 64];
+        match stream.read(&mut first).await {
+            Ok(0) => return CloseReason::PeerLeft,
+            Ok(read) => frames.read_buffer().extend(first.iter().take(read)),
+            Err(error) => return error.into(),
+        }
     }
-    let mut first = [0u8; 64];
-    let read = stream.read(&mut first).await?;
-    if read > 0 {
-        frames.read_buffer().extend_from_slice(first.get(..read).unwrap_or_default());
+
+    loop {
+        tokio::time::sleep(HANG_UP_POLL).await;
+        if client.has_hung_up() {
+            return CloseReason::PeerLeft;
+        }
     }
-    Ok(read)
 }
 
 /// Applies the `quireClientBytes` fail point: delays a message, or returns the number of bytes

@@ -20,8 +20,8 @@ pub(crate) const FEW_REQUESTS: u64 = 256;
 /// Handshakes, commits and aborts up to this size never wait for memory.
 pub(crate) const URGENT_BYTES: usize = 2 << 10;
 
-/// Approximate memory use of a running request apart from its message, including a short reply.
-const REQUEST_BYTES: usize = 32 << 10;
+/// Approximate memory use of a running request apart from its message and its measured allocations.
+const REQUEST_BYTES: usize = 8 << 10;
 
 /// The number of copies of a request's data that are in memory while it runs: the received
 /// documents, the pending rows and the log entry.
@@ -100,7 +100,10 @@ impl Intake {
             tenant.enter(|| MemoryCharge::new(self.memory.budget(), MemoryUser::Connections))
         });
         let charge = replacement.as_mut().unwrap_or(&mut self.memory);
-        if !charge.try_hold_deferrable(bytes) {
+        let is_short = bytes <= work_bytes(SHORT_BYTES);
+        let is_held =
+            charge.try_hold_deferrable(bytes) || (is_short && charge.try_hold_guaranteed(bytes));
+        if !is_held {
             return false;
         }
 
@@ -110,6 +113,13 @@ impl Intake {
             self.tenant = tenant;
         }
         true
+    }
+
+    /// Adds a reply that has no reservation of its own to that of its request, if the request has one.
+    pub(crate) fn hold_short_reply(&mut self, bytes: usize) {
+        if self.memory.bytes() > IDLE_BYTES {
+            self.memory.hold_anyway(self.memory.bytes().max(IDLE_BYTES + bytes));
+        }
     }
 
     /// Returns the deadline for receiving the message. The timeout starts at the first call.

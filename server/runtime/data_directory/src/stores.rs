@@ -55,9 +55,9 @@ impl Stores {
         };
         let path = directory.as_ref().map(DataDirectory::path);
         let failed = |error: std::io::Error| startup_error(UNCAUGHT, &error.to_string());
-        let options =
-            data_store::options(path, storage.cache_bytes, Some(Arc::new(DiskWaits::new(points))))
-                .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
+        let disk_waits = DiskWaits::new(points).with_bucket(storage.bucket.is_some());
+        let options = data_store::options(path, storage.cache_bytes, Some(Arc::new(disk_waits)))
+            .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
         let (data, tiering) = data_store::open(options, storage.bucket.as_ref()).map_err(failed)?;
         let documents = open_documents(FailingDisk::wrap_engine(data, points))?;
         let log = open_log(path, start_mode, documents.applied().index, points)?;

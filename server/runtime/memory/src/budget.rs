@@ -285,7 +285,16 @@ impl MemoryCharge {
         self.try_hold_within(bytes, |share| share - share / 4)
     }
 
-    fn try_hold_within(&mut self, bytes: usize, usable: fn(usize) -> usize) -> bool {
+    /// Reserves from a small allowance that each tenant has even above the limit, so that an operator's
+    /// short requests still run.
+    #[must_use]
+    pub fn try_hold_guaranteed(&mut self, bytes: usize) -> bool {
+        const GUARANTEED_DIVISOR: usize = 128;
+        let guaranteed = self.budget.bytes_max / GUARANTEED_DIVISOR;
+        self.try_hold_within(bytes, |_| guaranteed)
+    }
+
+    fn try_hold_within(&mut self, bytes: usize, usable: impl FnOnce(usize) -> usize) -> bool {
         if bytes <= self.bytes() {
             self.hold_anyway(bytes);
             return true;

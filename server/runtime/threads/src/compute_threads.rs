@@ -11,11 +11,12 @@
 //! Computations read that counter as a cheap clock.
 
 use crate::fair_semaphore::{FairPermit, FairSemaphore, PermitDuration};
-use crate::worker_admission::WorkerAdmission;
+use crate::worker_admission::{WorkerAdmission, exclude_from_step};
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_memory::Tenant;
 use quire_query::interruption::{CpuLease, advance_epoch, expects_long_step};
+use quire_request::client::Client;
 use quire_request::compute_pool::{ComputePermit, ComputePool};
 use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
 use std::cell::RefCell;
@@ -228,12 +229,12 @@ impl ComputePool for ComputeThreads {
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
     }
 
-    fn worker_turn(&self) -> Option<BoxedFuture<'static, ()>> {
-        self.workers.turn(current_tenant())
+    fn worker_turn(&self, tenant: Tenant) -> Option<BoxedFuture<'static, ()>> {
+        self.workers.turn(tenant)
     }
 
-    fn run_on_worker(&self, compute: &mut dyn FnMut()) {
-        self.workers.measure(current_tenant(), compute);
+    fn run_on_worker(&self, client: &Client, compute: &mut dyn FnMut()) {
+        self.workers.measure(|| client.last_tenant(), compute);
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
@@ -247,7 +248,7 @@ impl ComputePool for ComputeThreads {
             own.since = self.ticker.now();
         });
         let _end = EndOnDrop(self);
-        block_in_place(compute);
+        exclude_from_step(|| block_in_place(compute));
     }
 }
 

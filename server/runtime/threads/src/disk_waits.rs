@@ -3,17 +3,19 @@
 //! A read is synchronous, so its request keeps its thread. The thread's Tokio worker moves to
 //! another thread for the wait, and the request gives up its CPU permit.
 
-use crate::compute_threads::without_cpu;
+use crate::compute_threads::{current_tenant, without_cpu};
+use crate::fair_semaphore::{FairSemaphore, PermitDuration};
 use quire_engine::DiskScheduler;
+use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
+use quire_query::abort::try_abort;
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 
-/// Maximum number of threads that have left the runtime to wait for one store. Further reads block
-/// their worker, which stops the server from starting more of them.
+/// Maximum number of threads that have left the runtime to wait for one store. Beyond a tenant's share,
+/// reads from a local disk block their worker, which stops the server from starting more of them.
 const WAITING_MAX: usize = 512;
 
 /// The size of Tokio's blocking pool: its default, plus the threads that wait for the disk.
@@ -23,22 +25,36 @@ pub const BLOCKING_THREADS_MAX: usize = 512 + WAITING_MAX;
 const HANG_POLL: Duration = Duration::from_millis(10);
 
 pub struct DiskWaits {
-    thread_slots: Semaphore,
+    thread_slots: FairSemaphore,
+    has_bucket: bool,
     points: Option<Arc<FailPoints>>,
 }
 
 impl DiskWaits {
     pub fn new(points: Option<&Arc<FailPoints>>) -> DiskWaits {
-        DiskWaits { thread_slots: Semaphore::new(WAITING_MAX), points: points.cloned() }
+        DiskWaits {
+            thread_slots: FairSemaphore::new(WAITING_MAX, PermitDuration::Unbounded),
+            has_bucket: false,
+            points: points.cloned(),
+        }
+    }
+
+    /// Reads from a bucket can hang for seconds, so they must never block a worker.
+    #[must_use]
+    pub fn with_bucket(self, has_bucket: bool) -> DiskWaits {
+        DiskWaits { has_bucket, ..self }
     }
 }
 
 impl DiskScheduler for DiskWaits {
     fn wait(&self, read: &mut dyn FnMut()) {
-        without_cpu(|| match self.thread_slots.try_acquire() {
-            Ok(_slot) => block_in_place(read),
-            Err(_) => read(),
-        });
+        let slot = self.thread_slots.try_acquire(current_tenant());
+        if slot.is_none() && self.has_bucket {
+            try_abort(CommandError::overloaded(
+                "too many operations are waiting for object storage; retry later",
+            ));
+        }
+        without_cpu(|| if slot.is_some() { block_in_place(read) } else { read() });
     }
 
     fn before_read(&self) {
@@ -51,6 +67,28 @@ impl DiskScheduler for DiskWaits {
                 }
             }
             Some(DiskFault::Fail | DiskFault::Full) | None => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::DiskWaits;
+    use quire_engine::DiskScheduler;
+    use quire_memory::{MemoryAccount, Tenant};
+    use quire_query::abort::catch_abort;
+
+    #[test]
+    fn bucket_read_beyond_the_share_of_threads_fails() {
+        let [hostile, other] = ["a", "b"].map(Tenant::of_database);
+        for has_bucket in [false, true] {
+            let waits = DiskWaits::new(None).with_bucket(has_bucket);
+            let _held: Vec<_> =
+                std::iter::from_fn(|| waits.thread_slots.try_acquire(hostile)).collect();
+            let read = || MemoryAccount::default().enter(|| catch_abort(|| waits.wait(&mut || ())));
+
+            assert_eq!(hostile.enter(read).is_err(), has_bucket);
+            assert!(other.enter(read).is_ok());
         }
     }
 }

@@ -40,23 +40,30 @@ struct ClockReading {
     cpu: Duration,
 }
 
-impl ClockReading {
-    /// Returns a reading from shortly before `now`. Reusing it saves a system call for most steps.
-    fn recent(now: Instant) -> ClockReading {
-        thread_local! {
-            static LAST: Cell<Option<ClockReading>> = const { Cell::new(None) };
-        }
+thread_local! {
+    /// A reading from shortly before this thread's current step. Reusing it saves a system call for most steps.
+    static LAST_READING: Cell<Option<ClockReading>> = const { Cell::new(None) };
+}
 
-        let recent = LAST.get().filter(|last| now - last.wall < LONG_STEP);
-        let reading = recent.unwrap_or_else(|| ClockReading { wall: now, cpu: thread_cpu_time() });
-        LAST.set(Some(reading));
-        reading
+fn refresh_reading(now: Instant) {
+    if LAST_READING.get().is_none_or(|last| now - last.wall >= LONG_STEP) {
+        LAST_READING.set(Some(ClockReading { wall: now, cpu: thread_cpu_time() }));
     }
+}
 
-    /// Returns a lower bound on this thread's CPU time since `started`, which is not before the reading.
-    fn cpu_time_since(self, started: Instant) -> Duration {
-        thread_cpu_time().saturating_sub(self.cpu + (started - self.wall))
-    }
+/// Returns a lower bound on this thread's CPU time since the start of its current step.
+fn cpu_time_since(started: Instant) -> Duration {
+    let Some(reading) = LAST_READING.get() else { return Duration::ZERO };
+    thread_cpu_time().saturating_sub(reading.cpu + (started - reading.wall))
+}
+
+/// Runs `work`, which has a CPU of the compute pool, without counting it for the current step.
+pub(crate) fn exclude_from_step(work: impl FnOnce()) {
+    let before = thread_cpu_time();
+    work();
+    let excluded = thread_cpu_time().saturating_sub(before);
+    LAST_READING
+        .set(LAST_READING.get().map(|last| ClockReading { cpu: last.cpu + excluded, ..last }));
 }
 
 impl WorkerAdmission {
@@ -84,16 +91,17 @@ impl WorkerAdmission {
     }
 
     /// Runs `step`, and adds to the tenant's debt if it is long.
-    pub(crate) fn measure(&self, tenant: Tenant, step: impl FnOnce()) {
+    pub(crate) fn measure(&self, tenant: impl FnOnce() -> Tenant, step: impl FnOnce()) {
         let started = Instant::now();
-        let reading = ClockReading::recent(started);
+        refresh_reading(started);
         step();
         if started.elapsed() < LONG_STEP {
             return;
         }
 
-        let cpu_time = reading.cpu_time_since(started);
+        let cpu_time = cpu_time_since(started);
         if cpu_time >= LONG_STEP {
+            let tenant = tenant();
             // Concurrent updates may lose a step, which does no harm.
             let debt = (self.debt(tenant) + cpu_time * DEBT_FACTOR).min(DEBT_MAX);
             let drained_at = self.created.elapsed() + debt;
@@ -113,7 +121,7 @@ impl WorkerAdmission {
 
 #[cfg(test)]
 mod tests {
-    use super::{CONGESTED_DEBT, DEBT_MAX, WorkerAdmission};
+    use super::{CONGESTED_DEBT, DEBT_MAX, WorkerAdmission, exclude_from_step};
     use quire_execution::thread_cpu_time;
     use quire_memory::Tenant;
     use std::sync::Arc;
@@ -121,14 +129,19 @@ mod tests {
 
     const HOSTILE: Tenant = Tenant::ANONYMOUS;
 
+    fn compute() {
+        let end = thread_cpu_time() + DEBT_MAX / 4;
+        while thread_cpu_time() < end {}
+    }
+
     #[test]
     fn only_computing_congests_a_tenant() {
         let admission = WorkerAdmission::new(1);
-        admission.measure(HOSTILE, || std::thread::sleep(2 * CONGESTED_DEBT));
+        admission.measure(|| HOSTILE, || std::thread::sleep(2 * CONGESTED_DEBT));
+        admission.measure(|| HOSTILE, || exclude_from_step(compute));
         assert!(admission.turn(HOSTILE).is_none());
 
-        let end = thread_cpu_time() + DEBT_MAX / 2;
-        admission.measure(HOSTILE, || while thread_cpu_time() < end {});
+        admission.measure(|| HOSTILE, compute);
         assert!(admission.turn(HOSTILE).is_some());
         assert!(admission.turn(Tenant::WITHOUT_DATABASE).is_none());
     }

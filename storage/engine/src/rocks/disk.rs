@@ -7,7 +7,7 @@
 mod large_reads;
 
 use super::errors::is_cache_miss;
-use super::tombstone_scan::LONG_RUN;
+use super::tombstone_scan::STEP_ENTRIES;
 use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
 use crate::{Direction, KeyRange, TableFiles};
@@ -121,9 +121,11 @@ impl DiskMonitor {
     pub(super) fn wait<T>(&self, mut read: impl FnMut() -> T) -> T {
         let mut result = None;
         if let Some(scheduler) = &self.scheduler {
-            self.waiting.fetch_add(1, Relaxed);
-            scheduler.wait(&mut || result = Some(read()));
-            self.waiting.fetch_sub(1, Relaxed);
+            scheduler.wait(&mut || {
+                self.waiting.fetch_add(1, Relaxed);
+                result = Some(read());
+                self.waiting.fetch_sub(1, Relaxed);
+            });
         }
         result.unwrap_or_else(read)
     }
@@ -212,7 +214,7 @@ impl Store {
                 let (lower, upper) = (lower.as_ref(), upper.as_ref());
                 let range =
                     KeyRange { lower: lower.map(Vec::as_slice), upper: upper.map(Vec::as_slice) };
-                reads.set_max_skippable_internal_keys(LONG_RUN);
+                reads.set_max_skippable_internal_keys(STEP_ENTRIES);
                 let Ok(mut entries) = self.iterator(reads, (*space, *direction), range) else {
                     return Ok(());
                 };

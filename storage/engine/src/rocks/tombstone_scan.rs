@@ -32,9 +32,9 @@ pub(super) const SKIPPED_MAX: u64 = 64;
 /// needs few iterators.
 const LIMIT_GROWTH: u64 = 8;
 /// The limit stops growing at this number of entries, which take about a millisecond.
-pub(super) const LONG_RUN: u64 = 4096;
+const LONG_RUN: u64 = 4096;
 /// The number of entries in one step through a long run.
-const STEP_ENTRIES: u64 = 4 * LONG_RUN;
+pub(super) const STEP_ENTRIES: u64 = 4 * LONG_RUN;
 /// RocksDB's value for an iterator that never gives up.
 const NO_LIMIT: u64 = 0;
 
@@ -91,13 +91,14 @@ impl Store {
                 PassEnd::Exhausted => {}
                 PassEnd::Interrupted | PassEnd::Missed => {
                     last.iter().for_each(|last| part.start_after(last, direction));
-                    self.probe(scan, &part);
 
                     let before = part.clone();
                     if limit >= LONG_RUN {
                         (self.options.on_long_scan)();
                         self.skip_one_step(snapshot, scan, &mut part)?;
                     }
+                    self.probe(scan, &before);
+
                     // If the step failed, a longer pass reports the error.
                     if part == before {
                         limit = limit.saturating_mul(LIMIT_GROWTH);
@@ -156,13 +157,21 @@ impl Store {
     fn skip_one_step(
         &self,
         snapshot: &RocksSnapshot<'_>,
-        scan @ (_, direction): (Space, Direction),
+        scan @ (space, direction): (Space, Direction),
         keys: &mut KeyInterval,
     ) -> EngineResult<()> {
-        let mut reads = ReadOptions::default();
-        reads.set_snapshot(snapshot);
+        let options = || {
+            let mut reads = ReadOptions::default();
+            reads.set_snapshot(snapshot);
+            reads
+        };
+        let mut end = self.seek_one_step(self.without_waiting(options()), scan, keys);
+        if end == SeekEnd::Failed {
+            check_may_wait(&[CacheMiss::of_range(space, keys.as_range(), direction, false)])?;
+            end = self.disk.wait(|| self.seek_one_step(options(), scan, keys));
+        }
 
-        match (self.seek_one_step(reads, scan, keys)?, direction) {
+        match (end, direction) {
             (SeekEnd::At(key), _) => keys.start_at(&key, direction),
             (SeekEnd::Exhausted, Direction::Forward) => keys.from.clone_from(&keys.to),
             (SeekEnd::Exhausted, Direction::Backward) => keys.to.clone_from(&keys.from),
@@ -175,14 +184,14 @@ impl Store {
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let end = self.seek_one_step(ReadOptions::default(), scan, &keys);
+        let end = self.seek_one_step(self.without_waiting(ReadOptions::default()), scan, &keys);
 
         // The iterator's state is no newer than this.
         let since = self.db.latest_sequence_number();
         let found = match &end {
-            Ok(SeekEnd::At(key)) => Some((since, Some(key.as_slice()))),
-            Ok(SeekEnd::Exhausted) => Some((since, None)),
-            Ok(SeekEnd::Failed) | Err(_) => None,
+            SeekEnd::At(key) => Some((since, Some(key.as_slice()))),
+            SeekEnd::Exhausted => Some((since, None)),
+            SeekEnd::Failed => None,
         };
         self.empty.end_probe(scan.0, found);
     }
@@ -193,19 +202,17 @@ impl Store {
         mut reads: ReadOptions,
         (space, direction): (Space, Direction),
         keys: &KeyInterval,
-    ) -> EngineResult<SeekEnd> {
+    ) -> SeekEnd {
         reads.set_iterate_range(keys.from.as_slice()..keys.to.as_slice());
         reads.set_max_skippable_internal_keys(STEP_ENTRIES);
         let Some(family) = self.options.spaces.get(usize::from(space.0)) else {
-            return Ok(SeekEnd::Failed);
+            return SeekEnd::Failed;
         };
-        let seek = || partial_seek(&self.db, family, &reads, direction == Direction::Forward);
+        partial_seek(&self.db, family, &reads, direction == Direction::Forward)
+    }
 
-        if !self.disk.needs_prefetching() {
-            return Ok(seek());
-        }
-        check_may_wait(&[CacheMiss::of_range(space, keys.as_range(), direction, false)])?;
-        Ok(self.disk.wait(seek))
+    fn without_waiting(&self, reads: ReadOptions) -> ReadOptions {
+        if self.disk.is_slow() { self.disk.cache_only(reads) } else { reads }
     }
 
     /// Returns an iterator that is positioned at the first entry of `range`, in scan order.

@@ -8,12 +8,24 @@ use quire_errors::{CommandError, Result};
 use quire_memory::{MemoryConsumer, Tenant, unattributed};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 
 impl Operation {
     /// Runs `work`, and charges its memory and CPU time to this operation and its tenant.
     #[inline]
     pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
         self.tenant.enter(|| self.account.enter(work))
+    }
+
+    /// Like [`Operation::enter`], for one step of a future. The memory that the operation keeps while it
+    /// waits counts at once, because thousands can start between two periodic measurements.
+    #[inline]
+    pub fn poll<T>(&self, step: impl FnOnce() -> Poll<T>) -> Poll<T> {
+        let outcome = self.enter(step);
+        if outcome.is_pending() {
+            self.register_as_consumer();
+        }
+        outcome
     }
 
     /// Runs synchronous work under this operation's limits, before or after its handler.

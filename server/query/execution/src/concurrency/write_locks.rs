@@ -1,7 +1,7 @@
 //! Write locks that open transactions hold on rows and unique index values.
 //!
-//! The locks only decide which writer waits. Data integrity does not depend on them: a commit is
-//! validated like any other batch, and fails if another writer changed its rows.
+//! Uniqueness depends on them: a commit does not look up its locked values again, so every writer must
+//! check the locks. A commit still validates the rows that it has read, like any other batch.
 
 use super::key_names::{KeyNameRef, RowName, ValueName};
 use hashbrown::HashMap;

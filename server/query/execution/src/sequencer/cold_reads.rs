@@ -9,9 +9,12 @@ use super::{CommitGate, ProposalPace, Sequenced, Sequencer};
 use crate::concurrency::{BatchRejection, WriteBatch};
 use quire_documents::{ReadView, cache_only};
 
-/// After this many attempts a writer reads under the lock, so that it finishes even if the cache
-/// does not keep its data.
-const CACHE_ONLY_ATTEMPTS: usize = 4;
+/// After missing the same data this many times, a writer reads under the lock, so that it finishes even if
+/// the cache does not keep its data.
+const REPEATED_MISSES_MAX: usize = 3;
+
+/// A scan reveals one miss for each attempt, so a long one needs many.
+const ATTEMPTS_MAX: usize = 256;
 
 /// Runs `attempt` without letting it wait for the disk, and repeats it after loading its cache
 /// misses. A failed attempt must have no effect. Returns `None` if the disk is fast or every attempt
@@ -20,13 +23,19 @@ pub(super) fn try_from_cache<T, E>(
     live: &ReadView,
     mut attempt: impl FnMut() -> Result<T, E>,
 ) -> Option<Result<T, E>> {
-    for _ in 0..CACHE_ONLY_ATTEMPTS {
+    let mut loaded = Vec::new();
+    for _ in 0..ATTEMPTS_MAX {
         let prefetcher = live.prefetcher()?;
         let (result, misses) = cache_only(&mut attempt);
         if result.is_ok() || misses.is_empty() {
             return Some(result);
         }
+        if loaded.iter().filter(|earlier| **earlier == misses).count() >= REPEATED_MISSES_MAX {
+            break;
+        }
+
         prefetcher.load(&misses);
+        loaded.push(misses);
     }
     None
 }

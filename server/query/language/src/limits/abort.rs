@@ -73,6 +73,13 @@ fn abort_if_out_of_memory() {
     }
 }
 
+/// Aborts the operation with `error`. Returns if it cannot be aborted here.
+pub fn try_abort(error: CommandError) {
+    if may_stop_here() {
+        panic::resume_unwind(Box::new(Aborted(error)));
+    }
+}
+
 /// Runs a library call that cannot fail, but whose callbacks call [`checkpoint_or_abort`].
 pub(crate) fn interruptible<T>(call: impl FnOnce() -> T) -> Result<T> {
     panic::catch_unwind(AssertUnwindSafe(call)).map_err(abort_error)

@@ -196,3 +196,16 @@ fn priority_prefetch_does_not_queue_behind_large_reads() {
     prefetch_with_priority(&engine, reads);
     assert_eq!(cache_only(reads).1, []);
 }
+
+#[test]
+fn cache_only_scan_crosses_cached_tombstones() {
+    let (engine, _directory) = cold_engine(Some(&Arc::default()));
+    let mut batch = Batch::new();
+    (KEYS..50_000).for_each(|number| batch.delete(ROWS, &key(number)));
+    engine.write(&batch, Durability::Unsynced).unwrap();
+
+    let (from, to) = (key(KEYS), key(60_000));
+    let range = KeyRange::between(&from, &to);
+    let scan = || engine.scan(ROWS, range, Direction::Forward, &mut |_, _| unreachable!());
+    cache_only(scan).0.unwrap();
+}

@@ -312,6 +312,18 @@ fn unique_values_are_locked_like_rows() {
 }
 
 #[test]
+fn commit_without_its_locks_checks_unique_values() {
+    let mut primary = Primary::with_rows();
+    let mut transaction = primary.begin();
+    let new = |id: i32| insert(doc! { "_id": id, "u": "y" });
+    primary.write_in(&mut transaction, "b", new(2)).unwrap();
+
+    primary.control.end_transaction(transaction.id());
+    assert_eq!(primary.write(BatchMode::Ordered, vec![("b", vec![new(3)])]), ["accepted"]);
+    assert!(primary.commit(&mut transaction).is_err());
+}
+
+#[test]
 fn transaction_reuses_released_unique_values() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();

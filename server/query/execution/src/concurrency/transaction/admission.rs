@@ -179,8 +179,10 @@ impl ConcurrencyControl {
         self.check_alive(transaction)?;
         self.check_not_busy()?;
         // The locks have kept other writers from the transaction's unique values until now.
-        for locked in transaction.changes.iter_mut().take(transaction.locked) {
-            locked.change.absent_at = Some(Timestamp(u64::MAX));
+        if self.locks.has(transaction.id) {
+            for locked in transaction.changes.iter_mut().take(transaction.locked) {
+                locked.change.absent_at = Some(Timestamp(u64::MAX));
+            }
         }
         self.locks.release(transaction.id);
         transaction.locked = 0;
