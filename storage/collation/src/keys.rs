@@ -8,8 +8,13 @@ use crate::Collation;
 use crate::collation::stream_safe;
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
-use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue, call_decode_hook};
+use quire_bson::{
+    ArrayBuilder, DocBuf, DocBuilder, RawValue, call_decode_hook, call_long_step_hook,
+};
 use std::convert::Infallible;
+
+/// Reading this much text, or writing this much of a key, takes milliseconds.
+const LONG_STEP_BYTES: usize = 128 << 10;
 
 /// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
@@ -32,20 +37,38 @@ impl CollatedValue<'_> {
     }
 }
 
-/// Receives a sort key, which can be twenty times as large as its string.
-struct KeyText(String);
+/// Counts the bytes that the computation of one value's key reads and writes, and lets the server
+/// interrupt it at intervals.
+#[derive(Default)]
+struct KeyProgress {
+    unchecked_bytes: usize,
+}
 
-impl CollationKeySink for KeyText {
+impl KeyProgress {
+    fn advance(&mut self, bytes: usize) {
+        self.unchecked_bytes += bytes;
+        if self.unchecked_bytes >= LONG_STEP_BYTES {
+            self.unchecked_bytes = 0;
+            call_long_step_hook();
+        }
+    }
+}
+
+/// Receives a sort key, which can be twenty times as large as its string. The collator can be interrupted
+/// only here.
+struct KeyText<'a> {
+    text: String,
+    progress: &'a mut KeyProgress,
+}
+
+impl CollationKeySink for KeyText<'_> {
     type Error = Infallible;
     type State = ();
     type Output = ();
 
     fn write(&mut self, (): &mut (), bytes: &[u8]) -> Result<(), Infallible> {
-        let capacity = self.0.capacity();
-        self.0.extend(bytes.iter().copied().map(char::from));
-        if self.0.capacity() != capacity {
-            call_decode_hook();
-        }
+        self.text.extend(bytes.iter().copied().map(char::from));
+        self.progress.advance(bytes.len());
         Ok(())
     }
 
@@ -58,58 +81,50 @@ impl CollationKeySink for KeyText {
 impl Collation {
     /// Returns the collation key of a string.
     pub fn text_key(&self, text: &str) -> String {
-        let mut key = KeyText(String::with_capacity(text.len().saturating_mul(2)));
-        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(text), &mut key);
-        key.0
+        self.text(text, &mut KeyProgress::default())
     }
 
     /// Returns the value with every string replaced by its collation key.
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
+        self.value(value, 0, &mut KeyProgress::default())
+    }
+
+    /// Documents and arrays beyond the depth limit are returned unchanged.
+    fn value<'a>(
+        &self,
+        value: RawValue<'a>,
+        depth: usize,
+        progress: &mut KeyProgress,
+    ) -> CollatedValue<'a> {
         match value {
             RawValue::String(text) | RawValue::Symbol(text) => {
-                CollatedValue::Text(self.text_key(text))
+                CollatedValue::Text(self.text(text, progress))
             }
-            RawValue::Document(doc) => CollatedValue::Document(self.document(doc, 0)),
-            RawValue::Array(items) => CollatedValue::Array(self.array(items, 0)),
+            RawValue::Document(doc) if depth <= DEPTH_MAX => {
+                let mut out = DocBuilder::new();
+                for element in doc {
+                    let key = self.value(element.value(), depth + 1, progress);
+                    out.append(element.key(), key.value());
+                }
+                CollatedValue::Document(out.finish())
+            }
+            RawValue::Array(items) if depth <= DEPTH_MAX => {
+                let mut out = ArrayBuilder::detached();
+                for item in items {
+                    out.push(self.value(item.value(), depth + 1, progress).value());
+                }
+                CollatedValue::Array(out.finish())
+            }
             other => CollatedValue::Same(other),
         }
     }
 
-    fn document(&self, doc: RawDoc<'_>, depth: usize) -> DocBuf {
-        let mut out = DocBuilder::new();
-        for element in doc {
-            self.with_key(element.value(), depth, |value| {
-                out.append(element.key(), value);
-            });
-        }
-        out.finish()
-    }
-
-    fn array(&self, items: RawDoc<'_>, depth: usize) -> DocBuf {
-        let mut out = ArrayBuilder::detached();
-        for item in items {
-            self.with_key(item.value(), depth, |value| {
-                out.push(value);
-            });
-        }
-        out.finish()
-    }
-
-    /// Passes the collation key of a nested value to a callback. Values beyond the depth limit are
-    /// passed unchanged.
-    fn with_key(&self, value: RawValue<'_>, depth: usize, consume: impl FnOnce(RawValue<'_>)) {
-        match value {
-            RawValue::String(text) | RawValue::Symbol(text) => {
-                consume(RawValue::String(&self.text_key(text)));
-            }
-            RawValue::Document(doc) if depth < DEPTH_MAX => {
-                consume(RawValue::Document(self.document(doc, depth + 1).as_raw()));
-            }
-            RawValue::Array(items) if depth < DEPTH_MAX => {
-                consume(RawValue::Array(self.array(items, depth + 1).as_raw()));
-            }
-            other => consume(other),
-        }
+    fn text(&self, text: &str, progress: &mut KeyProgress) -> String {
+        progress.advance(text.len());
+        let mut key =
+            KeyText { text: String::with_capacity(text.len().saturating_mul(2)), progress };
+        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(text), &mut key);
+        key.text
     }
 }
 

@@ -5,9 +5,9 @@
 //! can be indexed.
 
 use crate::{FlatPoint, GeometryError, Result};
+use quire_bson::call_long_step_hook;
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::OnceLock;
 
 /// The default budget: a few seconds of CPU time, enough to validate a polygon with 7,000 square
 /// holes.
@@ -31,15 +31,6 @@ pub(crate) const FEW_EDGES: usize = 256;
 /// About ten milliseconds of work.
 const LONG_STEP_COMPARISONS: usize = 1 << 19;
 
-static LONG_STEP_HOOK: OnceLock<fn()> = OnceLock::new();
-
-/// Sets the function that is called before S2 computes for long, unless one is already set. It may block
-/// or unwind.
-#[inline]
-pub fn set_long_step_hook(hook: fn()) {
-    LONG_STEP_HOOK.get_or_init(|| hook);
-}
-
 /// The remaining budget for geometry computations, in edge comparisons.
 #[derive(Debug)]
 pub struct GeometryBudget {
@@ -55,7 +46,7 @@ impl Default for GeometryBudget {
 }
 
 impl GeometryBudget {
-    /// Only an interruptible computation calls the hook of [`set_long_step_hook`].
+    /// Only an interruptible computation calls [`call_long_step_hook`].
     pub fn new(comparisons: usize, is_interruptible: bool) -> GeometryBudget {
         GeometryBudget { initial: comparisons, remaining: Cell::new(comparisons), is_interruptible }
     }
@@ -98,10 +89,8 @@ impl GeometryBudget {
     }
 
     pub(crate) fn announce_long_step(&self) {
-        if self.is_interruptible
-            && let Some(hook) = LONG_STEP_HOOK.get()
-        {
-            hook();
+        if self.is_interruptible {
+            call_long_step_hook();
         }
     }
 }

@@ -22,7 +22,7 @@ mod sphere;
 #[cfg(test)]
 mod tests;
 
-pub use budget::{GeometryBudget, set_long_step_hook};
+pub use budget::GeometryBudget;
 pub use cell_filter::GeoCellFilter;
 pub use cells::CellRange;
 pub use location::Location;

@@ -144,6 +144,14 @@ def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, e
         client.hostile.aggregate(pipeline, maxTimeMS=1000, collation={"locale": "fr"})
 
 
+@pytest.mark.parametrize("text", ["\ufdfa" * 1_500_000, ["\ufdfa" * 1500] * 1000], ids=["one string", "many strings"])
+def test_collation_key_is_interrupted(text: object) -> None:
+    pipeline = [{"$documents": [{"text": text}]}, {"$group": {"_id": "$text"}}, {"$count": "n"}]
+    # The default memory limit lets the key grow to its full size, so only the stall detector can fail the test.
+    with Server("--setParameter", "quireCpuStallMillis=200") as server, server.client() as client:
+        assert list(client.hostile.aggregate(pipeline, collation={"locale": "fr"})) == [{"n": 1}]
+
+
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))

@@ -4,7 +4,7 @@
 //! [`FieldReader::finish`], which rejects the rest. Parsers that match on field names themselves
 //! build the same errors with [`wrong_type`], [`missing`], [`unknown`] and [`duplicate`].
 
-use crate::decode_hook::elements_to_decode;
+use crate::hooks::elements_to_decode;
 use crate::{Number, RawDoc, RawElement, RawValue, first_duplicate};
 use quire_errors::{CommandError, Result};
 use std::fmt::Display;

@@ -9,11 +9,11 @@
 mod build;
 pub mod compare;
 pub mod decimal;
-mod decode_hook;
 pub mod difference;
 mod duplicates;
 mod field_name;
 pub mod fields;
+mod hooks;
 mod layout;
 pub mod number;
 mod raw;
@@ -31,10 +31,10 @@ pub use bson::{
 pub use build::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument};
 pub use compare::{canonical_type, canonical_type_of_tag, compare, compare_bson, compare_docs};
 pub use decimal::Decimal;
-pub use decode_hook::{call_decode_hook, set_decode_hook};
 pub use duplicates::first_duplicate;
 pub use field_name::FieldName;
 pub use fields::FieldReader;
+pub use hooks::{call_decode_hook, call_long_step_hook, set_decode_hook, set_long_step_hook};
 pub use number::{Number, as_exact_i64};
 pub use raw::{Elements, RawDoc, RawElement, RawValue};
 pub use scratch::ScratchBuffer;

@@ -3,8 +3,8 @@
 //! A [`RawDoc`] wraps bytes that [`crate::validate`] accepted or that this process wrote. On other
 //! input, iteration stops at the first malformed element instead of panicking.
 
-use crate::decode_hook::elements_to_decode;
 use crate::field_name::FieldName;
+use crate::hooks::elements_to_decode;
 use crate::layout::{i32_at, is_framed, key_at, memchr_nul, value_length};
 use bson::oid::ObjectId;
 use bson::{Bson, Decimal128, Document};

@@ -30,7 +30,7 @@ struct Aborted(CommandError);
 #[inline]
 pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
     quire_bson::set_decode_hook(abort_point);
-    quire_geometry::set_long_step_hook(on_long_step);
+    quire_bson::set_long_step_hook(on_long_step);
     set_overrun_hook(on_overrun);
 
     // Do not attribute the unchecked allocations of this thread's previous work to `work`.
