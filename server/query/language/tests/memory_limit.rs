@@ -12,7 +12,7 @@ use std::alloc::System;
 use std::hint::black_box;
 use std::sync::{Arc, LazyLock};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 #[global_allocator]
 static ALLOCATOR: TrackingAllocator<System> = TrackingAllocator(System);
@@ -121,7 +121,9 @@ fn threads_that_never_check_allocate_one_at_a_time() {
     const MEBIBYTES: usize = 100;
     let hoard = || {
         let buffers = Vec::from_iter((0..MEBIBYTES).map(|_| Vec::<u8>::with_capacity(1 << 20)));
-        thread::sleep(Duration::from_millis(20));
+        // A thread that sleeps would lose its turn.
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_millis(20) {}
         drop(black_box(buffers));
     };
 

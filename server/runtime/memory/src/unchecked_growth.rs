@@ -33,18 +33,21 @@ struct GrowthTurn {
     started: Instant,
     /// The holder's `stat` file, if `/proc` is available.
     thread_stat: Option<File>,
-    last_seen_running: Instant,
+    /// The first of the consecutive observations in which the holder slept.
+    asleep_since: Option<Instant>,
 }
 
 impl GrowthTurn {
     fn observe_holder(&mut self) {
-        if !self.thread_stat.as_ref().is_some_and(is_asleep) {
-            self.last_seen_running = Instant::now();
-        }
+        self.asleep_since = match self.thread_stat.as_ref().is_some_and(is_asleep) {
+            true => self.asleep_since.or_else(|| Some(Instant::now())),
+            false => None,
+        };
     }
 
     fn is_forfeited(&self) -> bool {
-        self.last_seen_running.elapsed() >= SLEEP_MAX || self.started.elapsed() >= TURN_MAX
+        let has_slept = self.asleep_since.is_some_and(|since| since.elapsed() >= SLEEP_MAX);
+        has_slept || self.started.elapsed() >= TURN_MAX
     }
 }
 
@@ -74,7 +77,7 @@ pub fn take_turn() {
     let started = Instant::now();
     OWN_TURN.set(Some(started));
     let thread_stat = File::open("/proc/thread-self/stat").ok();
-    *turn = Some(GrowthTurn { started, thread_stat, last_seen_running: started });
+    *turn = Some(GrowthTurn { started, thread_stat, asleep_since: None });
 }
 
 /// Ends this thread's turn, if it has one.
