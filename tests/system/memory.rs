@@ -179,6 +179,31 @@ fn concurrent_large_messages_stay_bounded() {
 }
 
 #[test]
+fn unfinished_messages_do_not_keep_freed_memory() {
+    let fresh = small_server();
+    let before = fresh.daemon.resident_bytes();
+    let message = long_message();
+
+    // A buffer for the announced length would receive the resident pages of the previous message.
+    let mut sender = fresh.daemon.connect();
+    let mut unfinished = Vec::new();
+    for _ in 0..20 {
+        sender.send_bytes(&message).expect("the message is read");
+        sender.receive().expect("an answer");
+        sender.ok("admin", doc! { "ping": 1 });
+
+        let mut connection = fresh.daemon.connect();
+        connection.send_bytes(&message[..2_000_000]).expect("the start is read");
+        unfinished.push(connection);
+    }
+
+    eventually("the freed memory to be returned", || {
+        let growth = fresh.daemon.resident_bytes().saturating_sub(before);
+        if growth < 256 << 20 { Ok(()) } else { Err(format!("{growth} bytes remain")) }
+    });
+}
+
+#[test]
 fn unread_replies_do_not_starve_other_clients() {
     const CLIENTS: usize = 100;
     let mut fresh = small_server();

@@ -31,13 +31,8 @@ const FIRST_READ_BYTES: usize = 512;
 
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// Limits the read-ahead reservation (except as in `FULL_RESERVE_BYTES`) and the size of reused
-/// buffers.
+/// Limits the spare capacity of a small buffer, and the size of reused buffers.
 const READ_BYTES_MAX: usize = 64 * 1024;
-
-/// Once this much of a message has arrived, its full length is reserved. That avoids further
-/// copies, and untouched pages use no memory.
-const FULL_RESERVE_BYTES: usize = 1 << 20;
 
 /// The receive buffer of one connection.
 ///
@@ -72,8 +67,8 @@ impl FrameBuffer {
             self.bytes.drain(..self.start);
             self.start = 0;
         }
-        // While a long message arrives, the buffer doubles until it holds `FULL_RESERVE_BYTES`.
-        // Space for the rest of the message is then reserved at once.
+        // While a long message arrives, the buffer at most doubles. Spare capacity is not free, because
+        // the allocator reuses pages that are already resident.
         let missing = match progress(&self.bytes, usize::MAX) {
             _ if self.skipped > 0 => self.skipped.min(READ_BYTES_MAX),
             Ok(FrameProgress::Missing(missing)) => missing,
@@ -82,10 +77,7 @@ impl FrameBuffer {
         if self.bytes.capacity() == 0 && missing <= FIRST_READ_BYTES {
             self.bytes.reserve_exact(FIRST_READ_BYTES);
         } else if self.bytes.capacity() - self.bytes.len() < missing.min(READ_BYTES_MIN) {
-            let ahead_max = match self.bytes.len() {
-                FULL_RESERVE_BYTES.. => usize::MAX,
-                length => length.max(READ_BYTES_MAX),
-            };
+            let ahead_max = self.bytes.len().max(READ_BYTES_MAX);
             self.bytes.reserve_exact(missing.clamp(READ_BYTES_MIN, ahead_max));
         }
         &mut self.bytes

@@ -401,7 +401,8 @@ impl<S: Socket> ServedConnection<S> {
     async fn read_large_message(&mut self) -> Result<Result<(), MemoryExhausted>, CloseReason> {
         let arrived = self.frames.pending_bytes();
         let step = arrived.clamp(SHORT_BYTES, READ_STEP_MAX);
-        if let Err(error) = self.reserve_undecoded(arrived.saturating_add(step)).await {
+        // The buffer doubles when it is full.
+        if let Err(error) = self.reserve_undecoded(arrived.saturating_mul(2)).await {
             return Ok(Err(error));
         }
         loop {

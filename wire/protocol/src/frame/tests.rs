@@ -81,7 +81,7 @@ fn declared_length_allocates_little() {
 }
 
 #[test]
-fn large_message_buffer_grows_in_few_steps() {
+fn large_message_buffer_doubles() {
     let length = 20_000_000;
     let mut frames = FrameBuffer::new();
     let mut received = 0;
@@ -97,11 +97,10 @@ fn large_message_buffer_grows_in_few_steps() {
             buffer[..16].copy_from_slice(&next);
         }
         received += take;
-        let is_much = buffer.len() > FULL_RESERVE_BYTES;
-        assert!(is_much || buffer.capacity() <= 2 * buffer.len() + READ_BYTES_MAX);
+        assert!(buffer.capacity() <= 2 * buffer.len() + READ_BYTES_MAX);
         capacities.insert(buffer.capacity());
     }
-    assert!(capacities.len() < 10, "{capacities:?}");
+    assert!(capacities.len() < 14, "{capacities:?}");
     assert_eq!(received, length, "no capacity may be reserved past the message");
     assert_eq!(frames.next_message(MESSAGE_BYTES_MAX).unwrap().unwrap().len(), length);
 }
