@@ -143,6 +143,13 @@ async fn respond(
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
 }
 
+/// Returns whether a request is a write that gets no reply (`w: 0`). A disconnect must not cancel it, because
+/// its client has no reason to wait.
+pub fn is_unacknowledged_write(server: &Server, request: &Request) -> bool {
+    let is_write = |command: &Command| command.properties.data_use.is_write(request.body());
+    request.more_to_come() && server.commands().find(request.command_name()).is_some_and(is_write)
+}
+
 /// Counts a reply's size against the server's memory budget.
 fn reserve_reply(server: &Server, operation: &Operation, reply: &mut FinishedReply) -> Result<()> {
     let bytes = reply.body.as_bytes().len();
@@ -199,6 +206,7 @@ fn new_operation(
     let (body, pool) = (request.body(), server.compute_pool().clone());
     let mut new = Operation::new(pool, client.clone(), command, operations::retained_body(body));
     new.is_write = command.data_use.is_write(body);
+    new.survives_disconnect = is_unacknowledged_write(server, request);
     new.namespace = namespace_of(command, request.database(), body);
     new.tenant = tenant_of(server.security(), client, request.database());
     new.memory = Some(server.workspace().memory.clone());

@@ -13,6 +13,6 @@ mod registry;
 mod scripts;
 mod trailer;
 
-pub use dispatch::{Response, run};
+pub use dispatch::{Response, is_unacknowledged_write, run};
 pub use registry::registry;
 pub use scripts::may_run_scripts;

@@ -48,6 +48,8 @@ pub struct Operation {
     pub client: Arc<Client>,
     pub command: &'static CommandProperties,
     pub is_write: bool,
+    /// Whether the operation continues after its client has disconnected.
+    pub survives_disconnect: bool,
     pub namespace: String,
     /// The command, redacted and possibly truncated.
     pub body: DocBuf,
@@ -124,6 +126,7 @@ impl Operation {
             client,
             command,
             is_write: false,
+            survives_disconnect: false,
             namespace: String::new(),
             body,
             lsid: None,
@@ -323,7 +326,7 @@ impl Supervisor for Operation {
     fn on_tick(&self) -> Result<()> {
         // Check for a disconnect here, because the connection's task cannot poll the socket while
         // the operation is computing.
-        if self.client.has_hung_up() {
+        if !self.survives_disconnect && self.client.has_hung_up() {
             self.on_disconnect();
         }
         self.check()?;

@@ -547,8 +547,8 @@ impl<S: Socket> ServedConnection<S> {
         open >= BURST_TRANSACTIONS_MIN && request.body().get("autocommit").is_some()
     }
 
-    /// Executes a request, cancelling it if the client disconnects. Emulated versions before 4.2 do
-    /// not cancel.
+    /// Executes a request, cancelling it if the client disconnects. Unacknowledged writes are not
+    /// cancelled, nor is anything in emulated versions before 4.2.
     async fn run_once(
         &mut self,
         request: &Request,
@@ -567,7 +567,8 @@ impl<S: Socket> ServedConnection<S> {
         // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
+        let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect)
+            && !quire_dispatch::is_unacknowledged_write(server, request);
         tokio::select! {
             biased;
             response = &mut work => Ok(response),

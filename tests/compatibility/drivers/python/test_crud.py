@@ -22,6 +22,7 @@ from pymongo import (
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteError
 
+from harness.server import Server
 from harness.waiting import until
 
 Document = dict[str, Any]
@@ -393,6 +394,15 @@ def test_unacknowledged_writes_take_effect(collection: Things) -> None:
     assert not silent.insert_one({"_id": 1}).acknowledged
     until(lambda: collection.count_documents({}) == 19, "nineteen documents")
     assert collection.find_one({"_id": 1}) == {"_id": 1, "n": 100}
+
+
+def test_unacknowledged_writes_survive_a_disconnect(server: Server, collection: Things) -> None:
+    with server.client(w=0, maxPoolSize=1) as leaving:
+        silent = leaving[collection.database.name][collection.name]
+        silent.insert_many(numbered(20_000), ordered=False)
+        silent.update_many({}, {"$set": {"updated": True}})
+        silent.delete_one({"_id": 2})
+    until(lambda: collection.count_documents({"updated": True}) == 19_999, "all writes to take effect")
 
 
 @pytest.mark.parametrize("concern", [{"w": 1}, {"w": "majority"}, {"w": 1, "j": True}])
