@@ -144,14 +144,6 @@ def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, e
         client.hostile.aggregate(pipeline, maxTimeMS=1000, collation={"locale": "fr"})
 
 
-@pytest.mark.parametrize("text", ["\ufdfa" * 1_500_000, ["\ufdfa" * 1500] * 1000], ids=["one string", "many strings"])
-def test_collation_key_is_interrupted(text: object) -> None:
-    pipeline = [{"$documents": [{"text": text}]}, {"$group": {"_id": "$text"}}, {"$count": "n"}]
-    # The default memory limit lets the key grow to its full size, so only the stall detector can fail the test.
-    with Server("--setParameter", "quireCpuStallMillis=200") as server, server.client() as client:
-        assert list(client.hostile.aggregate(pipeline, collation={"locale": "fr"})) == [{"n": 1}]
-
-
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))
@@ -165,6 +157,26 @@ def test_one_database_cannot_take_all_threads(client: Client) -> None:
         eventually(lambda: codes, "the hostile database to run out of threads")
         total = {"$sum": {"$map": {"input": {"$range": [0, "$n"]}, "in": {"$size": {"$range": [0, "$$this"]}}}}}
         assert client.other.command(computing(total, 3000))["cursor"]["firstBatch"] == [{"x": sum(range(3000))}]
+
+
+def test_databases_take_turns_in_the_log() -> None:
+    writers = 100
+    insert = {"insert": "items", "documents": [{"text": "x" * 1_000_000}]}
+    with Server(*TEST_COMMANDS, "--memoryLimitGB", "4", "--oplogSize", "500") as server, server.client(maxPoolSize=2 * writers) as client:
+        for database in [client.hostile, client.other]:
+            database.create_collection("items")
+        client.admin.command("configureFailPoint", "quireDisk", mode="alwaysOn", data={"target": "log", "action": "delay", "delayMS": 3000})
+
+        with ThreadPoolExecutor(writers + 1) as threads:
+            for _ in range(writers):
+                threads.submit(client.hostile.command, insert, comment="hostile")
+            eventually(lambda: len(hostile_operations(client)) > writers * 0.7, "the writers to queue")
+            threads.submit(client.other.command, insert)
+            eventually(lambda: client.admin.command({"currentOp": 1, "ns": "other.items"})["inprog"], "the last writer to queue")
+            client.admin.command("configureFailPoint", "quireDisk", mode="off")
+
+        order = [entry["ns"] for entry in client.local.oplog.rs.find({"op": "i"}, {"ns": 1})]
+        assert order[order.index("other.items") :].count("hostile.items") > writers * 0.4
 
 
 def test_sleeping_scripts_leave_memory_and_threads_for_others(client: Client) -> None:

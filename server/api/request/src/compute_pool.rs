@@ -14,7 +14,7 @@
 use crate::client::Client;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
-use quire_execution::{SliceLength, run_in_slices};
+use quire_execution::{PauseReason, SliceLength, run_in_slices};
 use quire_memory::{MemoryBudget, Tenant};
 use quire_query::abort::catch_abort;
 use quire_query::interruption::{CpuLease, Supervisor, supervised};
@@ -155,6 +155,7 @@ pub struct ComputeFuture<'a, T> {
     supervisor: Option<Arc<dyn Supervisor>>,
     tenant: Tenant,
     used_up: u32,
+    last_pause: PauseReason,
     /// Set while the request waits for a compute pool permit.
     permit: Option<BoxedFuture<'static, ComputePermit>>,
     /// Set while the request waits for its turn on a thread that serves connections.
@@ -174,13 +175,15 @@ impl<'a, T> ComputeFuture<'a, T> {
             supervisor: Some(supervisor),
             tenant,
             used_up: 0,
+            last_pause: PauseReason::Other,
             permit: None,
             turn: None,
         }
     }
 
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if self.turn.is_none() && self.permit.is_none() {
+        let has_priority = self.last_pause == PauseReason::SharedQueue;
+        if self.turn.is_none() && self.permit.is_none() && !has_priority {
             self.turn = self.pool.worker_turn(self.tenant);
         }
         if let Some(turn) = &mut self.turn {
@@ -193,7 +196,7 @@ impl<'a, T> ComputeFuture<'a, T> {
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
         ready!(self.poll_turn(cx));
 
-        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
+        let ComputeFuture { work, pool, supervisor, used_up, last_pause, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
@@ -201,11 +204,11 @@ impl<'a, T> ComputeFuture<'a, T> {
         *permit = None;
         let mut outcome = Poll::Pending;
         let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
-        let is_used_up = match acquired {
+        *last_pause = match acquired {
             None => run_in_slices(SliceLength::Short, compute),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
         };
-        if is_used_up && outcome.is_pending() {
+        if *last_pause == PauseReason::SliceUsedUp && outcome.is_pending() {
             *used_up = used_up.saturating_add(1);
             if *used_up >= SHORT_SLICES {
                 *permit = Some(pool.permit());
@@ -234,7 +237,9 @@ mod tests {
     use super::{BackgroundSupervisor, ComputeFuture, ComputePermit, ComputePool, SHORT_SLICES};
     use quire_errors::Result;
     use quire_execution::TimeSlice;
-    use quire_execution::wait::{BoxedFuture, yield_now};
+    use quire_execution::wait::{BoxedFuture, in_shared_queue, yield_now};
+    use quire_memory::Tenant;
+    use std::future::pending;
     use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
@@ -244,6 +249,7 @@ mod tests {
     struct Counting {
         granted: AtomicU32,
         used: AtomicU32,
+        turns: AtomicU32,
     }
 
     impl ComputePool for Counting {
@@ -254,6 +260,11 @@ mod tests {
         }
 
         fn on_end(&self) {}
+
+        fn worker_turn(&self, _: Tenant) -> Option<BoxedFuture<'static, ()>> {
+            self.turns.fetch_add(1, Ordering::Relaxed);
+            None
+        }
 
         fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
             self.granted.fetch_add(1, Ordering::Relaxed);
@@ -312,6 +323,22 @@ mod tests {
             assert!(request.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         }
         assert_eq!(pool.granted.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn request_in_a_shared_queue_skips_admission() {
+        let turns_in_three_polls = |work: BoxedFuture<'static, ()>| {
+            let pool = Arc::new(Counting::default());
+            let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "db"));
+            let mut request = pin!(ComputeFuture::new(work, supervisor, pool.as_ref()));
+            for _ in 0..3 {
+                let _ = request.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            }
+            pool.turns.load(Ordering::Relaxed)
+        };
+
+        assert_eq!(turns_in_three_polls(Box::pin(pending())), 3);
+        assert_eq!(turns_in_three_polls(Box::pin(in_shared_queue(pending()))), 1);
     }
 
     #[test]

@@ -56,17 +56,34 @@ impl SliceLength {
 thread_local! {
     static LENGTH: Cell<SliceLength> = const { Cell::new(SliceLength::Short) };
     static USED_UP: Cell<bool> = const { Cell::new(false) };
-    static YIELDED: Cell<bool> = const { Cell::new(false) };
+    static PAUSE: Cell<PauseReason> = const { Cell::new(PauseReason::Other) };
+}
+
+/// Why work has suspended itself, which determines how it is scheduled when it is woken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PauseReason {
+    /// It used up a whole time slice, and then yielded. Only such work may queue for a CPU: work that
+    /// waits for an event would hold the CPU while it waits.
+    SliceUsedUp,
+    /// See [`crate::wait::in_shared_queue`].
+    SharedQueue,
+    Other,
 }
 
 /// Records that the work on this thread is suspending itself only to let other work run.
 pub(crate) fn note_yield() {
-    YIELDED.set(true);
+    if USED_UP.get() {
+        PAUSE.set(PauseReason::SliceUsedUp);
+    }
 }
 
-/// Runs `work` and returns whether it used up a whole time slice, and then yielded. Work that waits
-/// for an event instead must not queue for a CPU: it would hold the CPU while it waits.
-pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
+/// Records that the work on this thread is suspending itself in a queue that tenants share.
+pub(crate) fn note_shared_queue() {
+    PAUSE.set(PauseReason::SharedQueue);
+}
+
+/// Runs one step of `work`, and returns why it paused.
+pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> PauseReason {
     struct Restore(SliceLength);
 
     impl Drop for Restore {
@@ -76,10 +93,10 @@ pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     }
 
     USED_UP.set(false);
-    YIELDED.set(false);
+    PAUSE.set(PauseReason::Other);
     let _restore = Restore(LENGTH.replace(length));
     work();
-    USED_UP.get() && YIELDED.get()
+    PAUSE.get()
 }
 
 /// Maximum number of documents between clock checks. The interval doubles from one, so slow
@@ -128,6 +145,7 @@ impl TimeSlice {
 
 #[cfg(test)]
 mod tests {
+    use super::PauseReason::{Other, SliceUsedUp};
     use super::{STRIDE_MAX, SliceLength, TimeSlice, run_in_slices};
     use std::time::Instant;
 
@@ -153,7 +171,7 @@ mod tests {
 
     #[test]
     fn run_in_slices_reports_exhausted_slice() {
-        assert!(!run_in_slices(SliceLength::Short, || assert!(!TimeSlice::begin().over)));
+        assert_eq!(run_in_slices(SliceLength::Short, || assert!(!TimeSlice::begin().over)), Other);
         let wait = || {
             let mut slice = TimeSlice::begin();
             std::thread::sleep(SliceLength::Long.duration());
@@ -163,8 +181,8 @@ mod tests {
             wait();
             super::note_yield();
         };
-        assert!(run_in_slices(SliceLength::Long, wait_and_yield));
-        assert!(run_in_slices(SliceLength::Short, wait_and_yield));
-        assert!(!run_in_slices(SliceLength::Short, || {}), "earlier runs must not count");
+        assert_eq!(run_in_slices(SliceLength::Long, wait_and_yield), SliceUsedUp);
+        assert_eq!(run_in_slices(SliceLength::Short, wait_and_yield), SliceUsedUp);
+        assert_eq!(run_in_slices(SliceLength::Short, || {}), Other, "earlier runs must not count");
     }
 }

@@ -47,7 +47,7 @@ pub use creation::{
 };
 pub use document_generator::{DocumentGenerator, GeneratedDocuments};
 pub use fault_injection::FailPointStateMachine;
-pub use interrupt::{SliceLength, TimeSlice, Watch, run_in_slices};
+pub use interrupt::{PauseReason, SliceLength, TimeSlice, Watch, run_in_slices};
 pub use named_snapshots::{
     DatabaseFork, NamedSnapshotSize, drop_snapshot, fork_database, restore_snapshot, save_snapshot,
 };

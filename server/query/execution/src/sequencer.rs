@@ -90,8 +90,7 @@ pub struct Sequencer {
     disk_space: Mutex<DiskSpaceLevel>,
     long_holds: LongHolds,
     row_trackers: RowTrackers,
-    /// May be locked while `state` is held, but not the other way round.
-    scheduler: Mutex<LogScheduler>,
+    scheduler: LogScheduler,
     state: Mutex<State>,
 }
 
@@ -119,7 +118,7 @@ impl Sequencer {
             .with_cpu_clock(crate::thread_cpu_time);
         let long_holds = LongHolds::new(applied.clone());
         Sequencer {
-            scheduler: Mutex::new(LogScheduler::new(&documents, &replica)),
+            scheduler: LogScheduler::new(&documents, &replica),
             documents,
             replica,
             clock,

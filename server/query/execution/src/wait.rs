@@ -3,7 +3,7 @@
 //! Command handlers are async but do not depend on a specific runtime. Timers are supplied by the
 //! process.
 
-use crate::interrupt::note_yield;
+use crate::interrupt::{note_shared_queue, note_yield};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::collections::btree_map::IntoValues;
@@ -44,6 +44,22 @@ pub async fn yield_now() {
         Poll::Pending
     })
     .await;
+}
+
+/// Waits in a queue that only advances when its first waiter runs, and that tenants share.
+///
+/// Priority inheritance: when the request is woken, it does not queue behind its own tenant's other
+/// requests, because those of all other tenants would wait as long. `waiting` must not compute.
+pub async fn in_shared_queue<F: Future>(waiting: F) -> F::Output {
+    let mut waiting = pin!(waiting);
+    std::future::poll_fn(|cx| {
+        let outcome = waiting.as_mut().poll(cx);
+        if outcome.is_pending() {
+            note_shared_queue();
+        }
+        outcome
+    })
+    .await
 }
 
 /// A reusable notification with a generation counter. Each notification wakes all current waiters.

@@ -6,10 +6,13 @@
 //! | `budget` | memory that is reserved ahead, or kept between requests | refuses the reservation |
 //! | `consumers` | the measured memory of running operations | cancels the largest |
 //! | `unchecked_growth` | steps that cannot be cancelled | runs one at a time |
+//!
+//! [`FairQuota`] and [`FairSemaphore`] share memory and other resources between [`Tenant`]s.
 
 mod budget;
 mod consumers;
 mod fair_quota;
+mod fair_semaphore;
 mod process;
 mod spills;
 mod tenant;
@@ -18,6 +21,7 @@ pub mod unchecked_growth;
 pub use budget::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryShare, MemoryUser, Overdraft};
 pub use consumers::{MemoryConsumer, MemoryConsumers};
 pub use fair_quota::{FairQuota, QuotaClaim};
+pub use fair_semaphore::{FairPermit, FairSemaphore, PendingPermit, PermitDuration};
 pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
 pub use quire_allocator::{MemoryAccount, unattributed};
 pub use spills::{SpillCounters, SpillCounts, SpillingStage};

@@ -5,9 +5,8 @@
 //! share it, including the backup.
 
 use crate::compute_threads::{STACK_BYTES, current_tenant};
-use crate::fair_semaphore::{FairSemaphore, PermitDuration};
 use quire_execution::wait::BoxedFuture;
-use quire_memory::MemoryAccount;
+use quire_memory::{FairSemaphore, MemoryAccount, PermitDuration};
 use quire_request::host::BlockingWork;
 use std::sync::LazyLock;
 use tokio::sync::oneshot;

@@ -10,11 +10,10 @@
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
-use crate::fair_semaphore::{FairPermit, FairSemaphore, PermitDuration};
 use crate::worker_admission::{WorkerAdmission, exclude_from_step};
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
-use quire_memory::Tenant;
+use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_query::interruption::{CpuLease, advance_epoch, expects_long_step};
 use quire_request::client::Client;
 use quire_request::compute_pool::{ComputePermit, ComputePool};
@@ -362,8 +361,8 @@ impl TickerState {
 #[cfg(test)]
 mod tests {
     use super::{ComputeThreads, HELD_MAX, TICKS_SERVING};
-    use crate::fair_semaphore::{FairSemaphore, PermitDuration};
     use quire_errors::Result;
+    use quire_memory::{FairSemaphore, PermitDuration};
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
     use quire_request::compute_pool::ComputePool;
     use std::cell::OnceCell;

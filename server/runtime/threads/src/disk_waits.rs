@@ -4,10 +4,10 @@
 //! another thread for the wait, and the request gives up its CPU permit.
 
 use crate::compute_threads::{current_tenant, without_cpu};
-use crate::fair_semaphore::{FairSemaphore, PermitDuration};
 use quire_engine::DiskScheduler;
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
+use quire_memory::{FairSemaphore, PermitDuration};
 use quire_query::abort::try_abort;
 use std::sync::Arc;
 use std::thread::sleep;

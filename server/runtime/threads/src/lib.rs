@@ -10,7 +10,6 @@ pub mod blocking_work;
 pub mod client_probe;
 pub mod compute_threads;
 pub mod disk_waits;
-pub mod fair_semaphore;
 pub mod resource_monitor;
 mod search_tasks;
 mod worker_admission;

@@ -6,10 +6,9 @@
 //! only one for each worker enters Tokio's queue. Other tenants then wait for about one step, whatever
 //! code it runs. A congested tenant still gets all the CPU time that the others leave.
 
-use crate::fair_semaphore::{FairSemaphore, PermitDuration};
 use quire_execution::thread_cpu_time;
 use quire_execution::wait::BoxedFuture;
-use quire_memory::Tenant;
+use quire_memory::{FairSemaphore, PermitDuration, Tenant};
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};

@@ -1,9 +1,9 @@
 //! Shares the log between writers by round robin (design record 0023).
 //!
 //! A command starts with one [`QUANTUM`] of credit, so a short one proposes its entries at once. A
-//! command that needs more is a bulk writer. It waits in a first-in, first-out queue until the
-//! [`LogWindow`] has room, and then takes a [`LogTurn`], which pays for its next entry and is worth at
-//! least a quantum, or the whole window if that is smaller.
+//! command that needs more is a bulk writer. It waits in a queue, in which tenants take turns, until it
+//! is first and the [`LogWindow`] has room. It then takes a [`LogTurn`], which pays for its next entry and
+//! is worth at least a quantum, or the whole window if that is smaller.
 //!
 //! A turn is held only while an entry is validated and proposed, never while waiting for a commit or a
 //! transaction. The queue therefore advances whenever the log does.
@@ -13,14 +13,13 @@ use super::log_window::{LogObservation, LogWindow, STALLED_AFTER};
 use super::rejection::log_blocked;
 use crate::CommitDeadline;
 use crate::concurrency::{ApplyCost, PlannedEntry};
-use crate::wait::{Signal, race};
+use crate::wait::{Either, in_shared_queue, race};
 use parking_lot::{Mutex, MutexGuard};
 use quire_consensus::Replica;
 use quire_documents::Documents;
 use quire_errors::Result;
 use quire_log::StateMachine;
-use std::collections::VecDeque;
-use std::sync::Arc;
+use quire_memory::{FairPermit, FairSemaphore, PendingPermit, PermitDuration, Tenant};
 use std::time::Instant;
 
 /// About 150 small documents in one entry, or 40 entries with one each.
@@ -65,14 +64,18 @@ impl LogShare {
 }
 
 pub(super) struct LogScheduler {
-    window: LogWindow,
-    /// The bulk writers in arrival order. A signal fires when its writer becomes the first.
-    queue: VecDeque<Arc<Signal>>,
+    /// May be locked while the sequencer's lock is held, but not the other way round.
+    window: Mutex<LogWindow>,
+    /// The queue of bulk writers. The first one holds the only permit.
+    queue: FairSemaphore,
 }
 
 impl LogScheduler {
     pub(super) fn new(documents: &Documents, replica: &Replica) -> LogScheduler {
-        LogScheduler { window: LogWindow::new(observe(documents, replica)), queue: VecDeque::new() }
+        LogScheduler {
+            window: Mutex::new(LogWindow::new(observe(documents, replica))),
+            queue: FairSemaphore::new(1, PermitDuration::TimeSlice),
+        }
     }
 }
 
@@ -88,35 +91,42 @@ fn observe(documents: &Documents, replica: &Replica) -> LogObservation {
 /// A bulk writer's place in the queue. The writer drops it after proposing its entry.
 pub(super) struct LogTurn<'s> {
     sequencer: &'s Sequencer,
-    is_first: Arc<Signal>,
+    position: QueuePosition,
     /// `None` while the writer is waiting.
     granted: Option<ApplyCost>,
 }
 
+enum QueuePosition {
+    Behind(PendingPermit),
+    First { _permit: FairPermit },
+}
+
 impl LogTurn<'_> {
-    async fn wait(&self, deadline: &CommitDeadline) -> Result<()> {
+    async fn wait(&mut self, deadline: &CommitDeadline) -> Result<()> {
         let applied = &self.sequencer.applied;
         loop {
-            // Read the signals before the window, so that no later notification is missed.
+            // Read the signal before the window, so that no later notification is missed.
             let generation = applied.generation();
-            let is_first = self.is_first.generation() > 0;
-            if self.is_due(is_first, deadline) {
+            if self.is_due(deadline) {
                 return Ok(());
             }
-            if let Some(cause) = self.sequencer.replica.apply_failure() {
-                return Err(log_blocked(cause));
-            }
 
-            let changed = match is_first {
-                true => applied.changed_since(generation),
-                false => self.is_first.changed_since(0),
-            };
-            race(changed, deadline.sleep_if_limited(STALLED_AFTER)).await;
+            let timer = deadline.sleep_if_limited(STALLED_AFTER);
+            if let QueuePosition::Behind(pending) = &mut self.position {
+                if let Either::First(permit) = race(pending, timer).await {
+                    self.position = QueuePosition::First { _permit: permit };
+                }
+            } else if let Some(cause) = self.sequencer.replica.apply_failure() {
+                return Err(log_blocked(cause));
+            } else {
+                race(applied.changed_since(generation), timer).await;
+            }
         }
     }
 
-    fn is_due(&self, is_first: bool, deadline: &CommitDeadline) -> bool {
-        let window = &self.sequencer.scheduler().window;
+    fn is_due(&self, deadline: &CommitDeadline) -> bool {
+        let window = self.sequencer.window();
+        let is_first = matches!(self.position, QueuePosition::First { .. });
 
         // A write whose `wtimeout` has passed is still executed. Without a majority, it must not
         // wait for the log before it can report the timeout.
@@ -128,18 +138,10 @@ impl LogTurn<'_> {
 }
 
 impl Drop for LogTurn<'_> {
+    /// Occupies the window before the fields are dropped, which lets the next writer go.
     fn drop(&mut self) {
-        let mut scheduler = self.sequencer.scheduler();
         if let Some(granted) = self.granted {
-            scheduler.window.add_turn(granted);
-        }
-
-        let position = scheduler.queue.iter().position(|own| Arc::ptr_eq(own, &self.is_first));
-        if let Some(position) = position {
-            scheduler.queue.remove(position);
-        }
-        if let Some(next) = scheduler.queue.front() {
-            next.notify();
+            self.sequencer.window().add_turn(granted);
         }
     }
 }
@@ -155,9 +157,9 @@ impl Sequencer {
     ) -> Result<Option<LogTurn<'_>>> {
         let Some(mut turn) = self.enqueue_unless_paid(share, cost) else { return Ok(None) };
         // Boxed to keep the future small for short writes.
-        Box::pin(turn.wait(deadline)).await?;
+        Box::pin(in_shared_queue(turn.wait(deadline))).await?;
 
-        let credit = cost.max(QUANTUM.min(self.scheduler().window.size()));
+        let credit = cost.max(QUANTUM.min(self.window().size()));
         turn.granted = Some(credit);
         *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true };
         Ok(Some(turn))
@@ -173,25 +175,22 @@ impl Sequencer {
         // The retry after a conflict may find that its documents have grown.
         let cost_max = if has_unused_turn { credit + credit } else { credit };
 
-        let mut scheduler = self.scheduler();
-        if cost <= cost_max && scheduler.window.has_memory_for(cost) {
+        let mut window = self.window();
+        if cost <= cost_max && window.has_memory_for(cost) {
             if !is_bulk {
-                scheduler.window.note_short_write();
+                window.note_short_write();
             }
             return None;
         }
 
-        let is_first = Arc::new(Signal::default());
-        if scheduler.queue.is_empty() {
-            is_first.notify();
-        }
-        scheduler.queue.push_back(is_first.clone());
-        Some(LogTurn { sequencer: self, is_first, granted: None })
+        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let position = QueuePosition::Behind(self.scheduler.queue.acquire(tenant));
+        Some(LogTurn { sequencer: self, position, granted: None })
     }
 
     /// Returns the cost at which a writer should end its next entry.
     pub(crate) fn entry_cost_target(&self, share: &LogShare) -> ApplyCost {
-        let size = self.scheduler().window.size();
+        let size = self.window().size();
         // A short command is never split.
         if share.0.lock().is_bulk { size } else { size.max(QUANTUM) }
     }
@@ -199,13 +198,13 @@ impl Sequencer {
     /// Records a proposed entry. The caller holds the sequencer's lock, which orders the calls.
     pub(super) fn note_queued(&self, entry: &PlannedEntry) {
         let cost = entry.apply_cost();
-        self.scheduler().window.add_entry(entry.epoch, entry.timestamp, cost);
+        self.window().add_entry(entry.epoch, entry.timestamp, cost);
     }
 
-    /// Locks the scheduler and brings it up to date with the log.
-    fn scheduler(&self) -> MutexGuard<'_, LogScheduler> {
-        let mut scheduler = self.scheduler.lock();
-        scheduler.window.observe(observe(&self.documents, &self.replica));
-        scheduler
+    /// Locks the window and brings it up to date with the log.
+    fn window(&self) -> MutexGuard<'_, LogWindow> {
+        let mut window = self.scheduler.window.lock();
+        window.observe(observe(&self.documents, &self.replica));
+        window
     }
 }

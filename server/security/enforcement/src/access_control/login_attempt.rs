@@ -10,7 +10,7 @@ use crate::audit::AuditEvent;
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::{Signal, race};
+use quire_execution::wait::{Signal, in_shared_queue, race};
 use quire_privileges::{AccessRights, MemberKeys, PeerAddresses, RoleName, UserName};
 use quire_request::client::Client;
 use std::sync::Arc;
@@ -49,9 +49,9 @@ impl<'a> LoginAttempt<'a> {
             let turn = queue.lock().poll(entry.id, rate, Instant::now());
             match turn {
                 LoginTurn::Granted => break,
-                LoginTurn::Queued => notified.await,
+                LoginTurn::Queued => in_shared_queue(notified).await,
                 LoginTurn::After(delay) => {
-                    race(notified, security.host.sleep(delay)).await;
+                    in_shared_queue(race(notified, security.host.sleep(delay))).await;
                 }
             }
 

@@ -4,8 +4,8 @@
 //! take turns, and each tenant's requests are served in order. A tenant therefore gains nothing from
 //! sending more requests.
 
+use crate::tenant::Tenant;
 use parking_lot::Mutex;
-use quire_memory::Tenant;
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -145,33 +145,32 @@ impl Future for PendingPermit {
 #[cfg(test)]
 mod tests {
     use super::{FairPermit, FairSemaphore, PermitDuration};
-    use parking_lot::Mutex;
-    use quire_memory::Tenant;
-    use std::sync::Arc;
+    use crate::Tenant;
+    use std::pin::Pin;
+    use std::task::{Context, Waker};
 
     fn take_all(semaphore: &FairSemaphore, database: &str) -> Vec<FairPermit> {
         std::iter::from_fn(|| semaphore.try_acquire(Tenant::of_database(database))).collect()
     }
 
-    #[tokio::test]
-    async fn tenants_take_turns_however_many_requests_they_send() {
+    #[test]
+    fn tenants_take_turns_however_many_requests_they_send() {
         let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
-        let order = Arc::new(Mutex::new(String::new()));
-        let mut tasks = tokio::task::JoinSet::new();
         let blocker = take_all(&semaphore, "other");
-        for database in ["a", "a", "a", "a", "a", "b", "b", "c"] {
-            let permit = semaphore.acquire(Tenant::of_database(database));
-            let order = order.clone();
-            tasks.spawn(async move {
-                let _permit = permit.await;
-                order.lock().push_str(database);
-            });
-        }
-
-        tokio::task::yield_now().await;
+        let requests = ["a", "a", "a", "a", "a", "b", "b", "c"];
+        let mut waiting =
+            Vec::from(requests.map(|name| (name, semaphore.acquire(Tenant::of_database(name)))));
         drop(blocker);
-        tasks.join_all().await;
-        assert_eq!(*order.lock(), "abcabaaa");
+
+        let mut context = Context::from_waker(Waker::noop());
+        let mut order = String::new();
+        while let Some(granted) = waiting
+            .iter_mut()
+            .position(|(_, permit)| Pin::new(permit).poll(&mut context).is_ready())
+        {
+            order.push_str(waiting.remove(granted).0);
+        }
+        assert_eq!(order, "abcabaaa");
     }
 
     #[test]
