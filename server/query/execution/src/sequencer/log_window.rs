@@ -19,7 +19,7 @@ const UNCONTENDED_WINDOW: Duration = Duration::from_millis(10);
 /// after the short write is expected to finish.
 const CONTENDED_FOR: Duration = Duration::from_millis(50);
 
-/// The log counts as stalled if it has applied none of its entries for this long.
+/// The log counts as stalled if it has applied no entry for this much longer than all of them should take.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(100);
 
 /// The memory limit. It applies separately to the turns, which one entry can exceed, and to the rest.
@@ -76,6 +76,9 @@ pub(super) struct LogWindow {
     entries: WorkQueue,
     /// The work that bulk writers were granted, and that is not applied yet.
     turns: WorkQueue,
+    /// The work of writers that did not wait, because the log was stalled. It is outside the window, so
+    /// that they cannot keep the window full for the writers that wait.
+    overdue: WorkQueue,
     /// The last turn behind which a short write has queued.
     contended_through: Timestamp,
     contended_until: Instant,
@@ -95,6 +98,7 @@ impl LogWindow {
             now,
             entries: WorkQueue::default(),
             turns: WorkQueue::default(),
+            overdue: WorkQueue::default(),
             contended_through: Timestamp::ZERO,
             contended_until: now.at,
             progressed_at: now.at,
@@ -120,6 +124,7 @@ impl LogWindow {
             self.calibrate();
         }
 
+        while self.overdue.pop_applied(now.applied).is_some() {}
         while let Some(turn) = self.turns.pop_applied(now.applied) {
             self.sample_latency(turn.queued);
             if turn.through == self.contended_through {
@@ -162,6 +167,13 @@ impl LogWindow {
         }
     }
 
+    /// Like [`LogWindow::add_turn`], for a writer that has passed the queue.
+    pub(super) fn add_overdue_turn(&mut self, cost: ApplyCost) {
+        if let Some(last) = self.entries.items.back() {
+            self.overdue.push(QueuedWork { through: last.through, cost, queued: self.now });
+        }
+    }
+
     pub(super) fn note_short_write(&mut self) {
         if let Some(turn) = self.turns.items.back() {
             self.contended_through = turn.through;
@@ -173,7 +185,9 @@ impl LogWindow {
     }
 
     pub(super) fn is_stalled(&self) -> bool {
-        !self.entries.items.is_empty() && self.now.at >= self.progressed_at + STALLED_AFTER
+        let expected = Duration::from_nanos(self.entries.cost.0).mul_f64(self.slowdown);
+        !self.entries.items.is_empty()
+            && self.now.at >= self.progressed_at + expected + STALLED_AFTER
     }
 
     /// Returns the size of the window, which is also the target size of an entry.
@@ -197,12 +211,13 @@ impl LogWindow {
     }
 
     pub(super) fn has_memory_for_overdue_turn(&self) -> bool {
-        self.turns.cost < OVERDUE_COST_MAX
+        self.turns.cost + self.overdue.cost < OVERDUE_COST_MAX
     }
 
     /// Returns whether an entry may be proposed without a turn.
     pub(super) fn has_memory_for(&self, cost: ApplyCost) -> bool {
-        self.entries.cost.saturating_sub(self.turns.cost) + cost <= QUEUED_COST_MAX
+        self.entries.cost.saturating_sub(self.turns.cost + self.overdue.cost) + cost
+            <= QUEUED_COST_MAX
     }
 }
 
@@ -288,6 +303,27 @@ mod tests {
 
         window.add_entry(0, Timestamp(2), QUEUED_COST_MAX);
         assert!(!window.has_memory_for(TURN));
+    }
+
+    #[test]
+    fn overdue_writers_do_not_fill_the_window() {
+        let mut window = empty();
+        window.add_entry(0, Timestamp(1), OVERDUE_COST_MAX);
+        window.add_overdue_turn(OVERDUE_COST_MAX);
+
+        assert!(!window.has_memory_for_overdue_turn());
+        assert!(window.has_room_for_turn() && window.has_memory_for(TURN));
+    }
+
+    #[test]
+    fn applying_a_large_entry_is_not_a_stall() {
+        let mut window = empty();
+        window.add_entry(0, Timestamp(1), ApplyCost(1000 * TURN.0));
+
+        for is_stalled in [false, true] {
+            window.observe(LogObservation { at: window.now.at + 600 * MILLISECOND, ..window.now });
+            assert_eq!(window.is_stalled(), is_stalled);
+        }
     }
 
     #[test]

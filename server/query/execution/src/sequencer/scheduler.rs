@@ -94,6 +94,8 @@ pub(super) struct LogTurn<'s> {
     position: QueuePosition,
     /// `None` while the writer is waiting.
     granted: Option<ApplyCost>,
+    /// Whether the writer has passed the queue.
+    is_overdue: bool,
 }
 
 enum QueuePosition {
@@ -107,7 +109,11 @@ impl LogTurn<'_> {
         loop {
             // Read the signal before the window, so that no later notification is missed.
             let generation = applied.generation();
-            if self.is_due(deadline) {
+            if self.may_take_turn() {
+                return Ok(());
+            }
+            if self.may_pass_queue(deadline) {
+                self.is_overdue = true;
                 return Ok(());
             }
 
@@ -124,24 +130,28 @@ impl LogTurn<'_> {
         }
     }
 
-    fn is_due(&self, deadline: &CommitDeadline) -> bool {
-        let window = self.sequencer.window();
-        let is_first = matches!(self.position, QueuePosition::First { .. });
+    fn may_take_turn(&self) -> bool {
+        matches!(self.position, QueuePosition::First { .. })
+            && self.sequencer.window().has_room_for_turn()
+    }
 
-        // A write whose `wtimeout` has passed is still executed. Without a majority, it must not
-        // wait for the log before it can report the timeout.
-        let is_overdue =
-            || window.is_stalled() && deadline.left().is_some_and(|left| left.is_zero());
-        (is_first && window.has_room_for_turn())
-            || (is_overdue() && window.has_memory_for_overdue_turn())
+    /// A write whose `wtimeout` has passed is still executed. Without a majority, it must not wait for
+    /// the log before it can report the timeout.
+    fn may_pass_queue(&self, deadline: &CommitDeadline) -> bool {
+        let window = self.sequencer.window();
+        window.is_stalled()
+            && deadline.left().is_some_and(|left| left.is_zero())
+            && window.has_memory_for_overdue_turn()
     }
 }
 
 impl Drop for LogTurn<'_> {
     /// Occupies the window before the fields are dropped, which lets the next writer go.
     fn drop(&mut self) {
-        if let Some(granted) = self.granted {
-            self.sequencer.window().add_turn(granted);
+        match self.granted {
+            Some(cost) if self.is_overdue => self.sequencer.window().add_overdue_turn(cost),
+            Some(cost) => self.sequencer.window().add_turn(cost),
+            None => {}
         }
     }
 }
@@ -185,7 +195,7 @@ impl Sequencer {
 
         let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
         let position = QueuePosition::Behind(self.scheduler.queue.acquire(tenant));
-        Some(LogTurn { sequencer: self, position, granted: None })
+        Some(LogTurn { sequencer: self, position, granted: None, is_overdue: false })
     }
 
     /// Returns the cost at which a writer should end its next entry.
