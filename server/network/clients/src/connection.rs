@@ -14,7 +14,7 @@ use bytes::{Buf, BufMut};
 use quire_compat::emulated_version::Behaviour;
 use quire_dispatch::Response;
 use quire_failpoints::{ClientMessage, TrafficDirection};
-use quire_memory::MemoryExhausted;
+use quire_memory::{FairQuota, MemoryExhausted, QuotaClaim};
 use quire_peers::PeerLinks;
 use quire_protocol::{
     Compression, DecodeLimits, FrameBuffer, HTTP_RESPONSE, MESSAGE_BYTES_MAX, MessageRejection,
@@ -34,8 +34,8 @@ use quire_transport::tls::{FirstBytes, TlsAcceptError};
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, LazyLock};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -73,6 +73,10 @@ pub(crate) const MEMBER_DETECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum size of the first message on a connection from another replica set member.
 const FIRST_BYTES_MAX: usize = 64 << 10;
+
+/// Limits the closed connections that still execute unacknowledged writes. They count towards the
+/// connection limit, but no proxy or firewall can see them.
+static LINGERING_CONNECTIONS: LazyLock<FairQuota> = LazyLock::new(|| FairQuota::new(500));
 
 #[derive(Debug)]
 pub(crate) enum CloseReason {
@@ -117,6 +121,8 @@ pub(crate) struct ServedConnection<S> {
     held: Option<Request>,
     /// The rate at which to send the next reply, if a test has throttled it.
     pace: Option<Box<ReplyPace>>,
+    /// Set once the client has left, if its unacknowledged writes may continue.
+    lingering: Option<QuotaClaim>,
 }
 
 impl<S: Socket> ServedConnection<S> {
@@ -144,6 +150,7 @@ impl<S: Socket> ServedConnection<S> {
             idle_timer: None,
             held: None,
             pace: None,
+            lingering: None,
         }
     }
 
@@ -547,8 +554,8 @@ impl<S: Socket> ServedConnection<S> {
         open >= BURST_TRANSACTIONS_MIN && request.body().get("autocommit").is_some()
     }
 
-    /// Executes a request, cancelling it if the client disconnects. Unacknowledged writes are not
-    /// cancelled, nor is anything in emulated versions before 4.2.
+    /// Executes a request, cancelling it if the client disconnects. Unacknowledged writes
+    /// continue within [`LINGERING_CONNECTIONS`]. Emulated versions before 4.2 cancel nothing.
     async fn run_once(
         &mut self,
         request: &Request,
@@ -567,13 +574,26 @@ impl<S: Socket> ServedConnection<S> {
         // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect)
-            && !quire_dispatch::is_unacknowledged_write(server, request);
-        tokio::select! {
+        let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
+        let is_unacknowledged = quire_dispatch::is_unacknowledged_write(server, request);
+        let disconnected = async {
+            // Each of many pipelined writes can end before `disconnect` looks at the socket.
+            if is_unacknowledged && client.has_hung_up() {
+                return CloseReason::PeerLeft;
+            }
+            disconnect(&mut self.stream, &mut self.frames, client).await
+        };
+        let reason = tokio::select! {
             biased;
-            response = &mut work => Ok(response),
-            reason = disconnect(&mut self.stream, &mut self.frames, client), if watches => Err(reason),
+            response = &mut work => return Ok(response),
+            reason = disconnected, if watches => reason,
+        };
+
+        if is_unacknowledged && self.lingering.is_none() {
+            let tenant = tenant_of(server.security(), client, request.database());
+            self.lingering = tenant.enter(|| LINGERING_CONNECTIONS.try_claim_one());
         }
+        if is_unacknowledged && self.lingering.is_some() { Ok(work.await) } else { Err(reason) }
     }
 
     /// Returns the largest buffer size to retain for the next request.
