@@ -10,7 +10,7 @@ use icu_collator::options::{
 };
 use icu_collator::preferences::{CollationCaseFirst, CollationNumericOrdering};
 use icu_collator::{CollatorBorrowed, CollatorPreferences};
-use quire_bson::{Bson, DocBuf, RawDoc, RawValue, canonical_type};
+use quire_bson::{Bson, DocBuf, RawDoc, RawValue, call_checkpoint_hook, canonical_type};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -19,6 +19,9 @@ use unicode_normalization::char::is_combining_mark;
 
 /// Two longer strings are compared by their keys.
 const COMPARED_BYTES_MAX: usize = 128 << 10;
+
+/// So are strings that share a longer prefix, in which the collator can need quadratic time.
+const COMMON_PREFIX_BYTES_MAX: usize = 2 << 10;
 
 /// Text that is not stream-safe has at least 14 consecutive marks, of at least two bytes each. It
 /// therefore has `PROBED_MARKS` of them at some multiple of `PROBE_STRIDE_BYTES`.
@@ -106,10 +109,17 @@ impl Collation {
         self.settings.to_document()
     }
 
+    /// Compares two strings. Unlike a binary comparison, this can take time in proportion to the longer one, so
+    /// it is a checkpoint for the caller's loop.
     pub fn compare_text(&self, a: &str, b: &str) -> Ordering {
+        call_checkpoint_hook();
+        if a == b {
+            return Ordering::Equal;
+        }
+
         // The collator buffers the weights up to the first difference. Unlike a key's computation, it
         // cannot be aborted.
-        if a.len().min(b.len()) > COMPARED_BYTES_MAX {
+        if a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b) {
             return self.text_key(a).cmp(&self.text_key(b));
         }
         self.collator.compare(&stream_safe(a), &stream_safe(b))
@@ -145,6 +155,11 @@ impl Collation {
     pub fn affects(value: RawValue<'_>) -> bool {
         matches!(canonical_type(value), 15 | 20 | 25)
     }
+}
+
+fn have_long_common_prefix(a: &str, b: &str) -> bool {
+    let prefix = a.as_bytes().get(..COMMON_PREFIX_BYTES_MAX);
+    prefix.is_some_and(|prefix| b.as_bytes().starts_with(prefix))
 }
 
 /// Splits long runs of combining marks, on which the collator needs quadratic time. See the

@@ -9,12 +9,15 @@ use crate::collation::stream_safe;
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
-    ArrayBuilder, DocBuf, DocBuilder, RawValue, call_decode_hook, call_long_step_hook,
+    ArrayBuilder, DocBuf, DocBuilder, RawValue, call_checkpoint_hook, call_long_step_hook,
 };
 use std::convert::Infallible;
 
-/// Reading this much text, or writing this much of a key, takes milliseconds.
-const LONG_STEP_BYTES: usize = 128 << 10;
+/// The key of a longer string takes milliseconds, in which the collator may write nothing.
+const LONG_TEXT_BYTES: usize = 128 << 10;
+
+/// The growth of a key between two checkpoints.
+const CHECKPOINT_BYTES: usize = 4 << 10;
 
 /// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
@@ -37,43 +40,26 @@ impl CollatedValue<'_> {
     }
 }
 
-/// Counts the bytes that the computation of one value's key reads and writes, and lets the server
-/// interrupt it at intervals.
-#[derive(Default)]
-struct KeyProgress {
-    unchecked_bytes: usize,
-}
-
-impl KeyProgress {
-    fn advance(&mut self, bytes: usize) {
-        self.unchecked_bytes += bytes;
-        if self.unchecked_bytes >= LONG_STEP_BYTES {
-            self.unchecked_bytes = 0;
-            call_long_step_hook();
-        }
-    }
-}
-
 /// Receives a sort key, which can be twenty times as large as its string. The collator can be interrupted
 /// only here.
-struct KeyText<'a> {
-    text: String,
-    progress: &'a mut KeyProgress,
-}
+struct KeyText(String);
 
-impl CollationKeySink for KeyText<'_> {
+impl CollationKeySink for KeyText {
     type Error = Infallible;
     type State = ();
     type Output = ();
 
     fn write(&mut self, (): &mut (), bytes: &[u8]) -> Result<(), Infallible> {
-        self.text.extend(bytes.iter().copied().map(char::from));
-        self.progress.advance(bytes.len());
+        let checkpoints_before = self.0.len() / CHECKPOINT_BYTES;
+        self.0.extend(bytes.iter().copied().map(char::from));
+        if self.0.len() / CHECKPOINT_BYTES > checkpoints_before {
+            call_checkpoint_hook();
+        }
         Ok(())
     }
 
     fn finish(&mut self, (): ()) -> Result<(), Infallible> {
-        call_decode_hook();
+        call_checkpoint_hook();
         Ok(())
     }
 }
@@ -81,50 +67,45 @@ impl CollationKeySink for KeyText<'_> {
 impl Collation {
     /// Returns the collation key of a string.
     pub fn text_key(&self, text: &str) -> String {
-        self.text(text, &mut KeyProgress::default())
+        if text.len() > LONG_TEXT_BYTES {
+            call_long_step_hook();
+        }
+
+        let mut key = KeyText(String::with_capacity(text.len().saturating_mul(2)));
+        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(text), &mut key);
+        key.0
     }
 
     /// Returns the value with every string replaced by its collation key.
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
-        self.value(value, 0, &mut KeyProgress::default())
+        self.key_at_depth(value, 0)
     }
 
     /// Documents and arrays beyond the depth limit are returned unchanged.
-    fn value<'a>(
-        &self,
-        value: RawValue<'a>,
-        depth: usize,
-        progress: &mut KeyProgress,
-    ) -> CollatedValue<'a> {
+    fn key_at_depth<'a>(&self, value: RawValue<'a>, depth: usize) -> CollatedValue<'a> {
         match value {
             RawValue::String(text) | RawValue::Symbol(text) => {
-                CollatedValue::Text(self.text(text, progress))
+                CollatedValue::Text(self.text_key(text))
             }
             RawValue::Document(doc) if depth <= DEPTH_MAX => {
+                call_checkpoint_hook();
                 let mut out = DocBuilder::new();
                 for element in doc {
-                    let key = self.value(element.value(), depth + 1, progress);
+                    let key = self.key_at_depth(element.value(), depth + 1);
                     out.append(element.key(), key.value());
                 }
                 CollatedValue::Document(out.finish())
             }
             RawValue::Array(items) if depth <= DEPTH_MAX => {
+                call_checkpoint_hook();
                 let mut out = ArrayBuilder::detached();
                 for item in items {
-                    out.push(self.value(item.value(), depth + 1, progress).value());
+                    out.push(self.key_at_depth(item.value(), depth + 1).value());
                 }
                 CollatedValue::Array(out.finish())
             }
             other => CollatedValue::Same(other),
         }
-    }
-
-    fn text(&self, text: &str, progress: &mut KeyProgress) -> String {
-        progress.advance(text.len());
-        let mut key =
-            KeyText { text: String::with_capacity(text.len().saturating_mul(2)), progress };
-        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(text), &mut key);
-        key.text
     }
 }
 

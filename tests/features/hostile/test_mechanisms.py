@@ -144,6 +144,21 @@ def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, e
         client.hostile.aggregate(pipeline, maxTimeMS=1000, collation={"locale": "fr"})
 
 
+@pytest.mark.parametrize(
+    "values",
+    [
+        pytest.param(["\u0301" * 60_000 + last for last in "abcdefghij"], id="common prefix"),
+        pytest.param(["z" * 1_500_000] + ["a"] * 100_000, id="one long string"),
+        pytest.param([{"z": [1] * 100_000}] + [{"a": 1}] * 100_000, id="one large document"),
+    ],
+)
+def test_collated_comparisons_are_interrupted(client: Client, values: list[object]) -> None:
+    pipeline = [{"$documents": [{"values": values}]}, {"$project": {"size": {"$type": {"$max": "$values"}}}}]
+    # The fixture fails after a stall.
+    with suppress(ExecutionTimeout):
+        client.hostile.aggregate(pipeline, maxTimeMS=2000, collation={"locale": "en"})
+
+
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))
@@ -421,6 +436,25 @@ def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Clie
             connection.sendall(message)
         for _ in range(20):
             bystander.work()
+
+
+def test_unacknowledged_writes_of_closed_connections_are_limited(server: Server, client: Client) -> None:
+    more_to_come = 2
+    message = bytearray(encode({"update": "items", "updates": [{"q": {}, "u": {"n": 2}}], "writeConcern": {"w": 0}}))
+    struct.pack_into("<I", message, 16, more_to_come)
+
+    client.hostile.items.insert_one({})
+    with client.start_session() as session, session.start_transaction():
+        client.hostile.items.update_one({}, {"$set": {"n": 1}}, session=session)
+        for _ in range(800):
+            with socket.create_connection(("127.0.0.1", server.port)) as connection:
+                connection.sendall(message)
+
+        def has_settled() -> bool:
+            connections = client.admin.command("serverStatus")["connections"]
+            return connections["totalCreated"] > 800 and 500 < connections["current"] < 520
+
+        eventually(has_settled, "the excess connections to close")
 
 
 def test_stored_long_key_does_not_prevent_updates() -> None:

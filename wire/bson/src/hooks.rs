@@ -6,6 +6,7 @@
 use std::sync::OnceLock;
 
 static DECODE_HOOK: OnceLock<fn()> = OnceLock::new();
+static CHECKPOINT_HOOK: OnceLock<fn()> = OnceLock::new();
 static LONG_STEP_HOOK: OnceLock<fn()> = OnceLock::new();
 
 /// Sets the function that is called before each element is decoded, unless one is already set. It
@@ -33,6 +34,21 @@ pub(crate) fn elements_to_decode<T>(
             hook();
         }
     })
+}
+
+/// Sets the function that lets the server interrupt a computation, unless one is already set. It may block or
+/// unwind.
+#[inline]
+pub fn set_checkpoint_hook(hook: fn()) {
+    CHECKPOINT_HOOK.get_or_init(|| hook);
+}
+
+/// Calls the checkpoint hook from a function that can cost more than its callers expect.
+#[inline]
+pub fn call_checkpoint_hook() {
+    if let Some(hook) = CHECKPOINT_HOOK.get() {
+        hook();
+    }
 }
 
 /// Sets the function that is called before a library computes for long, unless one is already set. It may

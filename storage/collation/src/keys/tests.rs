@@ -1,6 +1,6 @@
 use crate::{Collation, CollationSettings};
 use proptest::prelude::*;
-use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_long_step_hook};
+use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_checkpoint_hook};
 use std::cell::Cell;
 
 fn collation(locale: &str, strength: i32, extra: (&str, Bson)) -> Collation {
@@ -97,7 +97,7 @@ fn long_keys_can_be_interrupted() {
     thread_local! {
         static CALLS: Cell<usize> = const { Cell::new(0) };
     }
-    set_long_step_hook(|| CALLS.set(CALLS.get() + 1));
+    set_checkpoint_hook(|| CALLS.set(CALLS.get() + 1));
     let calls_for = |value: Bson| {
         collations()[0].key(DocBuf::from(&doc! { "v": value }).as_raw().get("v").unwrap());
         CALLS.take()
@@ -105,7 +105,7 @@ fn long_keys_can_be_interrupted() {
 
     // This ligature expands to 18 characters.
     let text = |length| "\u{fdfa}".repeat(length);
-    assert_eq!(calls_for(text(100).into()), 0);
-    assert!(calls_for(text(100_000).into()) > 10);
-    assert!(calls_for(vec![text(100); 1000].into()) > 10);
+    assert!(calls_for(text(100_000).into()) > 100);
+    assert!(calls_for(vec![text(100); 1000].into()) >= 1000);
+    assert!(calls_for(vec![1].into()) > 0);
 }

@@ -7,7 +7,8 @@
 //! on the proposer's thread, is never aborted.
 
 use super::interruption::{
-    announce_long_step, check_growth, checkpoint, current_budget, current_supervisor, yield_point,
+    announce_long_step, check_growth, checkpoint, current_budget, current_supervisor,
+    is_checkpoint_due, yield_point,
 };
 use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
 use quire_errors::{CommandError, Result};
@@ -30,6 +31,7 @@ struct Aborted(CommandError);
 #[inline]
 pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
     quire_bson::set_decode_hook(abort_point);
+    quire_bson::set_checkpoint_hook(on_checkpoint);
     quire_bson::set_long_step_hook(on_long_step);
     set_overrun_hook(on_overrun);
 
@@ -108,7 +110,14 @@ pub fn on_long_step() {
     }
 
     announce_long_step();
-    if may_stop_here() { checkpoint_or_abort() } else { yield_point() }
+    on_checkpoint();
+}
+
+/// A checkpoint in code that cannot fail. Aborts an interrupted operation.
+fn on_checkpoint() {
+    if is_checkpoint_due() && !is_protected() {
+        if may_stop_here() { checkpoint_or_abort() } else { yield_point() }
+    }
 }
 
 fn may_stop_here() -> bool {

@@ -100,8 +100,12 @@ pub fn advance_epoch() {
 /// the client controls.
 #[inline]
 pub fn checkpoint() -> Result<()> {
-    let epoch = EPOCH.load(Ordering::Relaxed);
-    if LAST_EPOCH.get() == epoch && !has_allocated_step() { Ok(()) } else { poll_supervisor(epoch) }
+    if is_checkpoint_due() { poll_supervisor() } else { Ok(()) }
+}
+
+#[inline]
+pub(super) fn is_checkpoint_due() -> bool {
+    LAST_EPOCH.get() != EPOCH.load(Ordering::Relaxed) || has_allocated_step()
 }
 
 /// Gives other clients a chance to run. Use it instead of [`checkpoint`] in a loop that cannot
@@ -127,7 +131,8 @@ pub fn expects_long_step() -> bool {
 }
 
 #[cold]
-fn poll_supervisor(epoch: u32) -> Result<()> {
+fn poll_supervisor() -> Result<()> {
+    let epoch = EPOCH.load(Ordering::Relaxed);
     let Some(supervisor) = current_supervisor() else {
         start_step();
         LAST_EPOCH.set(epoch);
