@@ -19,6 +19,7 @@ import pytest
 from attacker import Attacker, prepare
 from generator import Attack, Example
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating
+from operands import stored
 
 from harness.replica_set import ReplicaSet
 from harness.server import Server
@@ -40,6 +41,15 @@ ALWAYS_REJECTED = {
     *(f"field_filter {name}" for name in ["$maxDistance", "$minDistance", "$options"]),
     *(f"stage {name}" for name in ["$changeStreamSplitLargeEvent", "$indexStats", "$listSessions", "$querySettings", "$queryStats"]),
     *(f"Search operators {name}" for name in ["hasAncestor", "hasRoot"]),
+}
+
+EXPRESSION_TABLES = {"expression", "accumulator", "window_function"}
+# Under a collation, a comparison can cost as much as its larger operand, or more.
+SKEWED_ARRAYS = {
+    "long string": ["z" * 1_500_000] + ["a"] * 100_000,
+    "large document": [{"z": [1] * 100_000}] + [{"a": 1}] * 100_000,
+    "common prefixes": ["\u0301" * 60_000 + last for last in "abcdefghij"],
+    "expanding strings": ["\ufdfa" * 1000] * 2000,
 }
 
 
@@ -141,3 +151,20 @@ def test_attacks_on_every_entry(examples: list[Example]) -> None:
     attacks = shuffled_attacks(examples)
     one_for_each_entry = {attack.example.entry: attack for attack in attacks}
     attack_and_restart(attacks if IS_LONG else list(one_for_each_entry.values()))
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("array", SKEWED_ARRAYS)
+def test_every_operator_on_arrays_under_a_collation(examples: list[Example], array: str) -> None:
+    source = {"$documents": [stored(2) | {"array": SKEWED_ARRAYS[array]}]}
+    options = {"aggregate": 1, "collation": {"locale": "en"}, "maxTimeMS": 100}
+    reading = [example for example in examples if example.table in EXPRESSION_TABLES and "$array" in str(example.operand)]
+    assert len(reading) > 30
+
+    # The server's teardown fails after a stall.
+    with Server(*FLAGS) as server, server.client() as client:
+        for example in reading:
+            command = example.build("", example.operand) | options
+            command["pipeline"].insert(0, source)
+            assert client.hostile.command(command, check=False).get("code") != INTERNAL_ERROR, example.entry
+        assert memory_mib(server) <= TOLERATED_MIB
