@@ -2,13 +2,18 @@
 
 import os
 import random
+import socket
+import struct
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
 from datetime import datetime, timedelta
 
+import bson
 import pytest
 from pymongo import WriteConcern
 
 from harness.buckets import assert_equal_states, document, fill, flags, settle
+from harness.proxy import OP_MSG
 from harness.replica_set import ReplicaSet
 from harness.server import Server
 from harness.waiting import eventually
@@ -71,12 +76,23 @@ def test_bulk_writer_that_waits_for_the_bucket_blocks_no_other(tmp_path):
             server.kill()
 
 
+def encode(command: dict) -> bytes:
+    body = bson.encode(command | {"$db": "shop"})
+    return struct.pack("<iiiiIB", 21 + len(body), 1, 0, OP_MSG, 0, 0) + body
+
+
+def was_rejected(connection: socket.socket) -> bool:
+    with suppress(BlockingIOError):
+        return b"too many" in connection.recv(4096, socket.MSG_DONTWAIT | socket.MSG_PEEK)
+    return False
+
+
 def test_readers_that_wait_for_the_bucket_leave_threads_for_others(tmp_path):
     readers = 600
     with (
         Server(*flags(str(tmp_path), 1)[:-1]) as server,
-        server.client(retryReads=False, maxPoolSize=None) as client,
-        ThreadPoolExecutor(readers) as threads,
+        server.client(retryReads=False) as client,
+        ExitStack() as sockets,
     ):
         client.shop.items.insert_many({"_id": n} | measurement(0, n) for n in range(20 * readers))
         settle(client)
@@ -85,12 +101,19 @@ def test_readers_that_wait_for_the_bucket_leave_threads_for_others(tmp_path):
         settle(client)
         client.other.items.insert_one({"_id": 1})
 
+        # All reads must start before the first one times out, so connect in advance and send them in one burst.
+        connections = [sockets.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(readers)]
+        for connection in connections:
+            connection.sendall(encode({"ping": 1}))
+        assert all(connection.recv(4096) for connection in connections)
+
         for table in tmp_path.glob("tables/*"):
             table.unlink()
             os.mkfifo(table)
         try:
-            reads = [threads.submit(client.shop.items.find_one, 20 * n) for n in range(readers)]
-            eventually(lambda: any(read.done() and "too many" in str(read.exception()) for read in reads), "a read to be rejected")
+            for n, connection in enumerate(connections):
+                connection.sendall(encode({"find": "items", "filter": {"_id": 20 * n}}))
+            eventually(lambda: any(map(was_rejected, connections)), "a read to be rejected")
             assert client.other.items.find_one(1)
         finally:
             server.kill()
