@@ -49,11 +49,15 @@ class Suite:
     recipe: Callable[[Job], None]
     purpose: str
     is_rust: bool = False
+    # Whether the suite computes so much that a slow machine needs more than the usual time.
+    is_heavy: bool = False
 
     @property
     def minutes(self) -> int:
         """The default time limit. It includes downloads, and for the Rust tests their compilation."""
-        return 120 if self.is_rust else 30
+        if self.is_rust:
+            return 120
+        return 60 if self.is_heavy else 30
 
 
 class CommandFailed(Exception):

@@ -16,7 +16,7 @@ SUITES = [
     Suite("rust",             [1],    ".",                                  recipes.rust,             "the Rust tests", is_rust=True),
     Suite("rust_slow",        [2],    ".",                                  recipes.rust_slow,        "the Rust tests in modules named slow", is_rust=True),
     Suite("python",           [1, 2], "compatibility/drivers/python",       recipes.pytest,           "PyMongo"),
-    Suite("hostile",          [1, 2], "features/hostile",                   recipes.pytest,           "a tenant tries to exhaust memory and CPUs"),
+    Suite("hostile",          [1, 2], "features/hostile",                   recipes.pytest,           "a tenant tries to exhaust memory and CPUs", is_heavy=True),
     Suite("unified",          [2, 1], "compatibility/unified",              recipes.unified,          "MongoDB's specification tests"),
     Suite("migration",        [2, 1], "features/migration",                 recipes.migration,        "live migration from MongoDB, and back"),
     Suite("bucket",           [2, 1], "features/bucket",                    recipes.bucket,           "table files in object storage"),
