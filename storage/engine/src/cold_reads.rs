@@ -29,7 +29,8 @@ pub trait DiskScheduler: Send + Sync {
 
 /// Loads data into an engine's cache.
 pub trait Prefetcher {
-    /// Reads the data in parallel and waits for it. Errors are left for the real read to report.
+    /// Reads the data in parallel and waits for it. Errors are left for the real read to report. May unwind
+    /// to abort the operation.
     fn load(&self, misses: &[CacheMiss]);
 }
 

@@ -31,7 +31,7 @@ pub fn options(
     options.short_key_spaces = &["rows"];
     options.large_value_spaces = &["rows"];
     options.resident_spaces = quire_documents::RESIDENT_SPACES;
-    options.on_long_scan = quire_query::abort::on_long_step;
+    options.on_long_read = quire_query::abort::on_long_step;
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
     } else {

@@ -36,6 +36,11 @@ const READAHEAD_BYTES: usize = 256 << 10;
 /// The number of reads in the first round of a parallel load.
 const FIRST_ROUND_READS: usize = 16;
 
+/// A prefetch lets its operation yield or be aborted after it has searched the cache, or read the disk, for this
+/// long. Among very long keys, even a cached lookup takes milliseconds.
+const SEARCH_STEP: Duration = Duration::from_millis(5);
+const LOAD_STEP: Duration = Duration::from_millis(200);
+
 /// Limits on the helper threads of one parallel load, and of the whole store.
 const LOAD_THREADS_MAX: usize = 64;
 const STORE_THREADS_MAX: usize = 256;
@@ -130,15 +135,22 @@ impl DiskMonitor {
         result.unwrap_or_else(read)
     }
 
-    /// Calls `read` for each item, on this thread and as many helper threads as are available.
+    /// Calls `read` for the items, on this thread and as many helper threads as are available. Stops after
+    /// [`LOAD_STEP`], and returns the items that remain.
+    ///
     /// Starting a thread takes a fraction of a slow read, so the threads are not pooled.
-    fn in_parallel<T: Sync>(&self, items: &[T], read: impl Fn(&T) + Sync) {
+    fn in_parallel<'i, T: Sync>(&self, items: &'i [T], read: impl Fn(&T) + Sync) -> &'i [T] {
+        let started = Instant::now();
         let next = AtomicUsize::new(0);
         let work = || {
             while let Some(item) = items.get(next.fetch_add(1, Relaxed)) {
                 read(item);
+                if started.elapsed() >= LOAD_STEP {
+                    break;
+                }
             }
         };
+
         let mut reserved = 0;
         thread::scope(|scope| {
             while reserved + 1 < items.len().min(LOAD_THREADS_MAX)
@@ -155,26 +167,33 @@ impl DiskMonitor {
             work();
         });
         self.helper_threads.fetch_sub(reserved, Relaxed);
+
+        items.get(next.into_inner()..).unwrap_or_default()
     }
 }
 
 impl Store {
-    /// Loads the misses into the block cache. The caller must be inside [`DiskMonitor::wait`].
-    ///
-    /// Neighbouring keys often share a block, and RocksDB does not merge concurrent reads of one
-    /// block. A first round therefore loads an evenly spaced sample, and a second one the misses
-    /// that remain.
-    pub(super) fn load_in_parallel(&self, misses: &[CacheMiss]) {
+    /// Loads the misses into the block cache.
+    fn load_in_parallel(&self, mut misses: &[&CacheMiss]) {
         let load = |miss: &&CacheMiss| self.load_one(ReadOptions::default(), miss);
-        let mut cold: Vec<&CacheMiss> = misses.iter().filter(|it| !self.is_cached(it)).collect();
-        if cold.len() > FIRST_ROUND_READS {
-            cold.sort_by_key(|miss| miss.key());
-            let stride = cold.len().div_ceil(FIRST_ROUND_READS);
-            let sample: Vec<&CacheMiss> = cold.iter().copied().step_by(stride).collect();
-            self.disk.in_parallel(&sample, load);
-            cold.retain(|miss| !self.is_cached(miss));
+        while !misses.is_empty() {
+            misses = self.disk.wait(|| self.disk.in_parallel(misses, load));
+            if !misses.is_empty() {
+                (self.options.on_long_read)();
+            }
         }
-        self.disk.in_parallel(&cold, load);
+    }
+
+    /// Removes the misses that the cache can answer by now.
+    fn remove_cached(&self, misses: &mut Vec<&CacheMiss>) {
+        let mut step_started = Instant::now();
+        misses.retain(|miss| {
+            if step_started.elapsed() >= SEARCH_STEP {
+                (self.options.on_long_read)();
+                step_started = Instant::now();
+            }
+            !self.is_cached(miss)
+        });
     }
 
     fn is_cached(&self, miss: &CacheMiss) -> bool {
@@ -235,10 +254,21 @@ impl Store {
 }
 
 impl Prefetcher for Store {
+    /// Neighbouring keys often share a block, and RocksDB does not merge concurrent reads of one
+    /// block. A first round therefore loads an evenly spaced sample, and a second one the misses
+    /// that remain.
     fn load(&self, misses: &[CacheMiss]) {
-        if !misses.iter().all(|miss| self.is_cached(miss)) {
-            self.disk.wait(|| self.load_in_parallel(misses));
+        let mut cold: Vec<&CacheMiss> = misses.iter().collect();
+        self.remove_cached(&mut cold);
+
+        if cold.len() > FIRST_ROUND_READS {
+            cold.sort_by_key(|miss| miss.key());
+            let stride = cold.len().div_ceil(FIRST_ROUND_READS);
+            let sample: Vec<&CacheMiss> = cold.iter().copied().step_by(stride).collect();
+            self.load_in_parallel(&sample);
+            self.remove_cached(&mut cold);
         }
+        self.load_in_parallel(&cold);
     }
 }
 

@@ -48,8 +48,9 @@ pub struct RocksOptions {
     pub memory_files: Option<MemoryFileSystem>,
     /// Runs the reads that wait for a slow disk. If `None`, every read simply blocks its thread.
     pub disk_scheduler: Option<Arc<dyn DiskScheduler>>,
-    /// Called regularly while a scan skips tombstones and invisible versions. It may block or unwind.
-    pub on_long_scan: fn(),
+    /// Called regularly while a scan skips tombstones and invisible versions, and during a long prefetch. It may
+    /// block or unwind.
+    pub on_long_read: fn(),
     /// Serves the reads of table files. A read is then cold only if it needs the network.
     pub table_files: Option<Arc<dyn TableFiles>>,
 }
@@ -72,7 +73,7 @@ impl RocksOptions {
             background_jobs: background_jobs(),
             memory_files: None,
             disk_scheduler: None,
-            on_long_scan: || (),
+            on_long_read: || (),
             table_files: None,
         }
     }

@@ -94,7 +94,7 @@ impl Store {
 
                     let before = part.clone();
                     if limit >= LONG_RUN {
-                        (self.options.on_long_scan)();
+                        (self.options.on_long_read)();
                         self.skip_one_step(snapshot, scan, &mut part)?;
                     }
                     self.probe(scan, &before);

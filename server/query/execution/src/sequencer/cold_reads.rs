@@ -8,6 +8,7 @@ use super::scheduler::LogTurn;
 use super::{CommitGate, ProposalPace, Sequenced, Sequencer};
 use crate::concurrency::{BatchRejection, WriteBatch};
 use quire_documents::{ReadView, cache_only};
+use quire_query::interruption::yield_point;
 
 /// After missing the same data this many times, a writer reads under the lock, so that it finishes even if
 /// the cache does not keep its data.
@@ -36,6 +37,7 @@ pub(super) fn try_from_cache<T, E>(
 
         prefetcher.load(&misses);
         loaded.push(misses);
+        yield_point();
     }
     None
 }

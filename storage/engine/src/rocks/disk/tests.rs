@@ -1,6 +1,6 @@
 //! Tests of reads that miss the block cache, on a fast and on a slow disk.
 
-use super::{SAMPLE_MICROS_MAX, SLOW_MICROS};
+use super::{LOAD_STEP, LOAD_THREADS_MAX, SAMPLE_MICROS_MAX, SLOW_MICROS};
 use crate::{
     Batch, Direction, DiskScheduler, Durability, Engine, KeyRange, Overlay, Read, RocksEngine,
     RocksOptions, Space, ValueBound, cache_only, prefetch_with_priority,
@@ -158,6 +158,23 @@ fn neighbouring_keys_share_reads() {
     let (engine, _directory) = cold_engine(Some(&disk));
     check_get_many(&engine, 0..128);
     assert!((1..=24).contains(&disk.reads.load(SeqCst)), "{:?}", disk.reads);
+}
+
+#[test]
+fn long_load_ends_after_one_step_and_returns_the_rest() {
+    let (engine, _directory) = cold_engine(None);
+    let items: Vec<usize> = (0..1000).collect();
+    let done = parking_lot::Mutex::new(Vec::new());
+
+    let rest = engine.store.disk.in_parallel(&items, |item| {
+        std::thread::sleep(LOAD_STEP);
+        done.lock().push(*item);
+    });
+
+    let mut done = done.into_inner();
+    done.sort_unstable();
+    assert!((1..=LOAD_THREADS_MAX).contains(&done.len()), "{done:?}");
+    assert_eq!([&done, rest].concat(), items);
 }
 
 #[test]

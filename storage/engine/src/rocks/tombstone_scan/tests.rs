@@ -18,8 +18,8 @@ thread_local! {
 fn engine() -> RocksEngine {
     let memory_files = Some(MemoryFileSystem::new().unwrap());
     let options = RocksOptions::data("/data", &["index"]);
-    let on_long_scan = || STEPS.set(STEPS.get() + 1);
-    RocksEngine::open(RocksOptions { on_long_scan, memory_files, page_bytes: 0, ..options })
+    let on_long_read = || STEPS.set(STEPS.get() + 1);
+    RocksEngine::open(RocksOptions { on_long_read, memory_files, page_bytes: 0, ..options })
         .unwrap()
 }
 
