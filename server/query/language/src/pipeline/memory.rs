@@ -36,6 +36,12 @@ pub(super) enum MemoryLimitHit {
     Server,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Essential,
+    Spillable,
+}
+
 impl StageMemory {
     pub(super) fn new(workspace: &Workspace) -> StageMemory {
         StageMemory {
@@ -58,12 +64,24 @@ impl StageMemory {
     /// because they are already allocated.
     #[inline]
     pub(super) fn take(&mut self, bytes: usize) -> Result<(), MemoryLimitHit> {
+        self.take_as(bytes, Need::Essential)
+    }
+
+    /// Like [`StageMemory::take`], but fails earlier, to leave memory for stages that cannot spill and for
+    /// replies. The caller must be able to continue with less memory.
+    #[inline]
+    pub(super) fn take_spillable(&mut self, bytes: usize) -> Result<(), MemoryLimitHit> {
+        self.take_as(bytes, Need::Spillable)
+    }
+
+    #[inline]
+    fn take_as(&mut self, bytes: usize, need: Need) -> Result<(), MemoryLimitHit> {
         self.used = self.used.saturating_add(bytes);
-        if self.used <= self.charge.bytes() { Ok(()) } else { self.grow() }
+        if self.used <= self.charge.bytes() { Ok(()) } else { self.grow(need) }
     }
 
     #[cold]
-    fn grow(&mut self) -> Result<(), MemoryLimitHit> {
+    fn grow(&mut self, need: Need) -> Result<(), MemoryLimitHit> {
         if self.used > STAGE_BYTES_MAX {
             return Err(MemoryLimitHit::Stage);
         }
@@ -72,12 +90,11 @@ impl StageMemory {
             return Ok(());
         }
 
-        let can_spill = self.may_spill && self.is_worth_spilling();
+        let can_spill = need == Need::Spillable && self.may_spill && self.is_worth_spilling();
         if can_spill && self.charge.budget().should_spill(self.used) {
             return Err(MemoryLimitHit::Server);
         }
 
-        // A stage that can spill leaves memory for those that cannot, and for replies.
         let try_hold =
             if can_spill { MemoryCharge::try_hold_deferrable } else { MemoryCharge::try_hold };
         let ahead = self.used.saturating_add(self.used / AHEAD_PARTS).min(STAGE_BYTES_MAX);

@@ -133,7 +133,7 @@ impl Sorter {
             }
             keyed.sequence = self.take_sequence();
             let bytes = self.insert(keyed);
-            self.memory.take(bytes).or_else(|full| self.spill_or_fail(full))?;
+            self.memory.take_spillable(bytes).or_else(|full| self.spill_or_fail(full))?;
         }
         Ok(())
     }
@@ -193,7 +193,7 @@ impl Sorter {
         } else {
             self.insert(Keyed { key: SmallVec::from_slice(key), sequence, row: row.into() })
         };
-        self.memory.take(bytes).or_else(|full| self.spill_or_fail(full))
+        self.memory.take_spillable(bytes).or_else(|full| self.spill_or_fail(full))
     }
 
     fn spill_or_fail(&mut self, full: MemoryLimitHit) -> Result<()> {

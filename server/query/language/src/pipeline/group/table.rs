@@ -265,20 +265,23 @@ impl GroupTable {
     }
 
     fn charge(&mut self, spec: &GroupSpec, bytes: usize) -> Result<()> {
-        self.memory.take(bytes).or_else(|full| self.spill_or_fail(spec, full))
+        let taken = match self.can_spill() {
+            true => self.memory.take_spillable(bytes),
+            false => self.memory.take(bytes),
+        };
+        taken.or_else(|full| self.spill_or_fail(spec, full))
+    }
+
+    /// Spilling does not help if there is only one group, because a single group must fit in memory.
+    fn can_spill(&self) -> bool {
+        self.may_spill && self.ids.len() > 1
     }
 
     #[cold]
     fn spill_or_fail(&mut self, spec: &GroupSpec, full: MemoryLimitHit) -> Result<()> {
         let is_worth_spilling = full == MemoryLimitHit::Stage || self.memory.is_worth_spilling();
         let store = match &spec.workspace.disk {
-            // Spilling does not help if there is only one group, because a single group must fit in
-            // memory.
-            DiskUse::Allowed(store)
-                if self.may_spill && is_worth_spilling && self.ids.len() > 1 =>
-            {
-                store
-            }
+            DiskUse::Allowed(store) if self.can_spill() && is_worth_spilling => store,
             _ => return Err(self.memory_error(spec, full)),
         };
         let Some(mut spill) = self.spill.take() else {

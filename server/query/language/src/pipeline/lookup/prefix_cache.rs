@@ -74,7 +74,7 @@ impl PrefixCache {
             let mut keep = |row: PipelineRow<'_>| {
                 let before = found.len();
                 found.push_doc(row.doc);
-                is_usable = self.memory.take(found.len().saturating_sub(before)).is_ok();
+                is_usable = self.memory.take_spillable(found.len().saturating_sub(before)).is_ok();
                 Ok(if is_usable { Flow::More } else { Flow::End })
             };
             stopped = foreign.read(&cursor, &mut keep)?;

@@ -201,7 +201,11 @@ impl JoinTable {
             }
         };
         bytes += by_key.put(at);
-        match self.memory.take(bytes) {
+        let taken = match self.documents {
+            JoinedDocuments::InMemory(_) => self.memory.take_spillable(bytes),
+            JoinedDocuments::OnDisk(_) => self.memory.take(bytes),
+        };
+        match taken {
             Ok(()) => Ok(None),
             Err(full) => Ok(self.spill(full)?.map(TableProgress::Full)),
         }

@@ -58,7 +58,7 @@ impl WindowPartition {
         };
         for (number, function_spec) in spec.functions.iter().enumerate() {
             let item = function_spec.item(env, point, keys.sort_key, spec.sort.order())?;
-            let held = memory.take(item.bytes());
+            let held = memory.take_spillable(item.bytes());
             if let Some(function) = self.functions.get_mut(number) {
                 function.push(item)?;
             }
@@ -76,7 +76,7 @@ impl WindowPartition {
         row: PipelineRow<'_>,
         memory: &mut StageMemory,
     ) -> Result<()> {
-        let held = memory.take(row.doc.as_bytes().len());
+        let held = memory.take_spillable(row.doc.as_bytes().len());
         self.rows.push(row)?;
         if held.is_err() { self.account(spec, memory) } else { Ok(()) }
     }
@@ -84,14 +84,18 @@ impl WindowPartition {
     /// Recomputes the partition's memory usage, and spills the buffered documents if usage exceeds
     /// the limit.
     pub(super) fn account(&mut self, spec: &Spec, memory: &mut StageMemory) -> Result<()> {
-        if set_charge(memory, self.bytes()).is_ok() {
+        let growth = release_surplus(memory, self.bytes());
+        if memory.take_spillable(growth).is_ok() {
             return Ok(());
         }
         if let DiskUse::Allowed(store) = &spec.workspace.disk {
             self.rows.spill(store.as_ref())?;
         }
+
+        // The windows cannot spill.
         let held = self.bytes();
-        set_charge(memory, held).map_err(|full| match full {
+        let growth = release_surplus(memory, held);
+        memory.take(growth).map_err(|full| match full {
             MemoryLimitHit::Server => memory.server_limit_error(),
             MemoryLimitHit::Stage => CommandError::location(
                 5_414_201,
@@ -168,8 +172,9 @@ impl WindowPartition {
     }
 }
 
-fn set_charge(memory: &mut StageMemory, bytes: usize) -> Result<(), MemoryLimitHit> {
+/// Releases the counted memory above `bytes`, and returns how many of `bytes` are not counted yet.
+fn release_surplus(memory: &mut StageMemory, bytes: usize) -> usize {
     let before = memory.used();
     memory.release(before.saturating_sub(bytes));
-    memory.take(bytes.saturating_sub(before))
+    bytes.saturating_sub(before)
 }

@@ -172,6 +172,36 @@ fn single_group_over_memory_budget_fails() {
     }
 }
 
+/// A stage that could spill leaves a quarter of its tenant's share free. One that cannot may use it.
+#[test]
+fn allowing_disk_use_never_makes_a_stage_fail() {
+    let all = doc! { "$push": "$pad" };
+    let first = doc! { "$max": "$pad", "window": { "documents": [0, "unbounded"] } };
+    let stages = [
+        doc! { "$group": { "_id": null, "all": &all } },
+        doc! { "$bucketAuto": { "groupBy": "$absent", "buckets": 1, "output": { "all": &all } } },
+        doc! { "$facet": { "all": [{ "$match": {} }] } },
+        doc! { "$setWindowFields": { "sortBy": { "n": 1 }, "output": { "first": first } } },
+    ];
+    let succeeds = |stage: &Document, disk: DiskUse, count: i32| {
+        let workspace = Workspace { memory: Arc::new(MemoryBudget::new(4 << 20)), disk };
+        let constants = Arc::new(Constants { workspace, ..Constants::default() });
+        let docs = (0..count).map(|n| doc! { "n": n, "pad": format!("{:010000}", count - n) });
+        run_parsed(&parse_by(&constants, [stage.clone()]).unwrap(), docs.collect()).is_ok()
+    };
+
+    for stage in &stages {
+        let counts = (50..500).step_by(10);
+        let fitting: Vec<i32> =
+            counts.take_while(|count| succeeds(stage, DiskUse::NotAllowed, *count)).collect();
+        assert!((1..45).contains(&fitting.len()), "{stage}: {fitting:?}");
+        for count in fitting {
+            let disk = DiskUse::Allowed(Arc::new(MemoryStore::default()));
+            assert!(succeeds(stage, disk, count), "{stage}: {count} documents");
+        }
+    }
+}
+
 /// When the matches of a `$lookup` followed by `$unwind` do not fit in memory, they are queried
 /// again for each row instead of being cached.
 #[test]
