@@ -20,13 +20,16 @@ const UNCONTENDED_WINDOW: Duration = Duration::from_millis(10);
 const CONTENDED_FOR: Duration = Duration::from_millis(50);
 
 /// The log counts as stalled if it has applied no entry for this much longer than all of them should take.
-pub(super) const STALLED_AFTER: Duration = Duration::from_millis(100);
+/// It is well above the commit latency of a busy replica set, in which all writers must keep their order.
+const STALLED_AFTER: Duration = Duration::from_millis(500);
 
 /// The memory limit. It applies separately to the turns, which one entry can exceed, and to the rest.
 const QUEUED_COST_MAX: ApplyCost = ApplyCost::of_bytes(16 << 20);
 
 /// The limit for the turns of writers that must not wait. It admits a batch of 100,000 small documents.
-const OVERDUE_COST_MAX: ApplyCost = ApplyCost::of_bytes(128 << 20);
+const OVERDUE_BYTES_MAX: usize = 128 << 20;
+/// That limit is at most the requests' memory divided by this, because the log holds several copies of an entry.
+const OVERDUE_MEMORY_DIVISOR: usize = 8;
 
 /// The estimates are compared with the measured apply time after this much work.
 const CALIBRATION_COST: ApplyCost = ApplyCost(4_000_000);
@@ -162,16 +165,22 @@ impl LogWindow {
 
     /// Occupies part of the window until the entries proposed so far are applied.
     pub(super) fn add_turn(&mut self, cost: ApplyCost) {
-        if let Some(last) = self.entries.items.back() {
-            self.turns.push(QueuedWork { through: last.through, cost, queued: self.now });
+        if let Some(turn) = self.turn_of(cost) {
+            self.turns.push(turn);
         }
     }
 
     /// Like [`LogWindow::add_turn`], for a writer that has passed the queue.
     pub(super) fn add_overdue_turn(&mut self, cost: ApplyCost) {
-        if let Some(last) = self.entries.items.back() {
-            self.overdue.push(QueuedWork { through: last.through, cost, queued: self.now });
+        if let Some(turn) = self.turn_of(cost) {
+            self.overdue.push(turn);
         }
+    }
+
+    /// Returns a turn that ends with the last proposed entry, unless that is already applied.
+    fn turn_of(&self, cost: ApplyCost) -> Option<QueuedWork> {
+        let last = self.entries.items.back()?;
+        Some(QueuedWork { through: last.through, cost, queued: self.now })
     }
 
     pub(super) fn note_short_write(&mut self) {
@@ -210,8 +219,10 @@ impl LogWindow {
             && (self.turns.cost < self.size() || self.turns.items.len() < 2)
     }
 
-    pub(super) fn has_memory_for_overdue_turn(&self) -> bool {
-        self.turns.cost + self.overdue.cost < OVERDUE_COST_MAX
+    /// Returns whether a writer may pass the queue, in a server that has this much memory for requests.
+    pub(super) fn has_memory_for_overdue_turn(&self, request_bytes_max: usize) -> bool {
+        let bytes_max = OVERDUE_BYTES_MAX.min(request_bytes_max / OVERDUE_MEMORY_DIVISOR);
+        self.overdue.cost < ApplyCost::of_bytes(bytes_max)
     }
 
     /// Returns whether an entry may be proposed without a turn.
@@ -308,11 +319,23 @@ mod tests {
     #[test]
     fn overdue_writers_do_not_fill_the_window() {
         let mut window = empty();
-        window.add_entry(0, Timestamp(1), OVERDUE_COST_MAX);
-        window.add_overdue_turn(OVERDUE_COST_MAX);
+        let cost = ApplyCost::of_bytes(OVERDUE_BYTES_MAX);
+        window.add_entry(0, Timestamp(1), cost);
+        window.add_overdue_turn(cost);
 
-        assert!(!window.has_memory_for_overdue_turn());
+        assert!(!window.has_memory_for_overdue_turn(usize::MAX));
         assert!(window.has_room_for_turn() && window.has_memory_for(TURN));
+    }
+
+    #[test]
+    fn overdue_work_follows_the_memory_limit() {
+        let mut window = empty();
+        let cost = ApplyCost::of_bytes(20 << 20);
+        window.add_entry(0, Timestamp(1), cost);
+        window.add_overdue_turn(cost);
+
+        assert!(window.has_memory_for_overdue_turn(1 << 30));
+        assert!(!window.has_memory_for_overdue_turn(128 << 20));
     }
 
     #[test]
@@ -321,7 +344,7 @@ mod tests {
         window.add_entry(0, Timestamp(1), ApplyCost(1000 * TURN.0));
 
         for is_stalled in [false, true] {
-            window.observe(LogObservation { at: window.now.at + 600 * MILLISECOND, ..window.now });
+            window.observe(LogObservation { at: window.now.at + 800 * MILLISECOND, ..window.now });
             assert_eq!(window.is_stalled(), is_stalled);
         }
     }

@@ -9,7 +9,7 @@
 //! transaction. The queue therefore advances whenever the log does.
 
 use super::Sequencer;
-use super::log_window::{LogObservation, LogWindow, STALLED_AFTER};
+use super::log_window::{LogObservation, LogWindow};
 use super::rejection::log_blocked;
 use crate::CommitDeadline;
 use crate::concurrency::{ApplyCost, PlannedEntry};
@@ -20,10 +20,14 @@ use quire_documents::Documents;
 use quire_errors::Result;
 use quire_log::StateMachine;
 use quire_memory::{FairPermit, FairSemaphore, PendingPermit, PermitDuration, Tenant};
-use std::time::Instant;
+use quire_query::interruption::current_budget;
+use std::time::{Duration, Instant};
 
 /// About 150 small documents in one entry, or 40 entries with one each.
 const QUANTUM: ApplyCost = ApplyCost(500_000);
+
+/// How often a waiting writer with a `wtimeout` checks whether it may pass the queue.
+const DEADLINE_POLL: Duration = Duration::from_millis(100);
 
 /// One command's share of the log.
 #[derive(Debug)]
@@ -117,7 +121,7 @@ impl LogTurn<'_> {
                 return Ok(());
             }
 
-            let timer = deadline.sleep_if_limited(STALLED_AFTER);
+            let timer = deadline.sleep_if_limited(DEADLINE_POLL);
             if let QueuePosition::Behind(pending) = &mut self.position {
                 if let Either::First(permit) = race(pending, timer).await {
                     self.position = QueuePosition::First { _permit: permit };
@@ -138,10 +142,11 @@ impl LogTurn<'_> {
     /// A write whose `wtimeout` has passed is still executed. Without a majority, it must not wait for
     /// the log before it can report the timeout.
     fn may_pass_queue(&self, deadline: &CommitDeadline) -> bool {
+        let request_bytes_max = || current_budget().map_or(usize::MAX, |budget| budget.bytes_max());
         let window = self.sequencer.window();
         window.is_stalled()
             && deadline.left().is_some_and(|left| left.is_zero())
-            && window.has_memory_for_overdue_turn()
+            && window.has_memory_for_overdue_turn(request_bytes_max())
     }
 }
 
