@@ -206,7 +206,7 @@ fn new_operation(
     let (body, pool) = (request.body(), server.compute_pool().clone());
     let mut new = Operation::new(pool, client.clone(), command, operations::retained_body(body));
     new.is_write = command.data_use.is_write(body);
-    new.survives_disconnect = is_unacknowledged_write(server, request);
+    new.survives_disconnect = new.is_write && request.more_to_come();
     new.namespace = namespace_of(command, request.database(), body);
     new.tenant = tenant_of(server.security(), client, request.database());
     new.memory = Some(server.workspace().memory.clone());

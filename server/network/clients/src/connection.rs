@@ -589,11 +589,16 @@ impl<S: Socket> ServedConnection<S> {
             reason = disconnected, if watches => reason,
         };
 
-        if is_unacknowledged && self.lingering.is_none() {
+        if !is_unacknowledged {
+            return Err(reason);
+        }
+
+        // The client had no reason to wait, so its write continues if the tenant's quota allows.
+        if self.lingering.is_none() {
             let tenant = tenant_of(server.security(), client, request.database());
             self.lingering = tenant.enter(|| LINGERING_CONNECTIONS.try_claim_one());
         }
-        if is_unacknowledged && self.lingering.is_some() { Ok(work.await) } else { Err(reason) }
+        if self.lingering.is_some() { Ok(work.await) } else { Err(reason) }
     }
 
     /// Returns the largest buffer size to retain for the next request.
