@@ -3,20 +3,18 @@
 import os
 import random
 import socket
-import struct
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from datetime import datetime, timedelta
 
-import bson
 import pytest
 from pymongo import WriteConcern
 
 from harness.buckets import assert_equal_states, document, fill, flags, settle
-from harness.proxy import OP_MSG
 from harness.replica_set import ReplicaSet
 from harness.server import Server
 from harness.waiting import eventually
+from harness.wire import op_msg
 
 SENSORS = 40
 MEASUREMENTS = 100
@@ -77,8 +75,7 @@ def test_bulk_writer_that_waits_for_the_bucket_blocks_no_other(tmp_path):
 
 
 def encode(command: dict) -> bytes:
-    body = bson.encode(command | {"$db": "shop"})
-    return struct.pack("<iiiiIB", 21 + len(body), 1, 0, OP_MSG, 0, 0) + body
+    return op_msg(command | {"$db": "shop"})
 
 
 def was_rejected(connection: socket.socket) -> bool:

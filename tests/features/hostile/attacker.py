@@ -18,10 +18,9 @@ from operands import DATABASE, SEARCH_FIELDS, Document, stored
 from pymongo import WriteConcern
 
 from harness.server import Client, Server
+from harness.wire import BODY_OFFSET, op_msg
 
 USER = PASSWORD = "hostile"
-OP_MSG = 2013
-HEADER_BYTES = 21
 REPLY_TIMEOUT_SECONDS = 300
 
 SMALL = RawBSONDocument(bson.encode(stored(2)))
@@ -45,8 +44,7 @@ def prepare(root: Client, members: int) -> None:
 
 def encode(command: Document) -> bytes:
     defaults = {"$db": DATABASE, "$readPreference": {"mode": "nearest"}}
-    body = bson.encode(command | {name: value for name, value in defaults.items() if name not in command})
-    return struct.pack("<iiiiIB", HEADER_BYTES + len(body), 1, 0, OP_MSG, 0, 0) + body
+    return op_msg(command | {name: value for name, value in defaults.items() if name not in command})
 
 
 def error_of(reply: RawBSONDocument) -> RawBSONDocument | None:
@@ -78,10 +76,10 @@ class Connection:
 
     def exchange(self, message: bytes) -> RawBSONDocument:
         self._socket.sendall(message)
-        header = self._input.read(HEADER_BYTES)
-        if len(header) < HEADER_BYTES:
+        header = self._input.read(BODY_OFFSET)
+        if len(header) < BODY_OFFSET:
             raise ConnectionResetError("the server closed the connection")
-        return RawBSONDocument(self._input.read(struct.unpack_from("<i", header)[0] - HEADER_BYTES))
+        return RawBSONDocument(self._input.read(struct.unpack_from("<i", header)[0] - BODY_OFFSET))
 
     def close(self) -> None:
         self._input.close()

@@ -14,19 +14,22 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 
 import pytest
-from attacker import OP_MSG, encode
+from attacker import encode
 from bson import UUID_SUBTYPE, Binary, Int64
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
 from pymongo import IndexModel, UpdateOne
 from pymongo.errors import DuplicateKeyError, ExecutionTimeout, OperationFailure
 
+from harness.fail_points import fail_point
 from harness.replica_set import ReplicaSet
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
+from harness.wire import OP_MSG
 
 OP_COMPRESSED = 2012
 ZLIB = 2
+WRITE_CONCERN_FAILED = 64
 OLD_READERS_ENDED = 7148003
 
 
@@ -194,6 +197,25 @@ def test_databases_take_turns_in_the_log() -> None:
         assert order[order.index("other.items") :].count("hostile.items") > writers * 0.4
 
 
+@pytest.mark.tier2
+def test_writes_with_an_expired_wtimeout_obey_the_limit() -> None:
+    insert = {"insert": "items", "documents": [{"text": "x" * 15_000_000}], "writeConcern": {"w": "majority", "wtimeout": 1}}
+    with ReplicaSet().start(3, *LIMIT, *TEST_COMMANDS) as cluster, cluster.client() as client:
+        client.hostile.create_collection("items")
+        queued = 0
+        with ExitStack() as stopped, pytest.raises(ExecutionTimeout):
+            for secondary in cluster.secondaries():
+                stopped.enter_context(fail_point(cluster.direct(secondary), "stopReplProducer", "alwaysOn"))
+            for _ in range(20):
+                assert client.hostile.command(insert, maxTimeMS=10_000)["writeConcernError"]["code"] == WRITE_CONCERN_FAILED
+                queued += 1
+
+        # Two writes fit into the log's window, and the others have passed its queue.
+        assert 2 < queued <= 5
+        eventually(lambda: client.hostile.items.estimated_document_count() == queued, "the queued writes to commit")
+        assert memory_mib(cluster.primary()) <= TOLERATED_MIB
+
+
 def test_sleeping_scripts_leave_memory_and_threads_for_others(client: Client) -> None:
     client.other.items.insert_many({"text": "x" * 8000} for _ in range(1000))
     with running(client, script("sleep(50000)"), 70):
@@ -301,7 +323,7 @@ def test_parsed_validators_do_not_accumulate(client: Client) -> None:
         client.hostile.c0.insert_one({"n": -1})
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_plan_caches_do_not_accumulate(client: Client) -> None:
     for number in range(800):
         collection = client.hostile[f"c{number}"]
@@ -479,10 +501,17 @@ def test_unique_checks_among_the_longest_keys_do_not_stall(client: Client) -> No
     for prefix in (os.urandom(8).hex() + "x" * 65_000 for _ in range(3000)):
         items.insert_one({"key": [prefix + last for last in "abc"]})
 
-    # After a duplicate, the lookups are repeated under the sequencer's lock.
-    with pytest.raises(OperationFailure) as failure:
-        items.insert_one({"key": [*(os.urandom(4).hex() for _ in range(2000)), "taken"]})
-    assert isinstance(failure.value, DuplicateKeyError) or failure.value.code == OVERLOADED
+    def insert_duplicate() -> None:
+        # After a duplicate, the lookups are repeated under the sequencer's lock.
+        with pytest.raises(OperationFailure) as failure:
+            items.insert_one({"key": [*(os.urandom(4).hex() for _ in range(2000)), "taken"]})
+        assert isinstance(failure.value, DuplicateKeyError) or failure.value.code == OVERLOADED
+
+    client.admin.command("setParameter", quireCpuStallMillis=500)
+    insert_duplicate()
+    # On a slow disk, the keys are prefetched first.
+    with fail_point(client, "quireDisk", "alwaysOn", target="reads", action="delay", delayMS=1):
+        insert_duplicate()
 
 
 @pytest.mark.tier2
@@ -535,7 +564,7 @@ def test_length_of_a_key_follows_the_limit(client: Client) -> None:
             write()
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_lookups_among_the_longest_keys_obey_the_limit(client: Client) -> None:
     items = client.hostile.items
     items.create_index("key")
@@ -600,7 +629,7 @@ def test_readers_do_not_accumulate_old_catalogs(client: Client, read: Callable[[
         Bystander(client.other).work()
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_operations_on_a_secondary_do_not_accumulate_old_catalogs() -> None:
     with ReplicaSet().start(2, *LIMIT) as cluster, cluster.client() as client, ExitStack() as held:
         (secondary,) = cluster.secondaries()
@@ -765,7 +794,7 @@ def test_cache_shrinks_below_its_configured_size() -> None:
         assert memory_mib(server) <= TOLERATED_MIB
 
 
-@pytest.mark.tier2
+@pytest.mark.tier3
 def test_large_ordinary_work_fits_the_limit(client: Client) -> None:
     items = client.db.items
     items.insert_many({"key": n * 7919 % 200_000, "text": f"{n:0800}"} for n in range(200_000))

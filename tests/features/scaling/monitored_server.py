@@ -21,6 +21,7 @@ from pymongo.errors import ConnectionFailure, OperationFailure
 
 from harness import security
 from harness.server import Server
+from harness.wire import BODY_OFFSET, op_msg
 
 IS_LONG = os.environ.get("QUIRE_LONG") == "1"
 MIB = 1 << 20
@@ -146,9 +147,8 @@ class ObservedServer:
 
 def exchange(connection: socket.socket, command: Document) -> Document:
     """Sends one OP_MSG and returns the reply. Raises OSError if the server closes the connection."""
-    body = bson.encode(command)
-    connection.sendall(struct.pack("<iiiiIB", 21 + len(body), 1, 0, 2013, 0, 0) + body)
-    header = connection.recv(21, socket.MSG_WAITALL)
-    if len(header) < 21:
+    connection.sendall(op_msg(command))
+    header = connection.recv(BODY_OFFSET, socket.MSG_WAITALL)
+    if len(header) < BODY_OFFSET:
         raise ConnectionResetError
-    return bson.decode(connection.recv(struct.unpack_from("<i", header)[0] - 21, socket.MSG_WAITALL))
+    return bson.decode(connection.recv(struct.unpack_from("<i", header)[0] - BODY_OFFSET, socket.MSG_WAITALL))

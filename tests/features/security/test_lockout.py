@@ -17,6 +17,7 @@ from pymongo import MongoClient
 from harness.programs import reserve_port
 from harness.server import Server
 from harness.waiting import until
+from harness.wire import op_msg
 
 FAILED_LOGIN = '"id":5286307,'
 X509_LOGIN = {"authenticate": 1, "mechanism": "MONGODB-X509", "$db": "$external"}
@@ -46,8 +47,7 @@ def server() -> Iterator[ServerWithHttp]:
 
 
 def send(connection: socket.socket, command: dict) -> None:
-    body = b"\0\0\0\0\0" + bson.encode(command | {"$db": command.get("$db", "admin")})
-    connection.sendall(struct.pack("<iiii", 16 + len(body), 1, 0, 2013) + body)
+    connection.sendall(op_msg(command | {"$db": command.get("$db", "admin")}))
 
 
 def receive(connection: socket.socket) -> dict:

@@ -41,11 +41,11 @@ def pytest(job: Job, *arguments: str, packages_of: Path | None = None) -> None:
     python = install.python(job, packages_of or (job.directory if has_requirements else PYTHON_HARNESS))
     install.credentials_if_secured(job)
 
-    # The two expressions are complements, so no test is lost or run twice.
+    # Apart from tier 3, the two expressions are complements, so no test is lost or run twice.
     if job.options.tier and len(job.suite.tiers) == 2:
         marked_tier = job.suite.tiers[1]
         marker = f"tier{marked_tier}"
-        arguments += ("-m", marker if job.options.tier == marked_tier else f"not {marker}")
+        arguments += ("-m", marker if job.options.tier == marked_tier else f"not {marker} and not tier3")
 
     report = job.new_report()
     job.test(python, "-m", "pytest", f"--junitxml={report}", *arguments, *job.options.arguments, report=report)

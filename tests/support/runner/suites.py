@@ -3,7 +3,8 @@
 Tier 1 (`make test`) has the Rust tests, the drivers' specifications and a short end-to-end test of each feature.
 Tier 2 (`make test-extended`) has the slow tests, and those that need a browser, Kubernetes, several MongoDB versions,
 a model or a framework. Every test of a suite with two tiers runs in exactly one: in the first that is listed here,
-unless it has the pytest marker of the other (`tier1` or `tier2`).
+unless it has the pytest marker of the other (`tier1` or `tier2`). A test marked `tier3` runs in neither, but only
+with its whole suite.
 
 Suites start in this order, so the long ones come first.
 """

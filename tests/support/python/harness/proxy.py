@@ -17,7 +17,8 @@ from typing import Any
 
 import bson
 
-OP_MSG = 2013
+from harness.wire import OP_MSG
+
 HEADER_BYTES = 16
 # The flags and the section kind that precede the command of an OP_MSG.
 PREFIX_BYTES = 5
