@@ -119,10 +119,21 @@ impl Collation {
 
         // The collator buffers the weights up to the first difference. Unlike a key's computation, it
         // cannot be aborted.
-        if a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b) {
+        let is_expensive =
+            a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b);
+        if is_expensive || self.can_misjudge(a, b) {
             return self.text_key(a).cmp(&self.text_key(b));
         }
         self.collator.compare(&stream_safe(a), &stream_safe(b))
+    }
+
+    /// Returns whether the collator's comparison can disagree with the keys, which define the order. It skips
+    /// the common prefix, although that affects later accents if punctuation is ignored or accents are
+    /// compared backwards.
+    fn can_misjudge(&self, a: &str, b: &str) -> bool {
+        let prefix_matters =
+            self.settings.alternate == Alternate::Shifted || self.settings.backwards;
+        prefix_matters && !(a.is_ascii() && b.is_ascii())
     }
 
     /// Like [`quire_bson::compare()`], but compares strings by this collation.

@@ -109,3 +109,36 @@ fn long_keys_can_be_interrupted() {
     assert!(calls_for(vec![text(100); 1000].into()) >= 1000);
     assert!(calls_for(vec![1].into()) > 0);
 }
+
+/// Compares all short strings of characters whose weights depend on their neighbours.
+#[test]
+fn comparison_agrees_with_keys_after_a_common_prefix() {
+    let alphabets = [
+        ['a', ' ', '\u{200b}', '\u{301}', '\u{316}'],
+        ['A', '-', '\u{1}', 'é', '\u{300}'],
+        ['0', '1', '\u{1}', '\u{660}', '.'],
+        ['\u{e40}', '\u{e01}', ' ', '\u{e48}', '\u{0}'],
+        ['カ', 'ー', 'ゝ', '\u{3099}', '\u{200b}'],
+    ];
+    let mut collations = collations();
+    collations.push(collation("th", 3, ("alternate", "shifted".into())));
+    collations.push(collation("th", 3, ("caseLevel", true.into())));
+
+    for alphabet in alphabets {
+        let mut texts = vec!["x".to_owned()];
+        for _ in 0..3 {
+            let longer = texts.iter().flat_map(|text| alphabet.map(|last| format!("{text}{last}")));
+            texts = longer.chain(["x".to_owned()]).collect();
+        }
+
+        for collation in &collations {
+            let keyed: Vec<_> = texts.iter().map(|text| (text, collation.text_key(text))).collect();
+            for (a, a_key) in &keyed {
+                for (b, b_key) in &keyed {
+                    let order = collation.compare_text(a, b);
+                    assert_eq!(order, a_key.cmp(b_key), "{a:?} and {b:?} by {collation:?}");
+                }
+            }
+        }
+    }
+}
