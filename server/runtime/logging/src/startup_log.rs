@@ -11,6 +11,7 @@ use quire_config::{
 };
 use quire_process::exit::FatalError;
 use quire_process::machine;
+use std::backtrace::Backtrace;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -53,6 +54,9 @@ pub fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
 
 const PANIC_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// After this many panics, backtraces are logged exponentially less often.
+const PANICS_WITH_BACKTRACE: u64 = 16;
+
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the number of panics since startup.
@@ -64,9 +68,14 @@ pub fn panic_count() -> u64 {
 /// otherwise go unnoticed, since standard error may be closed.
 fn log_panics(logging: Arc<Logging>) {
     std::panic::set_hook(Box::new(move |panic| {
-        PANICS.fetch_add(1, Ordering::Relaxed);
+        let count = PANICS.fetch_add(1, Ordering::Relaxed) + 1;
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
-        let backtrace = std::backtrace::Backtrace::force_capture();
+
+        // A backtrace is slow and long, and a client that has found a panic can repeat it.
+        let backtrace = match count <= PANICS_WITH_BACKTRACE || count.is_power_of_two() {
+            true => Backtrace::force_capture(),
+            false => Backtrace::disabled(),
+        };
         tracing::error!(
             target: "CONTROL",
             id = 7_100_050,
