@@ -25,6 +25,12 @@ pub trait DiskScheduler: Send + Sync {
 
     /// Called after each cache miss, before the disk is read. Tests use it to slow the disk down.
     fn before_read(&self) {}
+
+    /// Reserves one more thread for a parallel load that has `_threads` already, until the result is
+    /// dropped. Returns `None` if the caller has used up its share.
+    fn reserve_helper(&self, _threads: usize) -> Option<Box<dyn Send>> {
+        Some(Box::new(()))
+    }
 }
 
 /// Loads data into an engine's cache.

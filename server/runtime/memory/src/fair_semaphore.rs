@@ -70,6 +70,11 @@ impl FairSemaphore {
         self.0.lock().available
     }
 
+    /// Returns the number of permits that `tenant` holds.
+    pub fn held_by(&self, tenant: Tenant) -> usize {
+        self.0.lock().tenants.get(&tenant).map_or(0, |queue| queue.held)
+    }
+
     pub fn has_waiters(&self) -> bool {
         self.0.lock().tenants.values().any(|queue| !queue.waiting.is_empty())
     }

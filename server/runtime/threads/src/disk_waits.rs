@@ -18,6 +18,12 @@ use tokio::task::block_in_place;
 /// reads from a local disk block their worker, which stops the server from starting more of them.
 const WAITING_MAX: usize = 512;
 
+/// Maximum number of threads that help with one store's parallel loads. Tenants share them like the others.
+const HELPERS_MAX: usize = 256;
+
+/// Helpers do not raise a tenant's concurrent reads beyond this number.
+const TENANT_READS_MAX: usize = 128;
+
 /// The size of Tokio's blocking pool: its default, plus the threads that wait for the disk.
 pub const BLOCKING_THREADS_MAX: usize = 512 + WAITING_MAX;
 
@@ -26,6 +32,7 @@ const HANG_POLL: Duration = Duration::from_millis(10);
 
 pub struct DiskWaits {
     thread_slots: FairSemaphore,
+    helper_slots: FairSemaphore,
     has_bucket: bool,
     points: Option<Arc<FailPoints>>,
 }
@@ -34,6 +41,7 @@ impl DiskWaits {
     pub fn new(points: Option<&Arc<FailPoints>>) -> DiskWaits {
         DiskWaits {
             thread_slots: FairSemaphore::new(WAITING_MAX, PermitDuration::Unbounded),
+            helper_slots: FairSemaphore::new(HELPERS_MAX, PermitDuration::Unbounded),
             has_bucket: false,
             points: points.cloned(),
         }
@@ -57,6 +65,17 @@ impl DiskScheduler for DiskWaits {
         without_cpu(|| if slot.is_some() { block_in_place(read) } else { read() });
     }
 
+    /// A tenant's readers divide its threads evenly. Otherwise many readers would start and end helpers at a
+    /// high rate, and everyone would queue on the process-wide locks that this takes.
+    fn reserve_helper(&self, threads: usize) -> Option<Box<dyn Send>> {
+        let tenant = current_tenant();
+        let readers = self.thread_slots.held_by(tenant);
+        if (threads + 1) * readers > TENANT_READS_MAX {
+            return None;
+        }
+        Some(Box::new(self.helper_slots.try_acquire(tenant)?))
+    }
+
     fn before_read(&self) {
         let Some(point) = self.points.as_ref().map(|points| &points.quire_disk) else { return };
         match point.enter_if(|disk| disk.affects(DiskTarget::Reads)).map(|disk| disk.fault) {
@@ -77,6 +96,30 @@ mod tests {
     use quire_engine::DiskScheduler;
     use quire_memory::{MemoryAccount, Tenant};
     use quire_query::abort::catch_abort;
+
+    #[test]
+    fn one_tenant_cannot_take_all_helpers() {
+        let waits = DiskWaits::new(None);
+        let take_all = |database| {
+            let helpers = std::iter::from_fn(|| waits.reserve_helper(1));
+            Tenant::of_database(database).enter(|| Vec::from_iter(helpers))
+        };
+
+        let _held = take_all("hostile");
+        assert!(take_all("other").len() >= 32);
+    }
+
+    #[test]
+    fn readers_divide_the_threads_of_their_tenant() {
+        let waits = DiskWaits::new(None);
+        let [hostile, other] = ["a", "b"].map(Tenant::of_database);
+        let _readers = Vec::from_iter((0..32).map(|_| waits.thread_slots.try_acquire(hostile)));
+
+        let threads_of_one_load =
+            || (1..64).find(|threads| waits.reserve_helper(*threads).is_none());
+        assert_eq!(hostile.enter(threads_of_one_load), Some(4));
+        assert_eq!(other.enter(threads_of_one_load), None);
+    }
 
     #[test]
     fn bucket_read_beyond_the_share_of_threads_fails() {

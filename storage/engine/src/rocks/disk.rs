@@ -39,11 +39,10 @@ const FIRST_ROUND_READS: usize = 16;
 /// A prefetch lets its operation yield or be aborted after it has searched the cache, or read the disk, for this
 /// long. Among very long keys, even a cached lookup takes milliseconds.
 const SEARCH_STEP: Duration = Duration::from_millis(5);
-const LOAD_STEP: Duration = Duration::from_millis(200);
+const LOAD_STEP: Duration = Duration::from_millis(300);
 
-/// Limits on the helper threads of one parallel load, and of the whole store.
+/// The limit on the threads of one parallel load. The [`DiskScheduler`] limits those of all loads.
 const LOAD_THREADS_MAX: usize = 64;
-const STORE_THREADS_MAX: usize = 256;
 
 /// Cold reads in progress may load large values of the cache's size divided by this.
 const LARGE_READS_DIVISOR: usize = 2;
@@ -57,7 +56,6 @@ pub(super) struct DiskMonitor {
     /// When the last miss ended, in microseconds since `opened`.
     last_miss_micros: AtomicU64,
     waiting: AtomicUsize,
-    helper_threads: AtomicUsize,
     large_reads: LargeReads,
 }
 
@@ -74,7 +72,6 @@ impl DiskMonitor {
             opened: Instant::now(),
             last_miss_micros: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
-            helper_threads: AtomicUsize::new(0),
             large_reads: LargeReads::new(options.cache_bytes / LARGE_READS_DIVISOR),
         }
     }
@@ -151,24 +148,33 @@ impl DiskMonitor {
             }
         };
 
-        let mut reserved = 0;
         thread::scope(|scope| {
-            while reserved + 1 < items.len().min(LOAD_THREADS_MAX)
-                && next.load(Relaxed) < items.len()
-            {
-                reserved += 1;
+            for threads in 1..items.len().min(LOAD_THREADS_MAX) {
+                if next.load(Relaxed) >= items.len() {
+                    break;
+                }
+                let Some(reservation) = self.reserve_helper(threads) else { break };
+                let help = move || {
+                    work();
+                    drop(reservation);
+                };
+
                 let helper = thread::Builder::new().name("disk-read".to_owned());
-                if self.helper_threads.fetch_add(1, Relaxed) >= STORE_THREADS_MAX
-                    || helper.spawn_scoped(scope, work).is_err()
-                {
+                if helper.spawn_scoped(scope, help).is_err() {
                     break;
                 }
             }
             work();
         });
-        self.helper_threads.fetch_sub(reserved, Relaxed);
 
         items.get(next.into_inner()..).unwrap_or_default()
+    }
+
+    fn reserve_helper(&self, threads: usize) -> Option<Box<dyn Send>> {
+        match &self.scheduler {
+            Some(scheduler) => scheduler.reserve_helper(threads),
+            None => Some(Box::new(())),
+        }
     }
 }
 
