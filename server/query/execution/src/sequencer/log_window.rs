@@ -29,7 +29,7 @@ const QUEUED_COST_MAX: ApplyCost = ApplyCost::of_bytes(16 << 20);
 /// The limit for the turns of writers that must not wait. It admits a batch of 100,000 small documents.
 const OVERDUE_BYTES_MAX: usize = 128 << 20;
 /// That limit is at most the requests' memory divided by this, because the log holds several copies of an entry.
-const OVERDUE_MEMORY_DIVISOR: usize = 8;
+const OVERDUE_MEMORY_DIVISOR: usize = 4;
 
 /// The estimates are compared with the measured apply time after this much work.
 const CALIBRATION_COST: ApplyCost = ApplyCost(4_000_000);
@@ -330,7 +330,7 @@ mod tests {
     #[test]
     fn overdue_work_follows_the_memory_limit() {
         let mut window = empty();
-        let cost = ApplyCost::of_bytes(20 << 20);
+        let cost = ApplyCost::of_bytes(40 << 20);
         window.add_entry(0, Timestamp(1), cost);
         window.add_overdue_turn(cost);
 
