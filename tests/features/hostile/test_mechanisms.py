@@ -30,6 +30,7 @@ from harness.wire import OP_MSG
 OP_COMPRESSED = 2012
 ZLIB = 2
 WRITE_CONCERN_FAILED = 64
+RESUMED_BUILD_FAILED = 7100020
 OLD_READERS_ENDED = 7148003
 
 
@@ -160,6 +161,28 @@ def test_collated_comparisons_are_interrupted(client: Client, values: list[objec
     # The fixture fails after a stall.
     with suppress(ExecutionTimeout):
         client.hostile.aggregate(pipeline, maxTimeMS=2000, collation={"locale": "en"})
+
+
+@pytest.mark.parametrize("disconnects", [False, True])
+def test_index_build_beyond_the_limit_is_dropped(server: Server, client: Client, disconnects: bool) -> None:
+    items = client.hostile.items
+    items.insert_many({"key": number} for number in range(100_000))
+    # The filter needs the collation key of this text, which takes over a gigabyte.
+    items.insert_one({"text": "\ufdfa" * 5_000_000})
+    options = {"collation": {"locale": "en", "strength": 5}, "partialFilterExpression": {"text": {"$gt": "\ufdfa" * 1000}}}
+    command = {"createIndexes": "items", "indexes": [{"key": {"key": 1}, "name": "key", **options}]}
+
+    if disconnects:
+        # The background task takes over the build.
+        with ExitStack() as held, fail_point(client, "quireDisk", "alwaysOn", target="log", action="delay", delayMS=1000):
+            send_without_reading(server, held, command)
+            client.admin.command("waitForFailPoint", "quireDisk", timesEntered=1, maxTimeMS=60_000)
+            held.close()
+        assert "memory limit" in server.wait_for_log(RESUMED_BUILD_FAILED)["attr"]["error"]
+    else:
+        assert client.hostile.command(command, check=False)["code"] == OVERLOADED
+
+    eventually(lambda: len(items.index_information()) == 1, "the index to be dropped")
 
 
 def test_current_op_shows_measured_memory(client: Client) -> None:

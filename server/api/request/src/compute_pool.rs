@@ -98,7 +98,8 @@ impl ComputePool for InlineComputePool {
     }
 }
 
-/// Supervises background work, which has no client and cannot be interrupted.
+/// Schedules background work, which has no client. Only its jobs can be interrupted; see
+/// [`quire_query::background_job`].
 pub struct BackgroundSupervisor {
     pool: Arc<dyn ComputePool>,
     tenant: Tenant,
@@ -111,7 +112,7 @@ impl BackgroundSupervisor {
         BackgroundSupervisor { pool, tenant: Tenant::of_database(database), memory: None }
     }
 
-    /// Subjects the work's writes to the same limits as those of a request.
+    /// Subjects the work's writes and jobs to the same limits as a request.
     #[must_use]
     pub fn with_memory(self, budget: Arc<MemoryBudget>) -> BackgroundSupervisor {
         BackgroundSupervisor { memory: Some(budget), ..self }

@@ -8,16 +8,35 @@ use crate::wait::yield_now;
 use crate::{BatchRejection, ChangeVerdict, Sequencer, Watch};
 use quire_documents::CollectionId;
 use quire_errors::Result;
+use quire_query::background_job::run_job;
 
-/// Trims all capped collections to their limits. Returns the number of documents deleted.
+/// Trims all capped collections to their limits, and returns the number of documents deleted. If a
+/// collection fails, continues with the others and returns the first error.
 pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
-    let mut deleted = 0_u64;
-    for collection in sequencer.documents().catalog().collections() {
-        while let Some(step) = trim(sequencer, collection.id).await? {
-            deleted = deleted.saturating_add(step);
-            watch.check()?;
-            yield_now().await;
+    let (mut deleted, mut failure) = (0_u64, None);
+    let catalog = sequencer.documents().catalog();
+    for collection in catalog.collections().filter(|collection| collection.capped().is_some()) {
+        match run_job(trim_collection(sequencer, collection.id, watch)).await {
+            Ok(some) => deleted = deleted.saturating_add(some),
+            Err(error) => {
+                watch.check()?;
+                failure = failure.or(Some(error));
+            }
         }
+    }
+    failure.map_or(Ok(deleted), Err)
+}
+
+async fn trim_collection(
+    sequencer: &Sequencer,
+    id: CollectionId,
+    watch: &dyn Watch,
+) -> Result<u64> {
+    let mut deleted = 0_u64;
+    while let Some(step) = trim(sequencer, id).await? {
+        deleted = deleted.saturating_add(step);
+        watch.check()?;
+        yield_now().await;
     }
     Ok(deleted)
 }

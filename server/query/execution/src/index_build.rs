@@ -9,7 +9,7 @@
 //! |---|---|
 //! | all documents are indexed without duplicates | becomes ready |
 //! | a document cannot be indexed, or a unique key is duplicated | is dropped |
-//! | its command was killed or timed out | is dropped by the background task |
+//! | it was killed, timed out, ran out of memory or panicked | is dropped by the background task |
 //! | its client disconnected, or the process stopped | is finished by the background task |
 //! | this member stepped down | is finished by the next primary's background task |
 
@@ -25,6 +25,7 @@ use crate::{Sequencer, Watch};
 use fill::FillPhase;
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Index, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
+use quire_query::background_job::run_job;
 use std::sync::Arc;
 
 /// Runs an index build to completion. On failure, drops the indexes unless the build can be resumed
@@ -35,6 +36,7 @@ pub async fn build(sequencer: &Sequencer, mut registration: IndexBuildGuard<'_>)
         if is_resumable(error) {
             return outcome;
         }
+        registration.fail();
         drop_indexes(sequencer, registration.collection, &registration.indexes).await?;
     }
     registration.finish();
@@ -86,7 +88,7 @@ pub async fn resume_builds(
             let Some(registration) = builders.register(collection.id, vec![index.id], watch) else {
                 continue;
             };
-            if let Err(error) = adopt(sequencer, builders, registration).await {
+            if let Err(error) = run_job(adopt(sequencer, builders, registration)).await {
                 failures.push((collection.clone(), error));
             }
         }

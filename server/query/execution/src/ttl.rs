@@ -16,6 +16,7 @@ use quire_documents::{
     Range, encode_field, keys_of,
 };
 use quire_errors::Result;
+use quire_query::background_job::run_job;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ pub async fn delete_expired(
 ) -> Result<u64> {
     let (mut deleted, mut failure) = (0u64, None);
     for collection in sequencer.documents().catalog().collections() {
-        match delete_expired_in(sequencer, collection, now_millis, watch).await {
+        match run_job(delete_expired_in(sequencer, collection, now_millis, watch)).await {
             Ok(some) => deleted = deleted.saturating_add(some),
             Err(error) => {
                 watch.check()?;

@@ -43,7 +43,7 @@ pub use context::workspace::{DiskUse, Workspace};
 pub use document::field_path::{check_field_path, depth_below};
 pub use document::path;
 pub use document::row::PipelineRow;
-pub use limits::{abort, helper_threads, interruption};
+pub use limits::{abort, background_job, helper_threads, interruption};
 pub use plan::NeededFields;
 pub use query_shape::QueryShape;
 pub use quire_collation::{Collation, ValueOrder};

@@ -7,10 +7,13 @@ use quire_bson::{Bson, DocBuf, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryBudget, MemoryProbe, ProcessMemory};
 use quire_query::abort::{AbortShield, catch_abort};
+use quire_query::background_job::run_job;
 use quire_query::interruption::{Supervisor, checkpoint, supervised};
 use std::alloc::System;
 use std::hint::black_box;
+use std::pin::pin;
 use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll, Waker};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -140,4 +143,27 @@ fn threads_that_never_check_allocate_one_at_a_time() {
 #[should_panic(expected = "planted")]
 fn panics_are_not_mistaken_for_aborts() {
     let _ = catch_abort(|| panic!("planted"));
+}
+
+#[test]
+fn failed_job_does_not_affect_the_next_one() {
+    let run = |work: &dyn Fn()| {
+        let job = pin!(run_job(async {
+            work();
+            checkpoint()
+        }));
+        job.poll(&mut Context::from_waker(Waker::noop())).map_err(|error| error.code())
+    };
+    let cancelled = CommandError::overloaded("").code();
+
+    let account = MemoryAccount::default();
+    let task = run_limited(&account, || {
+        assert_eq!(run(&decoding()), Poll::Ready(Err(cancelled)));
+        assert!(account.peak_bytes() < 2 * LIMIT, "{}", account.peak_bytes());
+
+        assert_eq!(run(&|| panic!("planted")), Poll::Ready(Err(Code::InternalError)));
+        assert_eq!(run(&|| drop(black_box(vec![1_u8; 2 << 20]))), Poll::Ready(Ok(())));
+        Ok(())
+    });
+    task.unwrap();
 }

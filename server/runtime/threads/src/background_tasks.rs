@@ -118,8 +118,9 @@ async fn sleep_for(server: Arc<Server>, interval: Interval) {
 /// Runs work whose size depends on the data. Like a request, it moves to the compute pool if it runs long.
 async fn compute<T>(server: &Server, work: impl Future<Output = T> + Send) -> T {
     let pool = server.compute_pool();
-    let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "admin"));
-    ComputeFuture::new(Box::pin(work), supervisor, pool.as_ref()).await
+    let budget = server.workspace().memory.clone();
+    let supervisor = BackgroundSupervisor::new(pool.clone(), "admin").with_memory(budget);
+    ComputeFuture::new(Box::pin(work), Arc::new(supervisor), pool.as_ref()).await
 }
 
 async fn follow_changes(server: Arc<Server>) -> RoundResult {

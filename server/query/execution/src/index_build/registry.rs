@@ -3,12 +3,13 @@
 //! Ensures that each index has one builder at a time. When a build's future is dropped midway, the
 //! registry records whether the build should be cancelled or resumed.
 
+use super::is_resumable;
 use crate::Watch;
 use crate::wait::Signal;
 use parking_lot::Mutex;
 use quire_documents::{CollectionId, IndexId};
-use quire_errors::Code;
 use std::collections::HashSet;
+use std::thread;
 
 #[derive(Debug, Default)]
 pub struct IndexBuildRegistry {
@@ -37,7 +38,7 @@ impl IndexBuildRegistry {
         }
         state.active.extend(&indexes);
         drop(state);
-        Some(IndexBuildGuard { registry: self, collection, indexes, watch, finished: false })
+        Some(IndexBuildGuard { registry: self, collection, indexes, watch, outcome: None })
     }
 
     pub fn is_cancelled(&self, index: IndexId) -> bool {
@@ -57,36 +58,55 @@ pub struct IndexBuildGuard<'a> {
     pub(super) watch: &'a dyn Watch,
     pub(super) collection: CollectionId,
     pub(super) indexes: Vec<IndexId>,
-    finished: bool,
+    outcome: Option<BuildOutcome>,
+}
+
+#[derive(Clone, Copy)]
+enum BuildOutcome {
+    /// The indexes are ready, or have been dropped.
+    Finished,
+    /// The indexes must be dropped.
+    Failed,
+    /// Another builder should continue.
+    Abandoned,
 }
 
 impl IndexBuildGuard<'_> {
     pub(super) fn finish(&mut self) {
-        self.finished = true;
+        self.outcome = Some(BuildOutcome::Finished);
     }
 
-    /// Returns whether the build was killed or timed out, so its indexes must be dropped.
-    fn is_cancelled(&self) -> bool {
-        self.watch
-            .check()
-            .is_err_and(|error| matches!(error.code(), Code::Interrupted | Code::MaxTimeMSExpired))
+    pub(super) fn fail(&mut self) {
+        self.outcome = Some(BuildOutcome::Failed);
+    }
+
+    /// Returns the outcome of a build whose future is dropped midway, or is unwinding.
+    fn outcome_of_interruption(&self) -> BuildOutcome {
+        match self.watch.check() {
+            Err(error) if is_resumable(&error) => BuildOutcome::Abandoned,
+            Err(_) => BuildOutcome::Failed,
+            // The next builder would abort or panic too.
+            Ok(()) if thread::panicking() => BuildOutcome::Failed,
+            Ok(()) => BuildOutcome::Abandoned,
+        }
     }
 }
 
 impl Drop for IndexBuildGuard<'_> {
     fn drop(&mut self) {
-        let cancelled = !self.finished && self.is_cancelled();
-        {
-            let mut state = self.registry.state.lock();
-            for index in &self.indexes {
-                state.active.remove(index);
-                if cancelled {
-                    state.cancelled.insert(*index);
-                } else if self.finished {
-                    state.cancelled.remove(index);
-                }
+        let outcome = self.outcome.unwrap_or_else(|| self.outcome_of_interruption());
+
+        let mut state = self.registry.state.lock();
+        for index in &self.indexes {
+            state.active.remove(index);
+            match outcome {
+                BuildOutcome::Finished => _ = state.cancelled.remove(index),
+                BuildOutcome::Failed => _ = state.cancelled.insert(*index),
+                BuildOutcome::Abandoned => {}
             }
         }
+        drop(state);
+
         self.registry.changed.notify();
     }
 }

@@ -1,6 +1,7 @@
 //! Bounds on the time and memory of a request: cancellation checkpoints and memory accounting.
 
 pub mod abort;
+pub mod background_job;
 pub mod helper_threads;
 pub mod interruption;
 pub(crate) mod merge_sort;
