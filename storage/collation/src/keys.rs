@@ -11,7 +11,6 @@ use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
     ArrayBuilder, DocBuf, DocBuilder, RawValue, call_checkpoint_hook, call_long_step_hook,
 };
-use std::convert::Infallible;
 
 /// The key of a longer string takes milliseconds, in which the collator may write nothing.
 const LONG_TEXT_BYTES: usize = 128 << 10;
@@ -40,25 +39,36 @@ impl CollatedValue<'_> {
     }
 }
 
+/// A collation key has exceeded the caller's limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyTooLarge;
+
 /// Receives a sort key, which can be twenty times as large as its string. The collator can be interrupted
 /// only here.
-struct KeyText(String);
+struct KeyText {
+    key: String,
+    bytes_max: usize,
+}
 
 impl CollationKeySink for KeyText {
-    type Error = Infallible;
+    type Error = KeyTooLarge;
     type State = ();
     type Output = ();
 
-    fn write(&mut self, (): &mut (), bytes: &[u8]) -> Result<(), Infallible> {
-        let checkpoints_before = self.0.len() / CHECKPOINT_BYTES;
-        self.0.extend(bytes.iter().copied().map(char::from));
-        if self.0.len() / CHECKPOINT_BYTES > checkpoints_before {
+    fn write(&mut self, (): &mut (), bytes: &[u8]) -> Result<(), KeyTooLarge> {
+        let checkpoints_before = self.key.len() / CHECKPOINT_BYTES;
+        self.key.extend(bytes.iter().copied().map(char::from));
+        if self.key.len() > self.bytes_max {
+            return Err(KeyTooLarge);
+        }
+
+        if self.key.len() / CHECKPOINT_BYTES > checkpoints_before {
             call_checkpoint_hook();
         }
         Ok(())
     }
 
-    fn finish(&mut self, (): ()) -> Result<(), Infallible> {
+    fn finish(&mut self, (): ()) -> Result<(), KeyTooLarge> {
         call_checkpoint_hook();
         Ok(())
     }
@@ -67,31 +77,52 @@ impl CollationKeySink for KeyText {
 impl Collation {
     /// Returns the collation key of a string.
     pub fn text_key(&self, text: &str) -> String {
-        if text.len() > LONG_TEXT_BYTES {
-            call_long_step_hook();
-        }
-
-        let mut key = KeyText(String::with_capacity(text.len().saturating_mul(2)));
-        let Ok(()) = self.collator.write_sort_key_to(&stream_safe(text), &mut key);
-        key.0
+        without_limit(|bytes_left| self.text_key_within(text, bytes_left))
     }
 
     /// Returns the value with every string replaced by its collation key.
     pub fn key<'a>(&self, value: RawValue<'a>) -> CollatedValue<'a> {
-        self.key_at_depth(value, 0)
+        without_limit(|bytes_left| self.key_within(value, bytes_left))
+    }
+
+    /// Like [`Collation::key`], for callers that cannot be aborted. Subtracts the size of the strings' keys from
+    /// `bytes_left`, and fails as soon as they exceed it.
+    pub fn key_within<'a>(
+        &self,
+        value: RawValue<'a>,
+        bytes_left: &mut usize,
+    ) -> Result<CollatedValue<'a>, KeyTooLarge> {
+        self.key_at_depth(value, 0, bytes_left)
+    }
+
+    fn text_key_within(&self, text: &str, bytes_left: &mut usize) -> Result<String, KeyTooLarge> {
+        if text.len() > LONG_TEXT_BYTES {
+            call_long_step_hook();
+        }
+
+        let key = String::with_capacity(text.len().saturating_mul(2).min(*bytes_left));
+        let mut sink = KeyText { key, bytes_max: *bytes_left };
+        self.collator.write_sort_key_to(&stream_safe(text), &mut sink)?;
+        *bytes_left -= sink.key.len();
+        Ok(sink.key)
     }
 
     /// Documents and arrays beyond the depth limit are returned unchanged.
-    fn key_at_depth<'a>(&self, value: RawValue<'a>, depth: usize) -> CollatedValue<'a> {
-        match value {
+    fn key_at_depth<'a>(
+        &self,
+        value: RawValue<'a>,
+        depth: usize,
+        bytes_left: &mut usize,
+    ) -> Result<CollatedValue<'a>, KeyTooLarge> {
+        Ok(match value {
             RawValue::String(text) | RawValue::Symbol(text) => {
-                CollatedValue::Text(self.text_key(text))
+                CollatedValue::Text(self.text_key_within(text, bytes_left)?)
             }
             RawValue::Document(doc) if depth <= DEPTH_MAX => {
                 call_checkpoint_hook();
                 let mut out = DocBuilder::new();
                 for element in doc {
-                    let key = self.key_at_depth(element.value(), depth + 1);
+                    let key = self.key_at_depth(element.value(), depth + 1, bytes_left)?;
                     out.append(element.key(), key.value());
                 }
                 CollatedValue::Document(out.finish())
@@ -100,13 +131,18 @@ impl Collation {
                 call_checkpoint_hook();
                 let mut out = ArrayBuilder::detached();
                 for item in items {
-                    out.push(self.key_at_depth(item.value(), depth + 1).value());
+                    out.push(self.key_at_depth(item.value(), depth + 1, bytes_left)?.value());
                 }
                 CollatedValue::Array(out.finish())
             }
             other => CollatedValue::Same(other),
-        }
+        })
     }
+}
+
+fn without_limit<T>(compute: impl FnOnce(&mut usize) -> Result<T, KeyTooLarge>) -> T {
+    let mut bytes_left = usize::MAX;
+    compute(&mut bytes_left).unwrap_or_else(|_| unreachable!("a key exceeds the address space"))
 }
 
 #[cfg(test)]

@@ -11,6 +11,6 @@ mod order;
 mod settings;
 
 pub use collation::{Collation, CollationError};
-pub use keys::CollatedValue;
+pub use keys::{CollatedValue, KeyTooLarge};
 pub use order::ValueOrder;
 pub use settings::{Alternate, CaseFirst, CollationSettings, MaxVariable};

@@ -10,7 +10,7 @@
 //! | all documents are indexed without duplicates | becomes ready |
 //! | a document cannot be indexed, or a unique key is duplicated | is dropped |
 //! | it was killed, timed out, ran out of memory or panicked | is dropped by the background task |
-//! | its client disconnected, or the process stopped | is finished by the background task |
+//! | its client disconnected, the bucket is unreachable, or the process stopped | is finished by the background task |
 //! | this member stepped down | is finished by the next primary's background task |
 
 mod duplicates;
@@ -121,6 +121,7 @@ fn is_resumable(error: &CommandError) -> bool {
             | Code::NotWritablePrimary
             | Code::InterruptedDueToReplStateChange
             | Code::OutOfDiskSpace
+            | Code::HostUnreachable
             | Code::InternalError
             | Code::DataCorruptionDetected
     )

@@ -142,3 +142,17 @@ fn comparison_agrees_with_keys_after_a_common_prefix() {
         }
     }
 }
+
+#[test]
+fn limit_applies_to_all_strings_of_a_value() {
+    let collation = &collations()[3];
+    let text = "\u{fdfa}".repeat(100);
+    let value = DocBuf::from(&doc! { "a": &text, "b": [1, { "c": &text }] });
+    let value = RawValue::Document(value.as_raw());
+    let needed = 2 * collation.text_key(&text).len();
+
+    let mut bytes_left = needed;
+    assert!(collation.key_within(value, &mut bytes_left).is_ok());
+    assert_eq!(bytes_left, 0);
+    assert!(collation.key_within(value, &mut (needed - 1)).is_err());
+}

@@ -14,12 +14,16 @@
 use super::{IndexKeys, KeyError, add_keys};
 use crate::{Index, IndexState, IndexStorage};
 use quire_bson::{RawDoc, RawValue};
-use quire_collation::ValueOrder;
+use quire_collation::{CollatedValue, KeyTooLarge, ValueOrder};
 use quire_keys::IndexKind;
 
 /// The maximum cost, in bytes, of generating one document's entries in all its indexes. An update
 /// can cost twice this, since it removes the old entries and adds new ones.
 pub const KEY_COST_MAX: usize = 64 << 20;
+
+/// The limit on the collation keys in one index entry. They can be dozens of times larger than their text,
+/// and computing them for a committed entry cannot be aborted.
+const COLLATION_KEY_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes that each index entry needs besides its key and document reference: index id, type
 /// tags and the storage engine's overhead.
@@ -85,21 +89,31 @@ impl KeyBudget {
         Ok(())
     }
 
-    /// Rejects values too large for the indexing budget. With a collation, charges the input
-    /// length, since a long string can have a short collation key.
+    /// Rejects values too large for the indexing budget, and returns their collation keys, or nothing without
+    /// a collation. Charges the input length for those, since a long string can have a short key.
     pub(super) fn before_encoding<'v>(
         &mut self,
         order: &ValueOrder,
-        values: impl IntoIterator<Item = RawValue<'v>>,
-    ) -> Result<(), KeyError> {
+        values: impl Iterator<Item = RawValue<'v>> + Clone,
+    ) -> Result<Vec<CollatedValue<'v>>, KeyError> {
         let length = |value| match value {
             RawValue::String(text) | RawValue::Symbol(text) => text.len(),
             RawValue::Document(doc) | RawValue::Array(doc) => doc.as_bytes().len(),
             _ => 0,
         };
-        let bytes: usize = values.into_iter().map(length).sum();
-        let is_charged = order.collation().is_some() || bytes > self.remaining();
-        if is_charged { self.charge(bytes) } else { Ok(()) }
+        let bytes: usize = values.clone().map(length).sum();
+        if order.collation().is_some() || bytes > self.remaining() {
+            self.charge(bytes)?;
+        }
+        let Some(collation) = order.collation() else { return Ok(Vec::new()) };
+
+        let mut bytes_left = self.remaining().min(COLLATION_KEY_BYTES_MAX);
+        let keys = values.map(|value| collation.key_within(value, &mut bytes_left));
+        keys.collect::<Result<_, _>>().map_err(|KeyTooLarge| {
+            // Use up the budget, so that each further index does not repeat the work.
+            self.spent = self.limit() + 1;
+            KeyError::TooLarge
+        })
     }
 
     /// Looks up a field like [`RawDoc::get`], counting each field scanned against the document's

@@ -11,7 +11,7 @@
 use super::path::{PathEnd, Positional, follow, follow_position, split};
 use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_collation::ValueOrder;
+use quire_collation::{CollatedValue, ValueOrder};
 use quire_keys::{FieldOrder, IndexField, IndexSpec, MISSING_TYPE, encode_field, value_type};
 
 /// The traversal state of one index field: its remaining path, or its value.
@@ -233,10 +233,12 @@ impl<'d, 's> Expansion<'s, '_> {
             Slot::Value(value) => (field, *value),
             Slot::Path(_) | Slot::Elements | Slot::Missing => (field, RawValue::Null),
         });
-        self.budget.before_encoding(order, values.clone().map(|(_, value)| value))?;
+        let collated =
+            self.budget.before_encoding(order, values.clone().map(|(_, value)| value))?;
         let write = |out: &mut Vec<u8>| {
-            for (field, value) in values.clone() {
-                encode_field(out, field.order, order.key(value).value());
+            for (position, (field, value)) in values.clone().enumerate() {
+                let key = collated.get(position).map_or(value, CollatedValue::value);
+                encode_field(out, field.order, key);
             }
         };
         if let Some(target) = &mut self.target

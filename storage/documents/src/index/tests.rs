@@ -325,3 +325,21 @@ fn skipping_an_index_charges_at_least_its_cost() {
         assert!(!estimated.skip(&Index { multikey: 1, ..index }));
     }
 }
+
+#[test]
+fn expanding_collation_key_exhausts_the_budget() {
+    let collation = doc! {
+        "locale": "en", "caseLevel": false, "caseFirst": "off", "strength": 5, "numericOrdering": false,
+        "alternate": "non-ignorable", "maxVariable": "punct", "normalization": false, "backwards": false,
+    };
+    // The key of this text is within the document's budget, but above the limit for one entry.
+    let document = DocBuf::from(&doc! { "text": "\u{fdfa}".repeat(300_000), "n": 1 });
+    let plain = index(&doc! { "n": 1 }, &doc! {});
+
+    for pattern in [doc! { "text": 1 }, doc! { "$**": 1 }] {
+        let collated = index(&pattern, &doc! { "collation": &collation });
+        let mut generator = KeyGenerator::new(document.as_raw(), 0);
+        assert!(matches!(generator.keys(&collated), Err(KeyError::TooLarge)), "{pattern}");
+        assert!(matches!(generator.keys(&plain), Err(KeyError::TooLarge)), "{pattern}");
+    }
+}

@@ -109,9 +109,9 @@ impl<'s> FieldWalk<'s> {
         if !self.scope.includes(&self.path) {
             return Ok(());
         }
-        self.budget.before_encoding(&self.spec.order, [value])?;
-        let (path, value, order) = (&self.path, self.spec.order.key(value), self.order);
-        self.entries.push(self.budget, |out| encode_entry(out, path, value.value(), order))
+        let collated = self.budget.before_encoding(&self.spec.order, [value].into_iter())?;
+        let key = collated.first().map_or(value, |key| key.value());
+        self.entries.push(self.budget, |out| encode_entry(out, &self.path, key, self.order))
     }
 
     /// Charges the document's indexing budget for comparing one field path with every path in the

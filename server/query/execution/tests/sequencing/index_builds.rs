@@ -4,10 +4,12 @@ use crate::node::{CrashRemains, SequencingNode, block_on, insert, node};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, Document, doc};
 use quire_consensus::ReplicaOptions;
-use quire_documents::{Direction, Effect, Effects, IndexId, IndexState, Layout, Namespace, Range};
-use quire_errors::{Code, Result};
+use quire_documents::{
+    Direction, Effect, Effects, EngineError, IndexId, IndexState, Layout, Namespace, Range,
+};
+use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildRegistry};
-use quire_execution::{RowChange, Watch};
+use quire_execution::{RowChange, Watch, local_failure};
 use quire_log::{EntryKind, FileFault, LogIndex, LogStore, StateMachine};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::interruption::{Supervisor, supervised};
@@ -309,5 +311,34 @@ fn build_resumes_after_a_crash_between_its_log_entries() {
         assert!(node.rows("c") == rows);
         build(&node, &indexes, |_| {}).unwrap();
         assert_built(&node);
+    }
+}
+
+/// Fails every check with one error code.
+struct FailingWatch(Code);
+
+impl Watch for FailingWatch {
+    fn check(&self) -> Result<()> {
+        Err(CommandError::new(self.0, "planted"))
+    }
+
+    fn examined(&self, _: u64, _: u64) {}
+}
+
+#[test]
+fn build_survives_an_outage_but_not_a_lack_of_memory() {
+    let outage = local_failure(EngineError::Unavailable("the bucket".to_owned()));
+    for (error, survives) in [(outage, true), (CommandError::overloaded("no memory"), false)] {
+        let node = loaded(10, 0);
+        let indexes = create_indexes(&node, &["a"]);
+        let (registry, watch) = (IndexBuildRegistry::default(), FailingWatch(error.code()));
+        let register = || registry.register(node.collection("c").id, indexes.clone(), &watch);
+
+        // An interrupted command may drop its build without polling it again.
+        drop(register());
+        assert_eq!(registry.is_cancelled(indexes[0]), !survives);
+
+        block_on(index_build::build(&node.sequencer, register().unwrap())).unwrap_err();
+        assert_eq!(node.collection("c").index(indexes[0]).is_some(), survives);
     }
 }
