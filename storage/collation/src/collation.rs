@@ -44,6 +44,10 @@ pub enum CollationError {
 pub struct Collation {
     settings: CollationSettings,
     pub(crate) collator: CollatorBorrowed<'static>,
+    /// Compares only base letters. Present if `collator`'s comparison can disagree with its keys, which define
+    /// the order: it skips the common prefix, although that affects later accents if punctuation is ignored or
+    /// accents are compared backwards.
+    primary_collator: Option<CollatorBorrowed<'static>>,
 }
 
 impl PartialEq for Collation {
@@ -85,9 +89,16 @@ impl Collation {
             true => CollationNumericOrdering::True,
             false => CollationNumericOrdering::False,
         });
-        let collator = CollatorBorrowed::try_new(preferences, options(&settings));
-        let collator = collator.map_err(|_| CollationError::Locale(name()))?;
-        Ok(Collation { settings, collator })
+        let new_collator = |settings: &CollationSettings| {
+            CollatorBorrowed::try_new(preferences, options(settings))
+                .map_err(|_| CollationError::Locale(name()))
+        };
+
+        let collator = new_collator(&settings)?;
+        let prefix_matters = settings.alternate == Alternate::Shifted || settings.backwards;
+        let primary = CollationSettings { strength: 1, case_level: false, ..settings.clone() };
+        let primary_collator = prefix_matters.then(|| new_collator(&primary)).transpose()?;
+        Ok(Collation { settings, collator, primary_collator })
     }
 
     /// Builds a collation from the complete specification stored in the catalog. Returns `None` for
@@ -117,23 +128,19 @@ impl Collation {
             return Ordering::Equal;
         }
 
+        let by_keys = || self.text_key(a).cmp(&self.text_key(b));
+
         // The collator buffers the weights up to the first difference. Unlike a key's computation, it
         // cannot be aborted.
-        let is_expensive =
-            a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b);
-        if is_expensive || self.can_misjudge(a, b) {
-            return self.text_key(a).cmp(&self.text_key(b));
+        if a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b) {
+            return by_keys();
         }
-        self.collator.compare(&stream_safe(a), &stream_safe(b))
-    }
 
-    /// Returns whether the collator's comparison can disagree with the keys, which define the order. It skips
-    /// the common prefix, although that affects later accents if punctuation is ignored or accents are
-    /// compared backwards.
-    fn can_misjudge(&self, a: &str, b: &str) -> bool {
-        let prefix_matters =
-            self.settings.alternate == Alternate::Shifted || self.settings.backwards;
-        prefix_matters && !(a.is_ascii() && b.is_ascii())
+        let (a, b) = (stream_safe(a), stream_safe(b));
+        match &self.primary_collator {
+            None => self.collator.compare(&a, &b),
+            Some(primary) => primary.compare(&a, &b).then_with(by_keys),
+        }
     }
 
     /// Like [`quire_bson::compare()`], but compares strings by this collation.

@@ -164,7 +164,7 @@ def test_collated_comparisons_are_interrupted(client: Client, values: list[objec
 
 
 @pytest.mark.parametrize("disconnects", [False, True])
-def test_index_build_beyond_the_limit_is_dropped(server: Server, client: Client, disconnects: bool) -> None:
+def test_index_build_beyond_the_limit_is_cancelled(server: Server, client: Client, disconnects: bool) -> None:
     items = client.hostile.items
     items.insert_many({"key": number} for number in range(100_000))
     # The filter needs the collation key of this text, which takes over a gigabyte.
@@ -179,6 +179,7 @@ def test_index_build_beyond_the_limit_is_dropped(server: Server, client: Client,
             client.admin.command("waitForFailPoint", "quireDisk", timesEntered=1, maxTimeMS=60_000)
             held.close()
         assert "memory limit" in server.wait_for_log(RESUMED_BUILD_FAILED)["attr"]["error"]
+        items.drop_index("key")
     else:
         assert client.hostile.command(command, check=False)["code"] == OVERLOADED
 

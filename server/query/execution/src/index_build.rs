@@ -9,7 +9,8 @@
 //! |---|---|
 //! | all documents are indexed without duplicates | becomes ready |
 //! | a document cannot be indexed, or a unique key is duplicated | is dropped |
-//! | it was killed, timed out, ran out of memory or panicked | is dropped by the background task |
+//! | its command was killed, timed out or ran out of memory | is dropped by the background task |
+//! | the background task ran out of memory | is retried by that task |
 //! | its client disconnected, the bucket is unreachable, or the process stopped | is finished by the background task |
 //! | this member stepped down | is finished by the next primary's background task |
 
@@ -122,6 +123,7 @@ fn is_resumable(error: &CommandError) -> bool {
             | Code::InterruptedDueToReplStateChange
             | Code::OutOfDiskSpace
             | Code::HostUnreachable
+            | Code::ObjectIsBusy
             | Code::InternalError
             | Code::DataCorruptionDetected
     )

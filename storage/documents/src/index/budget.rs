@@ -25,6 +25,9 @@ pub const KEY_COST_MAX: usize = 64 << 20;
 /// and computing them for a committed entry cannot be aborted.
 const COLLATION_KEY_BYTES_MAX: usize = 16 << 20;
 
+/// The worst-case cost of collating one byte. It applies under a lowered limit, whose purpose is to bound the time.
+const COLLATION_TIME_PER_BYTE: usize = 32;
+
 /// Bytes that each index entry needs besides its key and document reference: index id, type
 /// tags and the storage engine's overhead.
 const ENTRY_COST: usize = 20;
@@ -102,10 +105,15 @@ impl KeyBudget {
             _ => 0,
         };
         let bytes: usize = values.clone().map(length).sum();
-        if order.collation().is_some() || bytes > self.remaining() {
-            self.charge(bytes)?;
-        }
-        let Some(collation) = order.collation() else { return Ok(Vec::new()) };
+        let Some(collation) = order.collation() else {
+            if bytes > self.remaining() {
+                self.charge(bytes)?;
+            }
+            return Ok(Vec::new());
+        };
+
+        let weight = if self.lowered_limit.is_some() { COLLATION_TIME_PER_BYTE } else { 1 };
+        self.charge(bytes.saturating_mul(weight))?;
 
         let mut bytes_left = self.remaining().min(COLLATION_KEY_BYTES_MAX);
         let keys = values.map(|value| collation.key_within(value, &mut bytes_left));

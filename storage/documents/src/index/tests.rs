@@ -341,5 +341,10 @@ fn expanding_collation_key_exhausts_the_budget() {
         let mut generator = KeyGenerator::new(document.as_raw(), 0);
         assert!(matches!(generator.keys(&collated), Err(KeyError::TooLarge)), "{pattern}");
         assert!(matches!(generator.keys(&plain), Err(KeyError::TooLarge)), "{pattern}");
+
+        // A lowered limit admits much less text than its size, because collating is slow.
+        let text = DocBuf::from(&doc! { "text": "x".repeat(200_000) });
+        assert!(KeyGenerator::new(text.as_raw(), 0).keys(&collated).is_ok());
+        assert!(KeyGenerator::new(text.as_raw(), 0).within(4 << 20).keys(&collated).is_err());
     }
 }

@@ -9,7 +9,6 @@ use crate::wait::Signal;
 use parking_lot::Mutex;
 use quire_documents::{CollectionId, IndexId};
 use std::collections::HashSet;
-use std::thread;
 
 #[derive(Debug, Default)]
 pub struct IndexBuildRegistry {
@@ -83,11 +82,8 @@ impl IndexBuildGuard<'_> {
     /// Returns the outcome of a build whose future is dropped midway, or is unwinding.
     fn outcome_of_interruption(&self) -> BuildOutcome {
         match self.watch.check() {
-            Err(error) if is_resumable(&error) => BuildOutcome::Abandoned,
-            Err(_) => BuildOutcome::Failed,
-            // The next builder would abort or panic too.
-            Ok(()) if thread::panicking() => BuildOutcome::Failed,
-            Ok(()) => BuildOutcome::Abandoned,
+            Err(error) if !is_resumable(&error) => BuildOutcome::Failed,
+            _ => BuildOutcome::Abandoned,
         }
     }
 }

@@ -7,7 +7,7 @@
 use super::abort::catch_abort;
 use super::interruption::{Supervisor, checkpoint, current_supervisor, supervised};
 use quire_allocator::{MemoryAccount, unattributed};
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryBudget, MemoryConsumer, Tenant};
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,15 +15,17 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Runs `work` as a job. The task's [`Supervisor`] schedules it, and provides the memory budget.
+/// Runs `work` as a job. The task's [`Supervisor`] schedules it, and provides the memory budget. A cancelled job
+/// fails with [`Code::ObjectIsBusy`], and should be retried: other operations may have caused the shortage.
 pub async fn run_job<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let mut supervisor =
-        current_supervisor().map(|task| Job::register(task) as Arc<dyn Supervisor>);
+    let job = current_supervisor().map(Job::register);
+    let mut supervisor = job.clone().map(|job| job as Arc<dyn Supervisor>);
     let mut work = pin!(work);
 
     poll_fn(|context| {
         // The job's steps belong to the task's computation, which this starts.
         checkpoint()?;
+        job.as_deref().map_or(Ok(()), Job::check)?;
 
         let step = || supervised(&mut supervisor, || catch_abort(|| work.as_mut().poll(context)));
         catch_unwind(AssertUnwindSafe(step))
@@ -55,7 +57,8 @@ impl Job {
 
     fn check(&self) -> Result<()> {
         if self.is_ending() {
-            return Err(CommandError::overloaded(
+            return Err(CommandError::new(
+                Code::ObjectIsBusy,
                 "background work was cancelled to stay within the server's memory limit; raise \
                  memory.limitGB and memory.requestsGB",
             ));
