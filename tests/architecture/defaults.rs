@@ -71,7 +71,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/documents/src/read/time_series.rs", 1, "a prefix is never longer than its key"),
     ("storage/engine/src/cold_reads.rs", 1, "no read missed the cache"),
     ("storage/engine/src/rocks/blob_files.rs", 1, "the next check retries"),
-    ("storage/engine/src/rocks/disk.rs", 1, "a prefetch, which the reader repeats"),
+    ("storage/engine/src/rocks/disk.rs", 2, "a prefetch, which the reader repeats; a load with no rest"),
     ("storage/engine/src/rocks/maintenance.rs", 3, "statistics; cleanup in Drop"),
     ("storage/engine/src/rocks/scan_cache/area.rs", 1, "the maximum of an empty set"),
     ("storage/engine/src/rocks/scan_cache/area_set.rs", 1, "pads a short key"),

@@ -155,9 +155,10 @@ fn failed_job_does_not_affect_the_next_one() {
         job.poll(&mut Context::from_waker(Waker::noop())).map_err(|error| error.code())
     };
 
+    let decode = decoding();
     let account = MemoryAccount::default();
     let task = run_limited(&account, || {
-        assert_eq!(run(&decoding()), Poll::Ready(Err(Code::ObjectIsBusy)));
+        assert_eq!(run(&decode), Poll::Ready(Err(Code::ObjectIsBusy)));
         assert!(account.peak_bytes() < 2 * LIMIT, "{}", account.peak_bytes());
 
         assert_eq!(run(&|| panic!("planted")), Poll::Ready(Err(Code::InternalError)));
