@@ -374,6 +374,7 @@ codes! {
     InterruptedDueToStorageChange = 355,
     CannotConvertIndexToUnique = 359,
     CollectionUUIDMismatch = 361,
+    TemporarilyUnavailable = 365,
     ServerlessConflict = 366,
     UserWritesBlocked = 371,
     StreamProcessorWorkerOutOfMemory = 383,

@@ -123,7 +123,7 @@ fn is_resumable(error: &CommandError) -> bool {
             | Code::InterruptedDueToReplStateChange
             | Code::OutOfDiskSpace
             | Code::HostUnreachable
-            | Code::ObjectIsBusy
+            | Code::TemporarilyUnavailable
             | Code::InternalError
             | Code::DataCorruptionDetected
     )

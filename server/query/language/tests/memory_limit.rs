@@ -11,6 +11,7 @@ use quire_query::background_job::run_job;
 use quire_query::interruption::{Supervisor, checkpoint, supervised};
 use std::alloc::System;
 use std::hint::black_box;
+use std::panic::resume_unwind;
 use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
@@ -158,10 +159,12 @@ fn failed_job_does_not_affect_the_next_one() {
     let decode = decoding();
     let account = MemoryAccount::default();
     let task = run_limited(&account, || {
-        assert_eq!(run(&decode), Poll::Ready(Err(Code::ObjectIsBusy)));
+        assert_eq!(run(&decode), Poll::Ready(Err(Code::TemporarilyUnavailable)));
         assert!(account.peak_bytes() < 2 * LIMIT, "{}", account.peak_bytes());
 
-        assert_eq!(run(&|| panic!("planted")), Poll::Ready(Err(Code::InternalError)));
+        // Bypass the panic hook, whose backtrace would leave the program's symbols in the account.
+        let panic = || resume_unwind(Box::new("planted"));
+        assert_eq!(run(&panic), Poll::Ready(Err(Code::InternalError)));
         assert_eq!(run(&|| drop(black_box(vec![1_u8; 2 << 20]))), Poll::Ready(Ok(())));
         Ok(())
     });

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Runs `work` as a job. The task's [`Supervisor`] schedules it, and provides the memory budget. A cancelled job
-/// fails with [`Code::ObjectIsBusy`], and should be retried: other operations may have caused the shortage.
+/// fails with [`Code::TemporarilyUnavailable`], and should be retried: other operations may have caused the shortage.
 pub async fn run_job<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let job = current_supervisor().map(Job::register);
     let mut supervisor = job.clone().map(|job| job as Arc<dyn Supervisor>);
@@ -58,7 +58,7 @@ impl Job {
     fn check(&self) -> Result<()> {
         if self.is_ending() {
             return Err(CommandError::new(
-                Code::ObjectIsBusy,
+                Code::TemporarilyUnavailable,
                 "background work was cancelled to stay within the server's memory limit; raise \
                  memory.limitGB and memory.requestsGB",
             ));
