@@ -4,27 +4,21 @@
 //! excess is deleted here through the log, in bounded batches, so that writers wait for at most one
 //! batch.
 
+use crate::background_deletes::BackgroundDeletes;
 use crate::wait::yield_now;
 use crate::{BatchRejection, ChangeVerdict, Sequencer, Watch};
 use quire_documents::CollectionId;
 use quire_errors::Result;
-use quire_query::background_job::run_job;
 
 /// Trims all capped collections to their limits, and returns the number of documents deleted. If a
 /// collection fails, continues with the others and returns the first error.
 pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
-    let (mut deleted, mut failure) = (0_u64, None);
+    let mut deletes = BackgroundDeletes::new(watch);
     let catalog = sequencer.documents().catalog();
     for collection in catalog.collections().filter(|collection| collection.capped().is_some()) {
-        match run_job(trim_collection(sequencer, collection.id, watch)).await {
-            Ok(some) => deleted = deleted.saturating_add(some),
-            Err(error) => {
-                watch.check()?;
-                failure = failure.or(Some(error));
-            }
-        }
+        deletes.run(trim_collection(sequencer, collection.id, watch)).await?;
     }
-    failure.map_or(Ok(deleted), Err)
+    deletes.finish()
 }
 
 async fn trim_collection(

@@ -4,6 +4,7 @@
 //! writers, and expires documents (TTL). Reads use a view of the applied state; writes take effect
 //! only through the replicated log.
 
+mod background_deletes;
 pub mod capped_trim;
 mod catalog_check;
 mod collection_cache;

@@ -7,6 +7,7 @@
 mod clustered;
 mod time_series;
 
+use crate::background_deletes::BackgroundDeletes;
 use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::wait::yield_now;
 use crate::{BatchRejection, CurrentRow, RowChange, Sequencer, Watch, local_failure, rules_of};
@@ -16,7 +17,6 @@ use quire_documents::{
     Range, encode_field, keys_of,
 };
 use quire_errors::Result;
-use quire_query::background_job::run_job;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -30,17 +30,11 @@ pub async fn delete_expired(
     now_millis: i64,
     watch: &dyn Watch,
 ) -> Result<u64> {
-    let (mut deleted, mut failure) = (0u64, None);
+    let mut deletes = BackgroundDeletes::new(watch);
     for collection in sequencer.documents().catalog().collections() {
-        match run_job(delete_expired_in(sequencer, collection, now_millis, watch)).await {
-            Ok(some) => deleted = deleted.saturating_add(some),
-            Err(error) => {
-                watch.check()?;
-                failure = failure.or(Some(error));
-            }
-        }
+        deletes.run(delete_expired_in(sequencer, collection, now_millis, watch)).await?;
     }
-    failure.map_or(Ok(deleted), Err)
+    deletes.finish()
 }
 
 async fn delete_expired_in(
