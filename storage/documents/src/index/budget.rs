@@ -2,8 +2,8 @@
 //!
 //! Cost is measured in bytes: the size of the index entries, each of which repeats the document's
 //! storage key, plus an allowance for work that produces no bytes, such as scanning fields. One
-//! unit takes at most a few dozen nanoseconds. Costs are deterministic, so the leader computes
-//! before proposing exactly what every member computes when applying.
+//! unit takes at most a few dozen nanoseconds. Costs are deterministic, so the leader knows
+//! before proposing what applying costs every member at most.
 //!
 //! All indexes of a collection share one budget per document, spent in catalog order. Writes and
 //! index builds both fail if a document exceeds it. New indexes come last and dropping one only

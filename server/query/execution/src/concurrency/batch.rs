@@ -176,6 +176,11 @@ impl<'a> PreparedWrites<'a> {
         let count = changes.len();
         let mut changes = unique::prepare(collection, &rules, changes, row_logging, cost_target)?;
         read.prefetch(|| changes.iter().for_each(|change| change.read_inputs(read, collection)));
+        if read.prefetcher().is_some() {
+            for change in &mut changes {
+                change.confirm_seen_row(read, read_at, collection)?;
+            }
+        }
         unique::check_keys_absent(read, read_at, collection, &mut changes)?;
         Ok(PreparedWrites { collection, deferred: count - changes.len(), changes, row_logging })
     }

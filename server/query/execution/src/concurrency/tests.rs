@@ -184,6 +184,65 @@ fn replace(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
 }
 
 #[test]
+fn confirmed_row_is_validated_without_a_lookup() {
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum OtherWrite {
+        Never,
+        AppliedBefore,
+        PendingBefore,
+        AppliedAfter,
+    }
+    use OtherWrite::{AppliedAfter, AppliedBefore, Never, PendingBefore};
+
+    for other in [Never, AppliedBefore, PendingBefore, AppliedAfter] {
+        let mut primary = Primary::new();
+        for id in [1, 2] {
+            primary.write(BatchMode::Ordered, vec![("a", vec![insert(doc! { "_id": id })])]);
+        }
+        primary.apply();
+
+        // A scan finds the row after a change of leader, so its last write is not tracked.
+        let row = primary.row("a", 1).unwrap();
+        let scanned = CurrentRow::found(row.revision, row.inserted_at, row.doc);
+        let applied = primary.documents.applied().timestamp;
+        primary.control = ConcurrencyControl::new(Progress { generation: 0, epoch: 0, applied });
+
+        let write_other = |primary: &mut Primary| {
+            let change = replace(1, scanned.clone(), doc! { "_id": 1, "other": true });
+            assert_eq!(primary.write(BatchMode::Ordered, vec![("a", vec![change])]), ["accepted"]);
+            if other != PendingBefore {
+                primary.apply();
+            }
+        };
+        if matches!(other, AppliedBefore | PendingBefore) {
+            write_other(&mut primary);
+        }
+
+        let (collection, live) = (primary.collection("a"), primary.documents.live());
+        let read_at = primary.documents.applied().timestamp;
+        let (changes, cost) = (vec![delete(scanned.clone())], super::ApplyCost::UNLIMITED);
+        let mut writes =
+            PreparedWrites::new(&live, read_at, &collection, changes, RowLogging::REPLICATED, cost)
+                .unwrap();
+        writes.changes[0].confirm_seen_row(&live, read_at, &collection).unwrap();
+
+        if other == AppliedAfter {
+            write_other(&mut primary);
+        }
+
+        // This store has the same catalog but no rows, so a lookup would reject the change.
+        let empty = Primary::new();
+        let store = if other == Never { &empty.documents } else { &primary.documents }.live();
+        let batch = WriteBatch { writes: &mut [writes], mode: BatchMode::Ordered, record: None };
+        primary.catch_up();
+        let admitted = primary.control.admit(&store, batch, NOW).unwrap();
+
+        let expected = if other == Never { "accepted" } else { "stale" };
+        assert_eq!(names(&admitted.verdicts), [expected], "{other:?}");
+    }
+}
+
+#[test]
 fn key_cost_of_measurement_counts_its_longer_row_key() {
     let mut primary = Primary::new();
     primary.create("series", &doc! { "timeseries": { "timeField": "at" } });

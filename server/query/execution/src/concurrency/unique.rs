@@ -192,6 +192,26 @@ impl PreparedChange {
         }
     }
 
+    /// Checks that the row is still the one that the writer saw, so that validation looks it up only if it
+    /// may have been written after `read_at`. Other readers can evict prefetched rows faster than a writer
+    /// can load them again one at a time. `view` must include all writes up to `read_at`.
+    pub(super) fn confirm_seen_row(
+        &mut self,
+        view: &ReadView,
+        read_at: Timestamp,
+        collection: &Collection,
+    ) -> Result<()> {
+        let (Some(seen), Some(row_key)) = (&mut self.seen, &self.row_key) else { return Ok(()) };
+        let mut stored = None;
+        view.get_row(collection.id, row_key, &mut |row| stored = Some(row.revision))
+            .map_err(crate::local_failure)?;
+
+        if stored == Some(seen.revision) {
+            seen.read_at = seen.read_at.max(read_at);
+        }
+        Ok(())
+    }
+
     fn key_generator<'d>(&self, collection: &Collection, doc: &'d DocBuf) -> KeyGenerator<'d> {
         // The cost must not be lower than when the change is applied, where exceeding it is fatal.
         let row_key_bytes = match &self.row_key {
