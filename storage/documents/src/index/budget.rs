@@ -25,8 +25,9 @@ pub const KEY_COST_MAX: usize = 64 << 20;
 /// and computing them for a committed entry cannot be aborted.
 const COLLATION_KEY_BYTES_MAX: usize = 16 << 20;
 
-/// The worst-case cost of collating one byte. It applies under a lowered limit, whose purpose is to bound the time.
-const COLLATION_TIME_PER_BYTE: usize = 32;
+/// The cost of collating one byte, besides that of the resulting key. Ordinary text takes up to 100 ns
+/// a byte, and runs of combining marks up to 400 ns.
+const COLLATION_COST_PER_BYTE: usize = 8;
 
 /// Bytes that each index entry needs besides its key and document reference: index id, type
 /// tags and the storage engine's overhead.
@@ -112,8 +113,7 @@ impl KeyBudget {
             return Ok(Vec::new());
         };
 
-        let weight = if self.lowered_limit.is_some() { COLLATION_TIME_PER_BYTE } else { 1 };
-        self.charge(bytes.saturating_mul(weight))?;
+        self.charge(bytes.saturating_mul(COLLATION_COST_PER_BYTE))?;
 
         let mut bytes_left = self.remaining().min(COLLATION_KEY_BYTES_MAX);
         let keys = values.map(|value| collation.key_within(value, &mut bytes_left));
@@ -194,8 +194,8 @@ impl<'d> KeyGenerator<'d> {
                 keys.push(&mut KeyBudget::default(), |out| quire_keys::encode_value(out, id))?;
             }
             IndexStorage::Entries if index.is_on_id() => {
-                let may_continue = self.budget.may_continue;
-                let mut own = KeyBudget { may_continue, ..KeyBudget::default() };
+                let KeyBudget { lowered_limit, may_continue, .. } = self.budget;
+                let mut own = KeyBudget { lowered_limit, may_continue, ..KeyBudget::default() };
                 add_keys(&index.spec, self.doc, &mut keys, &mut own)?;
                 keys.sort();
                 self.id_cost = own.spent;

@@ -328,23 +328,42 @@ fn skipping_an_index_charges_at_least_its_cost() {
 
 #[test]
 fn expanding_collation_key_exhausts_the_budget() {
-    let collation = doc! {
-        "locale": "en", "caseLevel": false, "caseFirst": "off", "strength": 5, "numericOrdering": false,
-        "alternate": "non-ignorable", "maxVariable": "punct", "normalization": false, "backwards": false,
-    };
     // The key of this text is within the document's budget, but above the limit for one entry.
     let document = DocBuf::from(&doc! { "text": "\u{fdfa}".repeat(300_000), "n": 1 });
     let plain = index(&doc! { "n": 1 }, &doc! {});
 
     for pattern in [doc! { "text": 1 }, doc! { "$**": 1 }] {
-        let collated = index(&pattern, &doc! { "collation": &collation });
+        let collated = index(&pattern, &doc! { "collation": collation(5) });
         let mut generator = KeyGenerator::new(document.as_raw(), 0);
         assert!(matches!(generator.keys(&collated), Err(KeyError::TooLarge)), "{pattern}");
         assert!(matches!(generator.keys(&plain), Err(KeyError::TooLarge)), "{pattern}");
+    }
+}
 
-        // A lowered limit admits much less text than its size, because collating is slow.
-        let text = DocBuf::from(&doc! { "text": "x".repeat(200_000) });
-        assert!(KeyGenerator::new(text.as_raw(), 0).keys(&collated).is_ok());
-        assert!(KeyGenerator::new(text.as_raw(), 0).within(4 << 20).keys(&collated).is_err());
+#[test]
+fn collated_text_costs_its_time_in_every_index() {
+    // The collation ignores this text, so its key is almost empty.
+    let text = "\u{301}".repeat(100_000);
+    let document = DocBuf::from(&doc! { "_id": &text, "text": &text });
+    let options = doc! { "collation": collation(1) };
+    let on_id = doc! { "name": "_id_", "collation": collation(1) };
+
+    for index in [index(&doc! { "text": 1 }, &options), index(&doc! { "_id": 1 }, &on_id)] {
+        let generator = || KeyGenerator::new(document.as_raw(), 0);
+        let mut unlimited = generator();
+        unlimited.keys(&index).unwrap();
+        let cost = unlimited.cost();
+        assert!(cost >= 8 * text.len(), "{cost}");
+
+        // Eviction lowers the limit, and must be able to remove as much as an insert can add.
+        assert!(generator().within(cost).keys(&index).is_ok());
+        assert!(generator().within(cost / 2).keys(&index).is_err());
+    }
+}
+
+fn collation(strength: i32) -> Document {
+    doc! {
+        "locale": "en", "caseLevel": false, "caseFirst": "off", "strength": strength, "numericOrdering": false,
+        "alternate": "non-ignorable", "maxVariable": "punct", "normalization": false, "backwards": false,
     }
 }

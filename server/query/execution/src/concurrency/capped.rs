@@ -157,7 +157,9 @@ impl ConcurrencyControl {
 
         let count = oldest.rows.len();
         let mut changes = Vec::with_capacity(count);
-        let mut key_cost_left = ENTRY_KEY_COST_TARGET;
+        // A full batch exceeds the target by its last row, and its evictions must keep up with that.
+        let mut key_cost_left =
+            draft.key_cost.clamp(ENTRY_KEY_COST_TARGET, 2 * ENTRY_KEY_COST_TARGET);
         for (row_key, seen) in oldest.rows {
             let delete = RowChange::Delete { row_key, seen };
             let mut change = PreparedChange::without_keys(collection, delete, row_logging);

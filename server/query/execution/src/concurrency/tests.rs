@@ -262,6 +262,36 @@ fn key_cost_of_measurement_counts_its_longer_row_key() {
 }
 
 #[test]
+fn inserts_with_expensive_keys_evict_as_much_as_they_add() {
+    let mut primary = Primary::new();
+    primary.create("log", &doc! { "capped": true, "size": 1_i64 << 40, "max": 4 });
+    let collection = primary.collection("log").id;
+    let id = primary.documents.catalog().next_ids().index;
+    let collation = doc! {
+        "locale": "en", "caseLevel": false, "caseFirst": "off", "strength": 1, "numericOrdering": false,
+        "alternate": "non-ignorable", "maxVariable": "punct", "normalization": false, "backwards": false,
+    };
+    let spec =
+        DocBuf::from(&doc! { "v": 2, "name": "a", "key": { "a": 1 }, "collation": collation });
+    primary.plan(vec![
+        Effect::CreateIndex { collection, id, spec },
+        Effect::IndexReady { collection, index: id },
+    ]);
+    primary.apply();
+
+    // Two documents are below the target for one entry's keys, and three are above it.
+    let words = Vec::from_iter((0..1_600).map(|word| format!("{word:x>100}")));
+    for first in (0..12).step_by(3) {
+        let batch = (first..first + 3).map(|id| insert(doc! { "_id": id, "a": &words })).collect();
+        assert_eq!(primary.write(BatchMode::Ordered, vec![("log", batch)]), ["accepted"; 3]);
+        primary.apply();
+
+        let stored = (0..12).filter(|id| primary.row("log", *id).is_some());
+        assert_eq!(Vec::from_iter(stored), Vec::from_iter((first - 1).max(0)..first + 3));
+    }
+}
+
+#[test]
 fn eviction_releases_only_its_own_values_of_a_partial_index() {
     // Each bit decides whether the writes before one insert are applied or pending.
     for applied in 0..32 {
