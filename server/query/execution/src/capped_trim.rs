@@ -12,27 +12,28 @@ use quire_errors::Result;
 
 /// Trims all capped collections to their limits, and returns the number of documents deleted. If a
 /// collection fails, continues with the others and returns the first error.
+///
+/// Collections take turns, one batch each, because the writers of one can keep it above its limits.
 pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
     let mut deletes = BackgroundDeletes::new(watch);
-    let catalog = sequencer.documents().catalog();
-    for collection in catalog.collections().filter(|collection| collection.capped().is_some()) {
-        deletes.run(trim_collection(sequencer, collection.id, watch)).await?;
-    }
-    deletes.finish()
-}
+    loop {
+        let mut found_surplus = false;
+        let catalog = sequencer.documents().catalog();
+        for collection in catalog.collections().filter(|collection| collection.capped().is_some()) {
+            let batch = async {
+                let Some(deleted) = trim(sequencer, collection.id).await? else { return Ok(0) };
+                found_surplus = true;
+                watch.check()?;
+                yield_now().await;
+                Ok(deleted)
+            };
+            deletes.run(batch).await?;
+        }
 
-async fn trim_collection(
-    sequencer: &Sequencer,
-    id: CollectionId,
-    watch: &dyn Watch,
-) -> Result<u64> {
-    let mut deleted = 0_u64;
-    while let Some(step) = trim(sequencer, id).await? {
-        deleted = deleted.saturating_add(step);
-        watch.check()?;
-        yield_now().await;
+        if !found_surplus {
+            return deletes.finish();
+        }
     }
-    Ok(deleted)
 }
 
 /// Deletes one batch of a capped collection's oldest documents. Returns `None` if the collection is

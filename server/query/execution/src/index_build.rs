@@ -17,6 +17,7 @@
 mod duplicates;
 mod fill;
 mod registry;
+mod resume_order;
 mod sorted_run;
 
 pub use duplicates::{Duplicate, find_duplicates};
@@ -27,6 +28,7 @@ use fill::FillPhase;
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Index, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::background_job::run_job;
+use resume_order::ResumeOrder;
 use std::sync::Arc;
 
 /// Runs an index build to completion. On failure, drops the indexes unless the build can be resumed
@@ -82,19 +84,19 @@ pub async fn resume_builds(
     // Wait for pending writes first: an index build may have stopped before the log entry that
     // creates its indexes was applied.
     sequencer.caught_up().await;
+
     let mut failures = Vec::new();
-    for collection in sequencer.documents().catalog().collections() {
-        let unfinished = collection.indexes.iter().filter(|i| i.state == IndexState::Building);
-        for index in unfinished {
-            let Some(registration) = builders.register(collection.id, vec![index.id], watch) else {
-                continue;
-            };
-            if let Err(error) = run_job(adopt(sequencer, builders, registration)).await {
-                failures.push((collection.clone(), error));
-            }
+    let mut order = ResumeOrder::default();
+    loop {
+        let next = order.next(&sequencer.documents().catalog());
+        let Some((collection, index)) = next else { return failures };
+        let Some(registration) = builders.register(collection.id, vec![index], watch) else {
+            continue;
+        };
+        if let Err(error) = run_job(adopt(sequencer, builders, registration)).await {
+            failures.push((collection, error));
         }
     }
-    failures
 }
 
 /// Resumes an abandoned index build, or drops its indexes if it was cancelled.

@@ -4,9 +4,12 @@ use crate::natural_order::Unwatched;
 use crate::node::{SequencingNode, block_on, insert};
 use quire_bson::{DateTime, DocBuf, Document, doc};
 use quire_documents::Effect;
+use quire_errors::Result;
+use quire_execution::Watch;
 use quire_execution::capped_trim::trim_capped;
 use quire_execution::ttl::delete_expired;
 use quire_log::LogStore;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 fn resize(node: &SequencingNode, size: i64, max: i64) {
     modify(node, "capped", &doc! {"capped": true, "size": size, "max": max});
@@ -58,6 +61,38 @@ fn large_excess_is_trimmed_in_batches() {
     }
     let report = node.documents.view().validate(&node.collection("capped"), None).unwrap();
     assert!(report.is_valid(), "{report:?}");
+}
+
+/// Calls a hook at each check for interruption.
+struct HookedWatch<F>(F);
+
+impl<F: Fn() + Send + Sync> Watch for HookedWatch<F> {
+    fn check(&self) -> Result<()> {
+        self.0();
+        Ok(())
+    }
+
+    fn examined(&self, _: u64, _: u64) {}
+}
+
+#[test]
+fn collections_are_trimmed_in_turns() {
+    let node = SequencingNode::new();
+    for name in ["first", "second"] {
+        node.create(name, doc! {"capped": true, "size": 1_i64 << 40, "max": 1_i64 << 40});
+        for from in (0..4_000).step_by(500) {
+            node.write(name, (from..from + 500).map(|n| insert(&doc! {"_id": n})).collect());
+        }
+        modify(&node, name, &doc! {"capped": true, "size": 1_i64 << 40, "max": 10});
+    }
+
+    let largest_lead = AtomicUsize::new(0);
+    let watch = HookedWatch(|| {
+        let lead = node.rows("first").len().abs_diff(node.rows("second").len());
+        largest_lead.fetch_max(lead, Ordering::Relaxed);
+    });
+    assert_eq!(block_on(trim_capped(&node.sequencer, &watch)).unwrap(), 2 * 3_990);
+    assert_eq!(largest_lead.into_inner(), 1_000, "one collection may lead by one batch");
 }
 
 #[test]
