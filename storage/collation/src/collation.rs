@@ -3,14 +3,18 @@
 //! Strings use the collator, including inside documents and arrays. Field names and other types
 //! compare as usual.
 
+use crate::keys::LONG_TEXT_BYTES;
 use crate::locale;
+use crate::segments::segments;
 use crate::settings::{Alternate, CaseFirst, CollationSettings, MaxVariable};
 use icu_collator::options::{
     AlternateHandling, CaseLevel, CollatorOptions, MaxVariable as IcuMaxVariable, Strength,
 };
 use icu_collator::preferences::{CollationCaseFirst, CollationNumericOrdering};
 use icu_collator::{CollatorBorrowed, CollatorPreferences};
-use quire_bson::{Bson, DocBuf, RawDoc, RawValue, call_checkpoint_hook, canonical_type};
+use quire_bson::{
+    Bson, DocBuf, RawDoc, RawValue, call_checkpoint_hook, call_long_step_hook, canonical_type,
+};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -123,6 +127,19 @@ impl Collation {
     /// Compares two strings. Unlike a binary comparison, this can take time in proportion to the longer one, so
     /// it is a checkpoint for the caller's loop.
     pub fn compare_text(&self, a: &str, b: &str) -> Ordering {
+        let (mut a_segments, mut b_segments) = (segments(a), segments(b));
+        loop {
+            let order = match (a_segments.next(), b_segments.next()) {
+                (Some(a), Some(b)) => self.compare_segments(a, b),
+                (a, b) => return a.is_some().cmp(&b.is_some()),
+            };
+            if order.is_ne() {
+                return order;
+            }
+        }
+    }
+
+    fn compare_segments(&self, a: &str, b: &str) -> Ordering {
         call_checkpoint_hook();
         if a == b {
             return Ordering::Equal;
@@ -134,6 +151,11 @@ impl Collation {
         // cannot be aborted.
         if a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b) {
             return by_keys();
+        }
+
+        // The collator reads on while the longer string has only ignorable characters.
+        if a.len().max(b.len()) > LONG_TEXT_BYTES {
+            call_long_step_hook();
         }
 
         let (a, b) = (stream_safe(a), stream_safe(b));

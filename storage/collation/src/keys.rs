@@ -6,6 +6,7 @@
 
 use crate::Collation;
 use crate::collation::stream_safe;
+use crate::segments::{KEY_SEPARATOR, segments};
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
@@ -13,7 +14,7 @@ use quire_bson::{
 };
 
 /// The key of a longer string takes milliseconds, in which the collator may write nothing.
-const LONG_TEXT_BYTES: usize = 128 << 10;
+pub(crate) const LONG_TEXT_BYTES: usize = 128 << 10;
 
 /// The growth of a key between two checkpoints.
 const CHECKPOINT_BYTES: usize = 4 << 10;
@@ -96,13 +97,18 @@ impl Collation {
     }
 
     fn text_key_within(&self, text: &str, bytes_left: &mut usize) -> Result<String, KeyTooLarge> {
-        if text.len() > LONG_TEXT_BYTES {
-            call_long_step_hook();
-        }
-
         let key = String::with_capacity(text.len().saturating_mul(2).min(*bytes_left));
         let mut sink = KeyText { key, bytes_max: *bytes_left };
-        self.collator.write_sort_key_to(&stream_safe(text), &mut sink)?;
+        for (position, segment) in segments(text).enumerate() {
+            if position > 0 {
+                sink.write(&mut (), &[KEY_SEPARATOR])?;
+            }
+            if segment.len() > LONG_TEXT_BYTES {
+                call_long_step_hook();
+            }
+            self.collator.write_sort_key_to(&stream_safe(segment), &mut sink)?;
+        }
+
         *bytes_left -= sink.key.len();
         Ok(sink.key)
     }

@@ -8,6 +8,7 @@ mod collation;
 mod keys;
 pub mod locale;
 mod order;
+mod segments;
 mod settings;
 
 pub use collation::{Collation, CollationError};

@@ -153,6 +153,7 @@ def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, e
     [
         pytest.param(["\u0301" * 60_000 + last for last in "abcdefghij"], id="common prefix"),
         pytest.param(["z" * 1_500_000] + ["a"] * 100_000, id="one long string"),
+        pytest.param(["a" + "\u0344" * 7_900_000, "A"], id="ignorable characters"),
         pytest.param([{"z": [1] * 100_000}] + [{"a": 1}] * 100_000, id="one large document"),
     ],
 )

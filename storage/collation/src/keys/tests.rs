@@ -1,6 +1,7 @@
+use crate::segments::{KEY_SEPARATOR, SEGMENT_CHARACTERS};
 use crate::{Collation, CollationSettings};
 use proptest::prelude::*;
-use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_checkpoint_hook};
+use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_checkpoint_hook, set_long_step_hook};
 use std::cell::Cell;
 
 fn collation(locale: &str, strength: i32, extra: (&str, Bson)) -> Collation {
@@ -155,4 +156,48 @@ fn limit_applies_to_all_strings_of_a_value() {
     assert!(collation.key_within(value, &mut bytes_left).is_ok());
     assert_eq!(bytes_left, 0);
     assert!(collation.key_within(value, &mut (needed - 1)).is_err());
+}
+
+#[test]
+fn comparison_with_one_long_string_is_a_long_step() {
+    thread_local!(static LONG_STEPS: Cell<usize> = const { Cell::new(0) });
+    set_long_step_hook(|| LONG_STEPS.set(LONG_STEPS.get() + 1));
+
+    let long = format!("a{}", "\u{344}".repeat(100_000));
+    for collation in collations() {
+        for (a, b, is_long) in [("A", "b", false), ("A", &long, true), (&long, "A", true)] {
+            LONG_STEPS.set(0);
+            collation.compare_text(a, b);
+            assert_eq!(LONG_STEPS.get() > 0, is_long);
+        }
+    }
+}
+
+#[test]
+fn segmented_strings_compare_like_their_keys() {
+    let filled = |character: &str| character.repeat(SEGMENT_CHARACTERS);
+    let texts = [
+        "e".to_owned(),
+        format!("e{}z", filled("\0")),
+        filled("e"),
+        filled("e") + "\0",
+        filled("e") + "b",
+        filled("\u{c9}") + "B",
+        filled("e") + "c",
+    ];
+
+    for collation in collations() {
+        let keys = texts.each_ref().map(|text| collation.text_key(text));
+        for (text, key) in texts.iter().zip(&keys) {
+            let separators = key.bytes().filter(|byte| *byte == KEY_SEPARATOR).count();
+            assert_eq!(separators, (text.chars().count() - 1) / SEGMENT_CHARACTERS);
+        }
+        for (texts, keys) in texts.windows(2).zip(keys.windows(2)) {
+            assert_eq!(collation.compare_text(&texts[0], &texts[1]), keys[0].cmp(&keys[1]));
+        }
+    }
+
+    let base_letters = collation("en", 1, ("caseLevel", false.into()));
+    assert!(base_letters.compare_text(&texts[4], &texts[5]).is_eq());
+    assert!(base_letters.compare_text(&texts[6], &texts[5]).is_gt());
 }
