@@ -176,7 +176,7 @@ impl Member {
             node,
             seed,
             start,
-            meter: Arc::default(),
+            meter: Arc::new(WorkMeter::new(machine.clone())),
             core,
             core_restarts: 0,
             candidacy: Candidacy::default(),

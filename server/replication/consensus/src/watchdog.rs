@@ -65,6 +65,7 @@ pub(crate) struct Sample {
     pub(crate) batch: Option<Instant>,
     /// The number of append and apply steps that have started.
     pub(crate) steps: u64,
+    /// The size of the current step. It changes while an apply step builds a larger write batch.
     pub(crate) step_bytes: u64,
     /// The index of the committed entry that cannot be applied yet, if there is one.
     pub(crate) blocked_entry: Option<u64>,
@@ -110,7 +111,9 @@ impl Watchdog {
         let previous = std::mem::replace(&mut self.previous, sample);
 
         let same_batch = is_unchanged(previous.batch, sample.batch);
-        let same_step = same_batch && previous.steps == sample.steps;
+        let same_step = same_batch
+            && previous.steps == sample.steps
+            && previous.step_bytes == sample.step_bytes;
         self.storage_wait = if same_step { self.storage_wait + elapsed } else { Duration::ZERO };
 
         let same_entry = is_unchanged(previous.blocked_entry, sample.blocked_entry);

@@ -31,6 +31,7 @@ pub struct EntryLedger {
     pub attempts: AtomicU32,
     pub losses: AtomicU32,
     pub staged: AtomicUsize,
+    pub batch_bytes: AtomicUsize,
     held: Mutex<bool>,
     changed: Condvar,
     arrived: AtomicBool,
@@ -87,6 +88,10 @@ impl StateMachine for EntryLedger {
         self.threads.lock().push(name);
         self.entries.lock().extend_from_slice(entries);
         Ok(())
+    }
+
+    fn batch_bytes(&self) -> usize {
+        self.batch_bytes.load(Ordering::SeqCst)
     }
 
     fn staged_bytes(&self) -> usize {

@@ -185,6 +185,23 @@ fn hung_leader_reports_its_stall_and_is_replaced() {
 }
 
 #[test]
+fn small_entry_with_a_large_write_batch_is_no_stall() {
+    let options = ReplicaOptions { stall_timeout_min: Duration::ZERO, ..ReplicaOptions::default() };
+    let cluster = ThreadedCluster::start_with(options);
+    let (leader, ledger) = (&cluster.members[0], &*cluster.ledgers[0]);
+
+    ledger.batch_bytes.store(1 << 30, Ordering::SeqCst);
+    let _held = ApplyBlocker::begin(vec![ledger]);
+    drop(leader.enqueue(leader.epoch(), Timestamp(100), b"small".to_vec()).unwrap());
+    ledger.wait_until_blocked();
+    std::thread::sleep(TICK * ELECTION_TICKS as u32 * 2 * TIMEOUTS);
+    assert_eq!(leader.stall(), None);
+
+    ledger.batch_bytes.store(0, Ordering::SeqCst);
+    wait_until(|| leader.stall() == Some(Stall::Storage));
+}
+
+#[test]
 fn leader_keeps_term_with_busy_followers() {
     ThreadedCluster::start().block_applies(&[1, 2]);
 }
