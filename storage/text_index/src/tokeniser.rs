@@ -3,6 +3,7 @@
 
 use crate::TextLanguage;
 use crate::delimiter::is_delimiter;
+use quire_bson::call_checkpoint_hook;
 use std::ops::ControlFlow;
 use unicode_normalization::UnicodeNormalization;
 
@@ -32,6 +33,7 @@ pub(crate) fn each_token(
     let english = language.is_english();
     let (mut lower, mut bare) = (String::new(), String::new());
     for word in text.split(|c| is_delimiter(c, english)).filter(|word| !word.is_empty()) {
+        call_checkpoint_hook();
         lower.clear();
         lower_into(word, language, &mut lower);
         // Stop word lists are lower case and keep their diacritics.
@@ -123,6 +125,16 @@ mod tests {
         assert_eq!(words("Baking a cake", "none", plain), ["baking", "a", "cake"]);
         assert_eq!(words("Die Häuser", "german", plain), ["haus"]);
         assert_eq!(words("ISIK", "tr", plain).len(), 1);
+    }
+
+    #[test]
+    fn each_word_is_a_checkpoint() {
+        use std::cell::Cell;
+        thread_local!(static CHECKPOINTS: Cell<usize> = const { Cell::new(0) });
+        quire_bson::set_checkpoint_hook(|| CHECKPOINTS.set(CHECKPOINTS.get() + 1));
+
+        assert_eq!(words("the the cake", "english", TextSensitivity::default()), ["cake"]);
+        assert_eq!(CHECKPOINTS.get(), 3);
     }
 
     #[test]

@@ -35,8 +35,9 @@ OLD_READERS_ENDED = 7148003
 
 
 @pytest.fixture
-def server() -> Iterator[Server]:
-    with Server(*LIMIT, *TEST_COMMANDS) as started:
+def server(request: pytest.FixtureRequest) -> Iterator[Server]:
+    """A server with the usual memory limit, or with the options in an indirect parameter."""
+    with Server(*getattr(request, "param", LIMIT), *TEST_COMMANDS) as started:
         yield started
         assert memory_mib(started) <= TOLERATED_MIB
 
@@ -164,13 +165,17 @@ def test_collated_comparisons_are_interrupted(client: Client, values: list[objec
         client.hostile.aggregate(pipeline, maxTimeMS=2000, collation={"locale": "en"})
 
 
+@pytest.mark.parametrize("server", [pytest.param(("--memoryLimitGB", "0.25"), id="256 MiB")], indirect=True)
 @pytest.mark.parametrize("disconnects", [False, True])
 def test_index_build_beyond_the_limit_is_cancelled(server: Server, client: Client, disconnects: bool) -> None:
     items = client.hostile.items
-    items.insert_many({"key": number} for number in range(100_000))
-    # The filter needs the collation key of this text, which takes over a gigabyte.
-    items.insert_one({"text": "\ufdfa" * 5_000_000})
-    options = {"collation": {"locale": "en", "strength": 5}, "partialFilterExpression": {"text": {"$gt": "\ufdfa" * 1000}}}
+    # The build first collects tens of megabytes of keys. For the last document, its filter then needs two collation keys of 50 MB.
+    words = [f"{number:x>1000}" for number in range(100)]
+    items.insert_many({"text": "\uffff", "key": words} for _ in range(150))
+    text = "\ufdfa" * 262_000
+    items.insert_one({"text": text + "b"})
+    collation = {"locale": "en", "strength": 5, "caseLevel": True}
+    options = {"collation": collation, "partialFilterExpression": {"text": {"$gt": text}}}
     command = {"createIndexes": "items", "indexes": [{"key": {"key": 1}, "name": "key", **options}]}
 
     if disconnects:

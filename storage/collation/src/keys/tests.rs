@@ -201,3 +201,14 @@ fn segmented_strings_compare_like_their_keys() {
     assert!(base_letters.compare_text(&texts[4], &texts[5]).is_eq());
     assert!(base_letters.compare_text(&texts[6], &texts[5]).is_gt());
 }
+
+#[test]
+fn segments_do_not_split_numbers() {
+    let numeric = collation("en", 1, ("numericOrdering", true.into()));
+    let prefix = "x".repeat(SEGMENT_CHARACTERS - 1);
+    let texts = ["9", "15", "105", "1005"].map(|number| format!("{prefix}{number} and more"));
+
+    for pair in texts.windows(2) {
+        assert!(numeric.compare_text(&pair[0], &pair[1]).is_lt());
+    }
+}

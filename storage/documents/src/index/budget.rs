@@ -2,7 +2,7 @@
 //!
 //! Cost is measured in bytes: the size of the index entries, each of which repeats the document's
 //! storage key, plus an allowance for work that produces no bytes, such as scanning fields. One
-//! unit takes at most a few dozen nanoseconds. Costs are deterministic, so the leader knows
+//! unit takes at most about 100 nanoseconds. Costs are deterministic, so the leader knows
 //! before proposing what applying costs every member at most.
 //!
 //! All indexes of a collection share one budget per document, spent in catalog order. Writes and
@@ -27,7 +27,7 @@ const COLLATION_KEY_BYTES_MAX: usize = 16 << 20;
 
 /// The cost of collating one byte, besides that of the resulting key. Ordinary text takes up to 100 ns
 /// a byte, and runs of combining marks up to 400 ns.
-const COLLATION_COST_PER_BYTE: usize = 8;
+const COLLATION_COST_PER_BYTE: usize = 4;
 
 /// Bytes that each index entry needs besides its key and document reference: index id, type
 /// tags and the storage engine's overhead.

@@ -353,7 +353,7 @@ fn collated_text_costs_its_time_in_every_index() {
         let mut unlimited = generator();
         unlimited.keys(&index).unwrap();
         let cost = unlimited.cost();
-        assert!(cost >= 8 * text.len(), "{cost}");
+        assert!(cost >= 4 * text.len(), "{cost}");
 
         // Eviction lowers the limit, and must be able to remove as much as an insert can add.
         assert!(generator().within(cost).keys(&index).is_ok());
