@@ -119,6 +119,8 @@ pub struct ConcurrencyControl {
     lost_ranges: VecDeque<(Timestamp, Timestamp)>,
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
+    /// For each capped collection, the key of the last row whose index keys were too expensive to evict it.
+    unevictable: HashMap<CollectionId, Vec<u8>>,
     locks: WriteLocks,
     lookups: LookupBudget,
     /// The next free collection and index ids. Lower ids may be reserved by open transactions.
@@ -136,6 +138,7 @@ impl ConcurrencyControl {
             progress,
             lost_ranges: VecDeque::new(),
             evicted: HashMap::new(),
+            unevictable: HashMap::new(),
             locks: WriteLocks::default(),
             lookups: LookupBudget::new(|| Duration::ZERO),
             reserved: NextIds::default(),

@@ -23,6 +23,11 @@ use std::sync::Arc;
 /// A write batch may evict this many rows, plus two for each row that it writes.
 const ROWS_MAX: usize = 1000;
 
+/// A write batch may evict index keys of twice the cost of its own, within these bounds. Its own cost has earned
+/// it a turn in the log, so small inserts must not be able to hold the lock for long.
+const KEY_COST_MIN: usize = 256 << 10;
+const KEY_COST_MAX: usize = 2 * ENTRY_KEY_COST_TARGET;
+
 /// Maximum number of collections whose eviction position is cached.
 const CACHED_COLLECTIONS_MAX: usize = 1024;
 
@@ -157,13 +162,14 @@ impl ConcurrencyControl {
 
         let count = oldest.rows.len();
         let mut changes = Vec::with_capacity(count);
-        // A full batch exceeds the target by its last row, and its evictions must keep up with that.
-        let mut key_cost_left =
-            draft.key_cost.clamp(ENTRY_KEY_COST_TARGET, 2 * ENTRY_KEY_COST_TARGET);
+        let mut key_cost_left = draft.key_cost.saturating_mul(2).clamp(KEY_COST_MIN, KEY_COST_MAX);
         for (row_key, seen) in oldest.rows {
             let delete = RowChange::Delete { row_key, seen };
             let mut change = PreparedChange::without_keys(collection, delete, row_logging);
             if change.compute_evicted_keys(collection, &self.pending, key_cost_left).is_err() {
+                if let Some(row_key) = change.row_key.filter(|_| changes.is_empty()) {
+                    self.note_unevictable(collection.id, row_key);
+                }
                 break;
             }
             key_cost_left = key_cost_left.saturating_sub(change.key_cost);
@@ -222,6 +228,15 @@ impl ConcurrencyControl {
         }
     }
 
+    /// Leaves a row to the background trim, because it has exceeded the whole budget of an eviction. Otherwise
+    /// every insert would spend that budget again under the lock.
+    fn note_unevictable(&mut self, collection: CollectionId, row_key: Vec<u8>) {
+        if self.unevictable.len() >= CACHED_COLLECTIONS_MAX {
+            self.unevictable.clear();
+        }
+        self.unevictable.insert(collection, row_key);
+    }
+
     fn not_evicted(&self, collection: CollectionId) -> Range {
         let through = self.evicted.get(&collection).cloned();
         Range { lower: through.map_or(Bound::Unbounded, Bound::Excluded), ..Range::ALL }
@@ -236,8 +251,9 @@ impl ConcurrencyControl {
     ) -> Result<Oldest> {
         let mut oldest = Oldest::default();
         let newest = self.pending.newest_row(collection.id).map(<[u8]>::to_vec);
+        let unevictable = self.unevictable.get(&collection.id).map(Vec::as_slice);
         let mut go = |row_key: &[u8], row: CurrentRow| {
-            if !excess.may_take() {
+            if !excess.may_take() || unevictable == Some(row_key) {
                 oldest.is_partial = excess.is_over();
                 return ControlFlow::Break(());
             }

@@ -261,8 +261,8 @@ fn key_cost_of_measurement_counts_its_longer_row_key() {
     assert_eq!(admitted.unwrap().entry.unwrap().key_cost, generator.cost());
 }
 
-#[test]
-fn inserts_with_expensive_keys_evict_as_much_as_they_add() {
+/// Returns a primary with the collection `log`, which holds four documents and has a collated index on `a`.
+fn with_collated_log() -> Primary {
     let mut primary = Primary::new();
     primary.create("log", &doc! { "capped": true, "size": 1_i64 << 40, "max": 4 });
     let collection = primary.collection("log").id;
@@ -278,9 +278,35 @@ fn inserts_with_expensive_keys_evict_as_much_as_they_add() {
         Effect::IndexReady { collection, index: id },
     ]);
     primary.apply();
+    primary
+}
+
+#[test]
+fn failed_eviction_is_not_repeated() {
+    let mut primary = with_collated_log();
+    let mut write = |change| {
+        assert_eq!(primary.write(BatchMode::Ordered, vec![("log", vec![change])]), ["accepted"]);
+        primary.apply();
+        primary.row("log", 0)
+    };
+    write(insert(doc! { "_id": 0, "a": "\u{1}".repeat(100_000) }));
+    let expensive = (1..5).map(|id| write(insert(doc! { "_id": id }))).last().flatten().unwrap();
+
+    // Another attempt would now succeed.
+    write(replace(0, expensive, doc! { "_id": 0 }));
+    assert!(write(insert(doc! { "_id": 5 })).is_some());
+
+    let change = insert(doc! { "_id": 6 });
+    let admitted = primary.admit(BatchMode::Ordered, None, vec![("log", vec![change])]).unwrap();
+    assert!(admitted.leaves_surplus, "the background trim must delete the row");
+}
+
+#[test]
+fn inserts_with_expensive_keys_evict_as_much_as_they_add() {
+    let mut primary = with_collated_log();
 
     // Two documents are below the target for one entry's keys, and three are above it.
-    let words = Vec::from_iter((0..1_600).map(|word| format!("{word:x>100}")));
+    let words = Vec::from_iter((0..3_000).map(|word| format!("{word:x>100}")));
     for first in (0..12).step_by(3) {
         let batch = (first..first + 3).map(|id| insert(doc! { "_id": id, "a": &words })).collect();
         assert_eq!(primary.write(BatchMode::Ordered, vec![("log", batch)]), ["accepted"; 3]);
