@@ -16,13 +16,22 @@ use quire_errors::Result;
 /// Collections take turns, one batch each, because the writers of one can keep it above its limits.
 pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
     let mut deletes = BackgroundDeletes::new(watch);
+    let mut candidates = Vec::new();
+    let mut listed_at = None;
     loop {
-        let mut found_surplus = false;
-        let catalog = sequencer.documents().catalog();
-        for collection in catalog.collections().filter(|collection| collection.capped().is_some()) {
+        // List the collections again only after a write has left a surplus.
+        let generation = sequencer.surplus_signal().generation();
+        if listed_at != Some(generation) {
+            let catalog = sequencer.documents().catalog();
+            let capped = catalog.collections().filter(|collection| collection.capped().is_some());
+            candidates = capped.map(|collection| collection.id).collect();
+            listed_at = Some(generation);
+        }
+
+        for id in std::mem::take(&mut candidates) {
             let batch = async {
-                let Some(deleted) = trim(sequencer, collection.id).await? else { return Ok(0) };
-                found_surplus = true;
+                let Some(deleted) = trim(sequencer, id).await? else { return Ok(0) };
+                candidates.push(id);
                 watch.check()?;
                 yield_now().await;
                 Ok(deleted)
@@ -30,7 +39,7 @@ pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64
             deletes.run(batch).await?;
         }
 
-        if !found_surplus {
+        if candidates.is_empty() {
             return deletes.finish();
         }
     }

@@ -6,28 +6,39 @@ use quire_documents::{Catalog, Collection, IndexId, IndexState};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// One pass over the unfinished builds, including those that appear during it.
+/// One pass over the unfinished builds. A database can join during the pass, but cannot prolong it by
+/// creating indexes after its first turn. Failed builds are retried only in the next pass.
 #[derive(Default)]
 pub(super) struct ResumeOrder {
     returned: HashSet<IndexId>,
-    /// For each database, the number of builds that had been returned after its last turn.
-    last_turns: HashMap<String, usize>,
+    databases: HashMap<String, Turns>,
+}
+
+struct Turns {
+    /// The number of builds that had been returned after the database's last turn.
+    last: usize,
+    /// The first index id that was unused at the database's first turn.
+    index_end: IndexId,
 }
 
 impl ResumeOrder {
     /// Returns the next unfinished index and its collection. Each index is returned once.
     pub(super) fn next(&mut self, catalog: &Catalog) -> Option<(Arc<Collection>, IndexId)> {
         let candidates = catalog.collections().filter_map(|collection| {
+            let turns = self.databases.get(collection.namespace.database());
             let index = collection.indexes.iter().find(|index| {
-                index.state == IndexState::Building && !self.returned.contains(&index.id)
+                index.state == IndexState::Building
+                    && !self.returned.contains(&index.id)
+                    && turns.is_none_or(|turns| index.id < turns.index_end)
             })?;
-            Some((collection, index.id))
+            Some((turns.map(|turns| turns.last), collection, index.id))
         });
-        let (collection, index) = candidates
-            .min_by_key(|(collection, _)| self.last_turns.get(collection.namespace.database()))?;
+        let (_, collection, index) = candidates.min_by_key(|(last_turn, ..)| *last_turn)?;
 
         self.returned.insert(index);
-        self.last_turns.insert(collection.namespace.database().to_owned(), self.returned.len());
+        let first_turn = Turns { last: 0, index_end: catalog.next_ids().index };
+        let database = collection.namespace.database().to_owned();
+        self.databases.entry(database).or_insert(first_turn).last = self.returned.len();
         Some((collection.clone(), index))
     }
 }
@@ -69,6 +80,7 @@ mod tests {
         begin_builds(&mut catalog, "a", "second", 3);
         assert_eq!(take(&catalog, 2), "aa");
 
+        begin_builds(&mut catalog, "a", "too_late", 3);
         begin_builds(&mut catalog, "b", "first", 2);
         assert_eq!(take(&catalog, 100), "babaaa");
     }
