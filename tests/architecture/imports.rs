@@ -25,6 +25,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),
+    ("server", &["quire-thread-clock"]),
     ("server", &["quire-tasks"]),
     ("server", &["quire-query", "quire-consensus"]),
     (

@@ -56,7 +56,7 @@ use quire_log::{
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use step::{EntryOrigin, Step, StepOutcome};
 
@@ -81,8 +81,6 @@ pub struct Documents {
     /// Incremented when the catalog or an `admin.system.*` collection changes.
     server_data_version: AtomicU64,
     written_bytes: AtomicU64,
-    /// See [`StateMachine::batch_bytes`].
-    batch_bytes: AtomicUsize,
     apply_time: Mutex<Duration>,
     /// Set after a storage write returned an error, since the write may nevertheless have taken
     /// effect.
@@ -143,7 +141,6 @@ impl Documents {
             installation: Mutex::new(None),
             server_data_version: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
-            batch_bytes: AtomicUsize::new(0),
             apply_time: Mutex::default(),
             is_write_uncertain: AtomicBool::new(false),
             retry_from: Mutex::new(None),
@@ -503,8 +500,7 @@ impl Documents {
         let logical = self.logical_reader(self.live_keys(), &visible);
         let unmerged_layers = self.block_reader(self.live_keys(), &visible);
         let mut step = Step::new(logical.as_ref(), Arc::clone(catalog), counts, bytes)
-            .with_session_cache(&self.recent_sessions)
-            .with_progress(&self.batch_bytes);
+            .with_session_cache(&self.recent_sessions);
         let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
             // Committing a multi-entry transaction reads its earlier entries from storage, so the
@@ -661,10 +657,6 @@ impl StateMachine for Documents {
         }
     }
 
-    fn batch_bytes(&self) -> usize {
-        self.batch_bytes.load(Ordering::Relaxed)
-    }
-
     fn staged_bytes(&self) -> usize {
         self.store_state.read().staged.map_or(0, |staged| staged.bytes)
     }
@@ -690,8 +682,6 @@ impl StateMachine for Documents {
         let started = Instant::now();
         let applied =
             forbid_remote_reads(RESIDENT_SPACES, || self.advance(entries, ApplyMode::Apply));
-        self.batch_bytes.store(0, Ordering::Relaxed);
-
         let mut total = self.apply_time.lock();
         *total = total.saturating_add(started.elapsed());
         applied

@@ -96,12 +96,6 @@ pub trait StateMachine: Send + Sync {
         0
     }
 
-    /// Returns the size of the write batch that [`StateMachine::apply`] is building or writing, or zero.
-    /// It shows the progress of an entry that is much smaller than its changes. Must not block.
-    fn batch_bytes(&self) -> usize {
-        0
-    }
-
     /// If applying the next `entries` would wait for a slow disk, returns a job to run first.
     fn prefetch(&self, _: &[Entry]) -> Option<PrefetchJob> {
         None

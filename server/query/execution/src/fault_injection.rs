@@ -58,10 +58,6 @@ impl StateMachine for FailPointStateMachine {
         self.machine.prefetch(entries)
     }
 
-    fn batch_bytes(&self) -> usize {
-        self.machine.batch_bytes()
-    }
-
     fn staged_bytes(&self) -> usize {
         self.machine.staged_bytes()
     }

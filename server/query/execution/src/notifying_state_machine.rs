@@ -74,10 +74,6 @@ impl StateMachine for NotifyingStateMachine {
         self.documents.prefetch(entries)
     }
 
-    fn batch_bytes(&self) -> usize {
-        self.documents.batch_bytes()
-    }
-
     fn staged_bytes(&self) -> usize {
         self.documents.staged_bytes()
     }

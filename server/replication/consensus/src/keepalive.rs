@@ -81,9 +81,13 @@ impl ReplicaShared {
     }
 
     fn sample(&self) -> Sample {
-        let batch = self.queue.lock().busy_since;
+        let (batch, thread) = {
+            let queue = self.queue.lock();
+            (queue.busy_since, queue.busy_thread.clone())
+        };
+        let cpu_time = batch.and(thread).and_then(|thread| thread.user_time());
         let client_progress = self.client_probe.get().map(|probe| probe.progress());
-        Sample { batch, client_progress, ..self.meter.sample() }
+        Sample { batch, cpu_time, client_progress, ..self.meter.sample() }
     }
 
     /// Stores the watchdog's result. If it has changed, logs it and notifies the observer.

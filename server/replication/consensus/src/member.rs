@@ -176,7 +176,7 @@ impl Member {
             node,
             seed,
             start,
-            meter: Arc::new(WorkMeter::new(machine.clone())),
+            meter: Arc::default(),
             core,
             core_restarts: 0,
             candidacy: Candidacy::default(),

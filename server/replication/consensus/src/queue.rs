@@ -4,6 +4,7 @@
 use crate::message::Message;
 use crate::options::ReplicaOptions;
 use crate::proposal::{LostCause, QueuedProposal, Waiter};
+use quire_thread_clock::ThreadClock;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -40,6 +41,8 @@ pub(crate) struct ProposalQueue {
     pub(crate) has_pending_work: bool,
     /// When the current batch of work started, or `None` if no thread is running the Raft member.
     pub(crate) busy_since: Option<Instant>,
+    /// The thread that started the latest batch.
+    pub(crate) busy_thread: Option<ThreadClock>,
     pub(crate) closed: Option<LostCause>,
     /// Why proposals are currently rejected, if they are.
     pub(crate) rejecting: Option<LostCause>,
@@ -75,6 +78,7 @@ impl ProposalQueue {
 
     pub(crate) fn begin(&mut self) {
         self.busy_since = Some(Instant::now());
+        self.busy_thread = Some(ThreadClock::current());
     }
 
     /// Queues a peer message, dropping it if the queue is full or closed.

@@ -28,6 +28,12 @@ pub(crate) const STALL_TICKS: u32 = 2 * ELECTION_TICKS as u32;
 /// The lowest throughput that is expected of a working disk.
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
+/// A step makes progress whenever it has used the stall timeout divided by this in CPU time.
+const COMPUTING_DIVISOR: u32 = 20;
+
+/// A step that has used this many stall timeouts of CPU time is taken for an endless loop.
+const COMPUTING_TIMEOUTS_MAX: u32 = 30;
+
 /// The component that has stopped making progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stall {
@@ -63,9 +69,10 @@ pub trait ClientProbe: Send + Sync {
 pub(crate) struct Sample {
     /// When the Raft member started its current batch, if it is busy.
     pub(crate) batch: Option<Instant>,
+    /// The CPU time of the thread that runs that batch.
+    pub(crate) cpu_time: Option<Duration>,
     /// The number of append and apply steps that have started.
     pub(crate) steps: u64,
-    /// The size of the current step. It changes while an apply step builds a larger write batch.
     pub(crate) step_bytes: u64,
     /// The index of the committed entry that cannot be applied yet, if there is one.
     pub(crate) blocked_entry: Option<u64>,
@@ -78,10 +85,17 @@ pub(crate) struct Sample {
 pub(crate) struct Watchdog {
     previous: Sample,
     storage_wait: Duration,
+    step_cpu: Option<StepCpu>,
     apply_wait: Duration,
     client_wait: Duration,
     healthy_for: Duration,
     stall: Option<Stall>,
+}
+
+/// Readings of the CPU clock of the thread that runs the current step.
+struct StepCpu {
+    at_start: Duration,
+    at_last_progress: Duration,
 }
 
 impl Watchdog {
@@ -93,7 +107,7 @@ impl Watchdog {
         timeout: Duration,
     ) -> Option<Stall> {
         let elapsed = elapsed.min(SAMPLE_INTERVAL_MAX);
-        self.update_waits(sample, elapsed);
+        self.update_waits(sample, elapsed, timeout);
 
         let allowance = Duration::from_secs(sample.step_bytes / BYTES_PER_SECOND_MIN);
         let is_slow = self.overdue(timeout / 2, allowance / 2).is_some();
@@ -107,14 +121,17 @@ impl Watchdog {
         self.stall
     }
 
-    fn update_waits(&mut self, sample: Sample, elapsed: Duration) {
+    fn update_waits(&mut self, sample: Sample, elapsed: Duration, timeout: Duration) {
         let previous = std::mem::replace(&mut self.previous, sample);
 
         let same_batch = is_unchanged(previous.batch, sample.batch);
-        let same_step = same_batch
-            && previous.steps == sample.steps
-            && previous.step_bytes == sample.step_bytes;
-        self.storage_wait = if same_step { self.storage_wait + elapsed } else { Duration::ZERO };
+        let same_step = same_batch && previous.steps == sample.steps;
+        if !same_step {
+            self.step_cpu = None;
+        }
+        let has_computed = sample.cpu_time.is_some_and(|now| self.record_cpu_time(now, timeout));
+        let is_waiting = same_step && !has_computed;
+        self.storage_wait = if is_waiting { self.storage_wait + elapsed } else { Duration::ZERO };
 
         let same_entry = is_unchanged(previous.blocked_entry, sample.blocked_entry);
         self.apply_wait = if same_entry { self.apply_wait + elapsed } else { Duration::ZERO };
@@ -126,6 +143,18 @@ impl Watchdog {
         } else if !same_batch {
             self.client_wait += elapsed;
         }
+    }
+
+    /// Returns whether the current step has computed enough to count as progress. A small entry can take
+    /// long to apply, and it takes as long on every other member, so an election would not help.
+    fn record_cpu_time(&mut self, now: Duration, timeout: Duration) -> bool {
+        let step = self.step_cpu.get_or_insert(StepCpu { at_start: now, at_last_progress: now });
+        let is_progress = now.saturating_sub(step.at_last_progress) >= timeout / COMPUTING_DIVISOR
+            && now.saturating_sub(step.at_start) <= timeout.saturating_mul(COMPUTING_TIMEOUTS_MAX);
+        if is_progress {
+            step.at_last_progress = now;
+        }
+        is_progress
     }
 
     /// Returns a component that has exceeded its limit. The client threads come last, because a
@@ -202,6 +231,22 @@ mod tests {
 
         assert_eq!(repeat(&mut watchdog, sample, 25), None);
         assert_eq!(repeat(&mut watchdog, sample, 2), Some(Stall::Storage));
+    }
+
+    #[test]
+    fn computing_is_progress_but_polling_and_endless_loops_are_not() {
+        let seconds_until_stall = |cpu_share: f64| {
+            let (mut watchdog, batch) = (Watchdog::default(), busy());
+            (1..10_000).find(|second| {
+                let cpu_time = Duration::from_secs_f64(777.0 + f64::from(*second) * cpu_share);
+                let sample = Sample { cpu_time: Some(cpu_time), client_progress: Some(1), ..batch };
+                repeat(&mut watchdog, sample, 1) == Some(Stall::Storage)
+            })
+        };
+
+        assert_eq!(seconds_until_stall(0.01), Some(11));
+        assert_eq!(seconds_until_stall(1.0), Some(311));
+        assert_eq!(seconds_until_stall(0.125), Some(2411));
     }
 
     #[test]

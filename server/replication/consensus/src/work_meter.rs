@@ -1,12 +1,11 @@
 //! Publishes the progress of a member, so that the watchdog can read it without the member's lock.
 
 use crate::watchdog::Sample;
-use quire_log::{LogIndex, StateMachine};
-use std::sync::Arc;
+use quire_log::LogIndex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+#[derive(Debug, Default)]
 pub(crate) struct WorkMeter {
-    machine: Arc<dyn StateMachine>,
     steps: AtomicU64,
     bytes: AtomicU64,
     /// Zero if no entry is blocked.
@@ -14,10 +13,6 @@ pub(crate) struct WorkMeter {
 }
 
 impl WorkMeter {
-    pub(crate) fn new(machine: Arc<dyn StateMachine>) -> WorkMeter {
-        WorkMeter { machine, steps: 0.into(), bytes: 0.into(), blocked_entry: 0.into() }
-    }
-
     /// Records the start of a log append or an apply step.
     pub(crate) fn begin_step(&self, bytes: usize) {
         self.bytes.store(bytes as u64, Ordering::Relaxed);
@@ -33,7 +28,7 @@ impl WorkMeter {
         let blocked_entry = self.blocked_entry.load(Ordering::Relaxed);
         Sample {
             steps: self.steps.load(Ordering::Relaxed),
-            step_bytes: self.bytes.load(Ordering::Relaxed).max(self.machine.batch_bytes() as u64),
+            step_bytes: self.bytes.load(Ordering::Relaxed),
             blocked_entry: (blocked_entry != 0).then_some(blocked_entry),
             ..Sample::default()
         }

@@ -6,14 +6,10 @@
 //! CPU time, which neither waiting nor a busy machine increases.
 
 use parking_lot::Mutex;
-use std::fs;
-use std::path::{Path, PathBuf};
+use quire_thread_clock::ThreadClock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-
-/// The unit of times in `/proc`, on all supported architectures.
-const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// The threads that the detector has not adopted yet.
 static NEW_THREADS: Mutex<Vec<Weak<WatchedThread>>> = Mutex::new(Vec::new());
@@ -37,16 +33,14 @@ struct Position {
 }
 
 struct WatchedThread {
-    /// The thread's `stat` file, or `None` without `/proc`.
-    stat: Option<PathBuf>,
+    clock: ThreadClock,
     position: Mutex<Position>,
 }
 
 impl WatchedThread {
     fn register() -> Arc<WatchedThread> {
-        let directory = fs::read_link("/proc/thread-self").ok();
-        let stat = directory.map(|directory| Path::new("/proc").join(directory).join("stat"));
-        let thread = Arc::new(WatchedThread { stat, position: Mutex::default() });
+        let thread =
+            Arc::new(WatchedThread { clock: ThreadClock::current(), position: Mutex::default() });
         NEW_THREADS.lock().push(Arc::downgrade(&thread));
         thread
     }
@@ -56,13 +50,6 @@ impl WatchedThread {
         let mut position = self.position.lock();
         position.progress += 1;
         std::mem::replace(&mut position.activity, activity)
-    }
-
-    fn user_cpu_time(&self) -> Option<Duration> {
-        let stat = fs::read_to_string(self.stat.as_ref()?).ok()?;
-        // The thread's name may contain any character. `utime` is the twelfth field after it.
-        let (_, fields) = stat.rsplit_once(')')?;
-        Some(CLOCK_TICK * fields.split_whitespace().nth(11)?.parse().ok()?)
     }
 }
 
@@ -147,10 +134,10 @@ impl Observation {
         let activity = position.activity?;
         let cpu_time = match self.state {
             StallState::Progressing => {
-                self.state = StallState::UnchangedSince(thread.user_cpu_time()?);
+                self.state = StallState::UnchangedSince(thread.clock.user_time()?);
                 return None;
             }
-            StallState::UnchangedSince(start) => thread.user_cpu_time()?.saturating_sub(start),
+            StallState::UnchangedSince(start) => thread.clock.user_time()?.saturating_sub(start),
             StallState::Reported => return None,
         };
 
@@ -174,7 +161,7 @@ mod tests {
     const ACTIVITY: Activity = Activity::Connection { id: 7 };
 
     fn compute() {
-        let cpu_time = || THIS_THREAD.with(|thread| thread.user_cpu_time().unwrap());
+        let cpu_time = || THIS_THREAD.with(|thread| thread.clock.user_time().unwrap());
         let start = cpu_time();
         while cpu_time() < start + THRESHOLD {
             black_box((0..100_000_u64).map(black_box).sum::<u64>());

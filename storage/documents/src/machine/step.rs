@@ -29,7 +29,6 @@ use rows::{Patch, WrittenRows};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(super) struct Step<'a> {
     /// Reads the data as it was before this batch.
@@ -51,8 +50,6 @@ pub(super) struct Step<'a> {
     /// The session records written by this batch.
     sessions: WrittenSessions,
     recent_sessions: Option<&'a SessionHeaderCache>,
-    /// Receives the batch's size after each effect.
-    progress: Option<&'a AtomicUsize>,
     /// The named snapshots that this batch creates, changes or drops.
     snapshots: BTreeSet<Arc<str>>,
     origin: EntryOrigin,
@@ -97,17 +94,12 @@ impl<'a> Step<'a> {
             rows: WrittenRows::default(),
             sessions: WrittenSessions::new(),
             recent_sessions: None,
-            progress: None,
             snapshots: BTreeSet::new(),
             origin: EntryOrigin::default(),
             configuration: None,
             skips_effects: false,
             key: Vec::new(),
         }
-    }
-
-    pub(super) fn with_progress(self, batch_bytes: &'a AtomicUsize) -> Step<'a> {
-        Step { progress: Some(batch_bytes), ..self }
     }
 
     /// Records that log entries were skipped rather than applied, as on an arbiter, so the store
@@ -130,14 +122,6 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn apply(&mut self, effect: &Effect) -> Result<(), EngineError> {
-        self.add_to_batch(effect)?;
-        if let Some(progress) = self.progress {
-            progress.store(self.bytes(), Ordering::Relaxed);
-        }
-        Ok(())
-    }
-
-    fn add_to_batch(&mut self, effect: &Effect) -> Result<(), EngineError> {
         match effect {
             Effect::InsertRow { collection, revision, doc, partial } => {
                 self.insert(*collection, new_row(*revision, doc), partial)

@@ -617,13 +617,9 @@ fn delete_cost_is_bounded_during_index_builds() {
     let stored = [create(COLLECTION, "c", Layout::ById), insert(1, doc)];
     let (engine, documents) = applied(stored.into_iter().chain(building).collect());
     let counts = documents.counts.lock().clone();
-    let progress = std::sync::atomic::AtomicUsize::new(0);
-    let mut step = Step::new(&*engine, documents.catalog(), &counts, 0).with_progress(&progress);
+    let mut step = Step::new(&*engine, documents.catalog(), &counts, 0);
     step.apply(&delete(1)).unwrap();
-
-    let bytes = step.bytes();
-    assert!(bytes <= crate::KEY_COST_MAX, "{bytes}");
-    assert_eq!(progress.into_inner(), bytes, "the watchdog must see the cost of a small entry");
+    assert!(step.bytes() <= crate::KEY_COST_MAX, "{}", step.bytes());
 }
 
 #[test]

@@ -31,7 +31,8 @@ pub struct EntryLedger {
     pub attempts: AtomicU32,
     pub losses: AtomicU32,
     pub staged: AtomicUsize,
-    pub batch_bytes: AtomicUsize,
+    /// If set, apply calls use the CPU until it is cleared.
+    pub computes: AtomicBool,
     held: Mutex<bool>,
     changed: Condvar,
     arrived: AtomicBool,
@@ -72,6 +73,10 @@ impl StateMachine for EntryLedger {
     }
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
+        while self.computes.load(Ordering::SeqCst) {
+            self.arrived.store(true, Ordering::SeqCst);
+        }
+
         let mut held = self.held.lock();
         while *held {
             self.arrived.store(true, Ordering::SeqCst);
@@ -88,10 +93,6 @@ impl StateMachine for EntryLedger {
         self.threads.lock().push(name);
         self.entries.lock().extend_from_slice(entries);
         Ok(())
-    }
-
-    fn batch_bytes(&self) -> usize {
-        self.batch_bytes.load(Ordering::SeqCst)
     }
 
     fn staged_bytes(&self) -> usize {

@@ -185,20 +185,20 @@ fn hung_leader_reports_its_stall_and_is_replaced() {
 }
 
 #[test]
-fn small_entry_with_a_large_write_batch_is_no_stall() {
-    let options = ReplicaOptions { stall_timeout_min: Duration::ZERO, ..ReplicaOptions::default() };
+fn computing_leader_is_not_stalled() {
+    const TIMEOUT: Duration = Duration::from_secs(3);
+    let options = ReplicaOptions { stall_timeout_min: TIMEOUT, ..ReplicaOptions::default() };
     let cluster = ThreadedCluster::start_with(options);
     let (leader, ledger) = (&cluster.members[0], &*cluster.ledgers[0]);
 
-    ledger.batch_bytes.store(1 << 30, Ordering::SeqCst);
-    let _held = ApplyBlocker::begin(vec![ledger]);
+    ledger.computes.store(true, Ordering::SeqCst);
     drop(leader.enqueue(leader.epoch(), Timestamp(100), b"small".to_vec()).unwrap());
     ledger.wait_until_blocked();
-    std::thread::sleep(TICK * ELECTION_TICKS as u32 * 2 * TIMEOUTS);
-    assert_eq!(leader.stall(), None);
+    std::thread::sleep(2 * TIMEOUT);
+    let stall = leader.stall();
+    ledger.computes.store(false, Ordering::SeqCst);
 
-    ledger.batch_bytes.store(0, Ordering::SeqCst);
-    wait_until(|| leader.stall() == Some(Stall::Storage));
+    assert_eq!(stall, None);
 }
 
 #[test]
