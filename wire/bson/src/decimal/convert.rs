@@ -91,9 +91,7 @@ impl Decimal {
             DecimalKind::Finite { coefficient, exponent: 0 } if coefficient < 1 << 53 => {
                 coefficient as f64
             }
-            DecimalKind::Finite { coefficient, exponent } => {
-                parse_scientific(coefficient, exponent)
-            }
+            DecimalKind::Finite { coefficient, exponent } => nearest_double(coefficient, exponent),
         };
         if self.negative { -magnitude } else { magnitude }
     }
@@ -134,6 +132,35 @@ impl Decimal {
             Some(scale) => Some((coefficient / scale, coefficient % scale != 0)),
             None => Some((0, coefficient != 0)),
         }
+    }
+}
+
+/// Returns the double nearest to `coefficient * 10^exponent`, in about the same time for every value.
+///
+/// The standard library's parser takes tens of microseconds if the digits after the 19th decide the rounding.
+/// It is therefore given only the leading digits, and an exact comparison decides such cases.
+fn nearest_double(coefficient: u128, exponent: i32) -> f64 {
+    const PARSED_DIGITS: u32 = 19;
+
+    let digits = coefficient.checked_ilog10().map_or(0, |log| log + 1);
+    let dropped_digits = digits.saturating_sub(PARSED_DIGITS);
+    if dropped_digits == 0 {
+        return parse_scientific(coefficient, exponent);
+    }
+
+    let leading = coefficient / 10_u128.pow(dropped_digits);
+    let leading_exponent = exponent.saturating_add_unsigned(dropped_digits);
+    let lower = parse_scientific(leading, leading_exponent);
+    let upper = parse_scientific(leading + 1, leading_exponent);
+    if lower == upper {
+        return lower;
+    }
+
+    // Doubles have fewer than 19 digits, so the two are adjacent.
+    match exact::compare_to_midpoint(coefficient, exponent, lower) {
+        Ordering::Less => lower,
+        Ordering::Equal if lower.to_bits().is_multiple_of(2) => lower,
+        Ordering::Equal | Ordering::Greater => upper,
     }
 }
 

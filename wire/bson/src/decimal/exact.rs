@@ -22,6 +22,18 @@ struct Limbs {
 /// Compares `coefficient * 10^exponent` with the positive finite `double`.
 pub(super) fn compare_to_f64(coefficient: u128, exponent: i32, double: f64) -> Ordering {
     let (mantissa, power) = decompose(double);
+    compare_to_binary(coefficient, exponent, mantissa, power)
+}
+
+/// Compares `coefficient * 10^exponent` with the value halfway between the finite `double`, which must not be
+/// negative, and its successor.
+pub(super) fn compare_to_midpoint(coefficient: u128, exponent: i32, double: f64) -> Ordering {
+    let (mantissa, power) = decompose(double);
+    compare_to_binary(coefficient, exponent, 2 * mantissa + 1, power - 1)
+}
+
+/// Compares `coefficient * 10^exponent` with `mantissa * 2^power`.
+fn compare_to_binary(coefficient: u128, exponent: i32, mantissa: u64, power: i32) -> Ordering {
     let mut left = Limbs::new(coefficient);
     let mut right = Limbs::new(u128::from(mantissa));
     let fives = exponent.unsigned_abs();

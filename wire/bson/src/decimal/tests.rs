@@ -368,4 +368,35 @@ proptest! {
         prop_assume!(x.is_finite());
         prop_assert_eq!(Decimal::from_f64_34_digits(x).to_f64(), x);
     }
+
+    #[test]
+    fn conversion_between_two_doubles_matches_parsing(bits in 0..f64::MAX.to_bits()) {
+        let [lower, upper] = [bits, bits + 1].map(f64::from_bits).map(Decimal::from_f64_34_digits);
+        assert_neighbours_convert_like_text((lower + upper) / Decimal::from(2));
+    }
+}
+
+/// Checks decimals that differ from `centre` in their last digits.
+fn assert_neighbours_convert_like_text(centre: Decimal) {
+    let (first_digit, _) = centre.scientific().unwrap();
+    for steps in -3..=3 {
+        let near = centre + decimal(&format!("{steps}e{}", first_digit - 33));
+        assert_eq!(near.to_f64(), near.to_string().parse::<f64>().unwrap(), "{near}");
+    }
+}
+
+#[test]
+fn conversion_at_ties_and_range_limits_matches_parsing() {
+    for centre in [
+        "9007199254740993",
+        "9007199254740995",
+        "9999999999999999999999999999999999",
+        "2.470328229206232720882843964341107E-324",
+        "2.225073858507201136057409796709131E-308",
+        "1.797693134862315807937289714053034E+308",
+        "1E-6000",
+        "1E+6000",
+    ] {
+        assert_neighbours_convert_like_text(decimal(centre));
+    }
 }
