@@ -5,26 +5,20 @@
 
 use crate::keys::LONG_TEXT_BYTES;
 use crate::locale;
-use crate::segments::segments;
 use crate::settings::{Alternate, CaseFirst, CollationSettings, MaxVariable};
 use icu_collator::options::{
     AlternateHandling, CaseLevel, CollatorOptions, MaxVariable as IcuMaxVariable, Strength,
 };
 use icu_collator::preferences::{CollationCaseFirst, CollationNumericOrdering};
 use icu_collator::{CollatorBorrowed, CollatorPreferences};
-use quire_bson::{
-    Bson, DocBuf, RawDoc, RawValue, call_checkpoint_hook, call_long_step_hook, canonical_type,
-};
+use quire_bson::{Bson, DocBuf, RawDoc, RawValue, call_checkpoint_hook, canonical_type};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-/// Two longer strings are compared by their keys.
-const COMPARED_BYTES_MAX: usize = 128 << 10;
-
-/// So are strings that share a longer prefix, in which the collator can need quadratic time.
+/// Strings that share a longer prefix are compared by their keys, because the collator can need quadratic time.
 const COMMON_PREFIX_BYTES_MAX: usize = 2 << 10;
 
 /// Text that is not stream-safe has at least 14 consecutive marks, of at least two bytes each. It
@@ -127,37 +121,18 @@ impl Collation {
     /// Compares two strings. Unlike a binary comparison, this can take time in proportion to the longer one, so
     /// it is a checkpoint for the caller's loop.
     pub fn compare_text(&self, a: &str, b: &str) -> Ordering {
-        let (mut a_segments, mut b_segments) = (segments(a), segments(b));
-        loop {
-            let order = match (a_segments.next(), b_segments.next()) {
-                (Some(a), Some(b)) => self.compare_segments(a, b),
-                (a, b) => return a.is_some().cmp(&b.is_some()),
-            };
-            if order.is_ne() {
-                return order;
-            }
-        }
-    }
-
-    fn compare_segments(&self, a: &str, b: &str) -> Ordering {
         call_checkpoint_hook();
         if a == b {
             return Ordering::Equal;
         }
 
-        let by_keys = || self.text_key(a).cmp(&self.text_key(b));
-
         // The collator buffers the weights up to the first difference. Unlike a key's computation, it
         // cannot be aborted.
-        if a.len().min(b.len()) > COMPARED_BYTES_MAX || have_long_common_prefix(a, b) {
-            return by_keys();
+        if a.len().max(b.len()) > LONG_TEXT_BYTES || have_long_common_prefix(a, b) {
+            return self.compare_keys(a, b);
         }
 
-        // The collator reads on while the longer string has only ignorable characters.
-        if a.len().max(b.len()) > LONG_TEXT_BYTES {
-            call_long_step_hook();
-        }
-
+        let by_keys = || self.compare_keys(a, b);
         let (a, b) = (stream_safe(a), stream_safe(b));
         match &self.primary_collator {
             None => self.collator.compare(&a, &b),
@@ -206,7 +181,7 @@ fn have_long_common_prefix(a: &str, b: &str) -> bool {
 /// [Stream-Safe Text Format](https://unicode.org/reports/tr15/#Stream_Safe_Text_Format).
 pub(crate) fn stream_safe(text: &str) -> Cow<'_, str> {
     if !text.is_ascii() && has_long_run_of_marks(text) {
-        Cow::Owned(text.stream_safe().collect())
+        Cow::Owned(text.stream_safe().inspect(|_| call_checkpoint_hook()).collect())
     } else {
         Cow::Borrowed(text)
     }

@@ -6,18 +6,25 @@
 
 use crate::Collation;
 use crate::collation::stream_safe;
-use crate::segments::{KEY_SEPARATOR, segments};
+use crate::long_runs::shorten_runs;
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
     ArrayBuilder, DocBuf, DocBuilder, RawValue, call_checkpoint_hook, call_long_step_hook,
 };
+use std::cmp::Ordering;
 
 /// The key of a longer string takes milliseconds, in which the collator may write nothing.
 pub(crate) const LONG_TEXT_BYTES: usize = 128 << 10;
 
 /// The growth of a key between two checkpoints.
 const CHECKPOINT_BYTES: usize = 4 << 10;
+
+/// Ends the weights of the base letters in a key.
+const LEVEL_SEPARATOR: u8 = 1;
+
+/// Precedes the key of a [removed window](crate::long_runs). It sorts before every byte of a key.
+const WINDOW_SEPARATOR: u8 = 0;
 
 /// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
@@ -49,6 +56,15 @@ pub struct KeyTooLarge;
 struct KeyText {
     key: String,
     bytes_max: usize,
+    /// In a long text, the collator can read much between two writes, so each write is a checkpoint.
+    is_text_long: bool,
+}
+
+impl KeyText {
+    fn new(text: &str, bytes_max: usize) -> KeyText {
+        let key = String::with_capacity(text.len().saturating_mul(2).min(bytes_max));
+        KeyText { key, bytes_max, is_text_long: text.len() > LONG_TEXT_BYTES }
+    }
 }
 
 impl CollationKeySink for KeyText {
@@ -57,14 +73,16 @@ impl CollationKeySink for KeyText {
     type Output = ();
 
     fn write(&mut self, (): &mut (), bytes: &[u8]) -> Result<(), KeyTooLarge> {
-        let checkpoints_before = self.key.len() / CHECKPOINT_BYTES;
-        self.key.extend(bytes.iter().copied().map(char::from));
-        if self.key.len() > self.bytes_max {
-            return Err(KeyTooLarge);
-        }
+        for chunk in bytes.chunks(CHECKPOINT_BYTES) {
+            let checkpoints_before = self.key.len() / CHECKPOINT_BYTES;
+            self.key.extend(chunk.iter().copied().map(char::from));
+            if self.key.len() > self.bytes_max {
+                return Err(KeyTooLarge);
+            }
 
-        if self.key.len() / CHECKPOINT_BYTES > checkpoints_before {
-            call_checkpoint_hook();
+            if self.is_text_long || self.key.len() / CHECKPOINT_BYTES > checkpoints_before {
+                call_checkpoint_hook();
+            }
         }
         Ok(())
     }
@@ -96,21 +114,57 @@ impl Collation {
         self.key_at_depth(value, 0, bytes_left)
     }
 
-    fn text_key_within(&self, text: &str, bytes_left: &mut usize) -> Result<String, KeyTooLarge> {
-        let key = String::with_capacity(text.len().saturating_mul(2).min(*bytes_left));
-        let mut sink = KeyText { key, bytes_max: *bytes_left };
-        for (position, segment) in segments(text).enumerate() {
-            if position > 0 {
-                sink.write(&mut (), &[KEY_SEPARATOR])?;
-            }
-            if segment.len() > LONG_TEXT_BYTES {
-                call_long_step_hook();
-            }
-            self.collator.write_sort_key_to(&stream_safe(segment), &mut sink)?;
+    /// Compares two strings by their keys. Computes only as much of the longer string's key as is needed.
+    pub(crate) fn compare_keys(&self, a: &str, b: &str) -> Ordering {
+        if a.len() > b.len() {
+            return self.compare_keys(b, a).reverse();
         }
+
+        let a_key = self.text_key(a);
+        let mut b_prefix = KeyText::new(b, a_key.len());
+        // If the key exceeds the limit, its prefix is longer than `a_key` and decides the order.
+        let (Ok(()) | Err(KeyTooLarge)) = self.write_key(b, &mut b_prefix);
+        a_key.cmp(&b_prefix.key)
+    }
+
+    fn text_key_within(&self, text: &str, bytes_left: &mut usize) -> Result<String, KeyTooLarge> {
+        let mut sink = KeyText::new(text, *bytes_left);
+        self.write_key(text, &mut sink)?;
 
         *bytes_left -= sink.key.len();
         Ok(sink.key)
+    }
+
+    fn write_key(&self, text: &str, sink: &mut KeyText) -> Result<(), KeyTooLarge> {
+        if sink.is_text_long {
+            call_long_step_hook();
+        }
+
+        let text = stream_safe(text);
+        let text = shorten_runs(&text, |window| {
+            self.is_one_number(window) || !self.has_base_letter(window)
+        });
+        self.collator.write_sort_key_to(&text.remaining, sink)?;
+
+        for window in text.removed {
+            call_checkpoint_hook();
+            if self.collator.compare(window, "").is_ne() {
+                sink.write(&mut (), &[WINDOW_SEPARATOR])?;
+                self.collator.write_sort_key_to(window, sink)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_one_number(&self, text: &str) -> bool {
+        self.settings().numeric_ordering && text.chars().all(char::is_numeric)
+    }
+
+    /// Returns whether a stream-safe text has a primary weight. Reads only up to the first one.
+    fn has_base_letter(&self, text: &str) -> bool {
+        let mut first_write = KeyText::new(text, 0);
+        let (Ok(()) | Err(KeyTooLarge)) = self.collator.write_sort_key_to(text, &mut first_write);
+        first_write.key.bytes().next().is_some_and(|byte| byte != LEVEL_SEPARATOR)
     }
 
     /// Documents and arrays beyond the depth limit are returned unchanged.

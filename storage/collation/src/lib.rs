@@ -7,8 +7,8 @@
 mod collation;
 mod keys;
 pub mod locale;
+mod long_runs;
 mod order;
-mod segments;
 mod settings;
 
 pub use collation::{Collation, CollationError};

@@ -155,6 +155,8 @@ def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, e
         pytest.param(["\u0301" * 60_000 + last for last in "abcdefghij"], id="common prefix"),
         pytest.param(["z" * 1_500_000] + ["a"] * 100_000, id="one long string"),
         pytest.param(["a" + "\u0344" * 7_900_000, "A"], id="ignorable characters"),
+        pytest.param([("a" + "\u0344" * 60_000) * 130, "A"], id="sparse letters"),
+        pytest.param(["0" * 15_000_000, "1"], id="one long number"),
         pytest.param([{"z": [1] * 100_000}] + [{"a": 1}] * 100_000, id="one large document"),
     ],
 )
@@ -162,7 +164,7 @@ def test_collated_comparisons_are_interrupted(client: Client, values: list[objec
     pipeline = [{"$documents": [{"values": values}]}, {"$project": {"size": {"$type": {"$max": "$values"}}}}]
     # The fixture fails after a stall.
     with suppress(ExecutionTimeout):
-        client.hostile.aggregate(pipeline, maxTimeMS=2000, collation={"locale": "en"})
+        client.hostile.aggregate(pipeline, maxTimeMS=2000, collation={"locale": "en", "numericOrdering": True})
 
 
 @pytest.mark.parametrize("server", [pytest.param(("--memoryLimitGB", "0.25"), id="256 MiB")], indirect=True)

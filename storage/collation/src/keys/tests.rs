@@ -1,4 +1,4 @@
-use crate::segments::{KEY_SEPARATOR, SEGMENT_CHARACTERS};
+use crate::long_runs::WINDOW_BYTES;
 use crate::{Collation, CollationSettings};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_checkpoint_hook, set_long_step_hook};
@@ -109,6 +109,10 @@ fn long_keys_can_be_interrupted() {
     assert!(calls_for(text(100_000).into()) > 100);
     assert!(calls_for(vec![text(100); 1000].into()) >= 1000);
     assert!(calls_for(vec![1].into()) > 0);
+
+    // These write little or nothing to the key.
+    assert!(calls_for("\0".repeat(20 * WINDOW_BYTES).into()) >= 20);
+    assert!(calls_for(format!("a{}", "\0".repeat(1000)).repeat(1000).into()) >= 1000);
 }
 
 /// Compares all short strings of characters whose weights depend on their neighbours.
@@ -173,42 +177,82 @@ fn comparison_with_one_long_string_is_a_long_step() {
     }
 }
 
+/// Returns the key that one call of the collator computes for the whole text.
+fn unsplit_key(collation: &Collation, text: &str) -> String {
+    let mut key = Vec::new();
+    let Ok(()) = collation.collator.write_sort_key_to(text, &mut key);
+    key.into_iter().map(char::from).collect()
+}
+
 #[test]
-fn segmented_strings_compare_like_their_keys() {
-    let filled = |character: &str| character.repeat(SEGMENT_CHARACTERS);
+fn long_text_has_the_collators_key() {
+    let prefix = "x".repeat(WINDOW_BYTES - 1);
+    let mut collations = collations();
+    collations.push(collation("cs", 3, ("strength", 3.into())));
+
+    // The end of the first window splits each of these.
+    for middle in ["e\u{301}", "ch", "1005", "a\0\0b", "a  \u{301}b"] {
+        let text = format!("{prefix}{middle}{prefix}\u{c9}");
+        for collation in &collations {
+            assert!(collation.text_key(&text) == unsplit_key(collation, &text), "{middle:?}");
+        }
+    }
+}
+
+#[test]
+fn long_runs_of_ignored_characters_have_the_collators_key() {
+    let cases = [
+        (collation("en", 3, ("strength", 3.into())), "\0"),
+        (collation("en", 1, ("strength", 1.into())), "\u{301}\u{640}"),
+        (collation("en", 3, ("alternate", "shifted".into())), " -"),
+        (collation("cs", 3, ("numericOrdering", true.into())), "\u{200b}"),
+    ];
+
+    for (collation, ignored) in cases {
+        let run = ignored.repeat(4 * WINDOW_BYTES / ignored.len());
+        for text in [format!("c{run}h"), format!("{run}1{run}2"), format!("\u{c9}{run}")] {
+            assert!(collation.text_key(&text) == unsplit_key(&collation, &text), "{ignored:?}");
+        }
+    }
+}
+
+#[test]
+fn accents_within_a_long_run_distinguish_strings() {
+    let collation = collation("en", 2, ("strength", 2.into()));
+    let run = "\u{301}".repeat(WINDOW_BYTES * 2);
+    let text = |accent: char, last: char| format!("a{run}{accent}{run}{last}");
+
+    assert!(collation.compare_text(&text('\u{301}', 'b'), &text('\u{300}', 'b')).is_lt());
+    assert!(collation.compare_text(&text('\u{301}', 'c'), &text('\u{300}', 'b')).is_gt());
+    assert!(collation.compare_text(&text('\u{301}', 'b'), &text('\u{301}', 'B')).is_eq());
+}
+
+#[test]
+fn digits_within_a_long_number_distinguish_strings() {
+    let collation = collation("en", 1, ("numericOrdering", true.into()));
+    let digits = "7".repeat(2 * WINDOW_BYTES);
+    let numbers = ['0', '1', '8'].map(|digit| format!("{digits}{digit}{digits}"));
+
+    assert!(numbers.map(|number| collation.text_key(&number)).is_sorted_by(|a, b| a < b));
+}
+
+#[test]
+fn long_strings_compare_like_their_keys() {
+    let filled = |character: &str| character.repeat(2 * WINDOW_BYTES);
     let texts = [
-        "e".to_owned(),
+        "ez".to_owned(),
         format!("e{}z", filled("\0")),
+        "e".to_owned(),
+        format!("e{}", filled("\u{301}")),
         filled("e"),
-        filled("e") + "\0",
-        filled("e") + "b",
         filled("\u{c9}") + "B",
         filled("e") + "c",
     ];
 
     for collation in collations() {
         let keys = texts.each_ref().map(|text| collation.text_key(text));
-        for (text, key) in texts.iter().zip(&keys) {
-            let separators = key.bytes().filter(|byte| *byte == KEY_SEPARATOR).count();
-            assert_eq!(separators, (text.chars().count() - 1) / SEGMENT_CHARACTERS);
-        }
         for (texts, keys) in texts.windows(2).zip(keys.windows(2)) {
             assert_eq!(collation.compare_text(&texts[0], &texts[1]), keys[0].cmp(&keys[1]));
         }
-    }
-
-    let base_letters = collation("en", 1, ("caseLevel", false.into()));
-    assert!(base_letters.compare_text(&texts[4], &texts[5]).is_eq());
-    assert!(base_letters.compare_text(&texts[6], &texts[5]).is_gt());
-}
-
-#[test]
-fn segments_do_not_split_numbers() {
-    let numeric = collation("en", 1, ("numericOrdering", true.into()));
-    let prefix = "x".repeat(SEGMENT_CHARACTERS - 1);
-    let texts = ["9", "15", "105", "1005"].map(|number| format!("{prefix}{number} and more"));
-
-    for pair in texts.windows(2) {
-        assert!(numeric.compare_text(&pair[0], &pair[1]).is_lt());
     }
 }
