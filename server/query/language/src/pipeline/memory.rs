@@ -104,6 +104,16 @@ impl StageMemory {
         }
     }
 
+    /// Reserves `bytes` beyond the used memory, before a single large allocation that could otherwise get the
+    /// operation cancelled. They do not count towards the stage's own limit.
+    pub(super) fn reserve(&mut self, bytes: usize) -> Result<(), MemoryLimitHit> {
+        let needed = self.used.saturating_add(bytes);
+        let is_granted = bytes < SPILLED_BYTES_MIN
+            || needed <= self.charge.bytes()
+            || self.charge.try_hold_deferrable(needed);
+        if is_granted { Ok(()) } else { Err(MemoryLimitHit::Server) }
+    }
+
     pub(super) fn is_worth_spilling(&self) -> bool {
         self.used >= SPILLED_BYTES_MIN
     }

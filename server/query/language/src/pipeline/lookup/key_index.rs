@@ -76,6 +76,16 @@ impl JoinKeyIndex {
         }
     }
 
+    /// Returns the size of the hash table that is about to replace the current one, or 0 if that still has room.
+    /// Both exist while the entries are moved.
+    pub(super) fn imminent_growth_bytes(&self) -> usize {
+        const MARGIN_DIVISOR: usize = 64;
+
+        let JoinKeyIndex::Hashed { by_key, is_closed: false, .. } = self else { return 0 };
+        let is_almost_full = by_key.capacity() - by_key.len() <= by_key.len() / MARGIN_DIVISOR;
+        if is_almost_full { 2 * by_key.allocation_size() } else { 0 }
+    }
+
     pub(super) fn discard_pending(&mut self) {
         match self {
             JoinKeyIndex::Hashed { pending, .. } => pending.clear(),

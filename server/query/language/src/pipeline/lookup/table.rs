@@ -205,7 +205,7 @@ impl JoinTable {
             JoinedDocuments::InMemory(_) => self.memory.take_spillable(bytes),
             JoinedDocuments::OnDisk(_) => self.memory.take(bytes),
         };
-        match taken {
+        match taken.and_then(|()| self.memory.reserve(self.by_key.imminent_growth_bytes())) {
             Ok(()) => Ok(None),
             Err(full) => Ok(self.spill(full)?.map(TableProgress::Full)),
         }
