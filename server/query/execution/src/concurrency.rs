@@ -71,7 +71,7 @@ use quire_documents::{
 };
 use quire_errors::Result;
 use quire_log::Timestamp;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 use unique::PreparedChange;
 use write_locks::WriteLocks;
@@ -119,8 +119,9 @@ pub struct ConcurrencyControl {
     lost_ranges: VecDeque<(Timestamp, Timestamp)>,
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
-    /// For each capped collection, the key of the last row whose index keys were too expensive to evict it.
-    unevictable: HashMap<CollectionId, Vec<u8>>,
+    /// The capped collections whose last eviction ran out of budget for index keys. Inserts evict nothing from
+    /// them until the background trim has had its turn, so that they do not repeat the work under the lock.
+    awaiting_trim: HashSet<CollectionId>,
     locks: WriteLocks,
     lookups: LookupBudget,
     /// The next free collection and index ids. Lower ids may be reserved by open transactions.
@@ -138,7 +139,7 @@ impl ConcurrencyControl {
             progress,
             lost_ranges: VecDeque::new(),
             evicted: HashMap::new(),
-            unevictable: HashMap::new(),
+            awaiting_trim: HashSet::new(),
             locks: WriteLocks::default(),
             lookups: LookupBudget::new(|| Duration::ZERO),
             reserved: NextIds::default(),

@@ -28,7 +28,7 @@ const ROWS_MAX: usize = 1000;
 const KEY_COST_MIN: usize = 256 << 10;
 const KEY_COST_MAX: usize = 2 * ENTRY_KEY_COST_TARGET;
 
-/// Maximum number of collections whose eviction position is cached.
+/// Maximum number of collections whose eviction state is kept.
 const CACHED_COLLECTIONS_MAX: usize = 1024;
 
 /// The size of a capped collection relative to its limits.
@@ -157,6 +157,11 @@ impl ConcurrencyControl {
             return Ok(());
         }
         let Some(excess) = self.excess(view, collection)? else { return Ok(()) };
+        if self.awaiting_trim.contains(&collection.id) {
+            draft.leaves_surplus = true;
+            return Ok(());
+        }
+
         let oldest =
             self.oldest(view, collection, excess.after(own, collection.stores_pre_images()))?;
 
@@ -167,9 +172,7 @@ impl ConcurrencyControl {
             let delete = RowChange::Delete { row_key, seen };
             let mut change = PreparedChange::without_keys(collection, delete, row_logging);
             if change.compute_evicted_keys(collection, &self.pending, key_cost_left).is_err() {
-                if let Some(row_key) = change.row_key.filter(|_| changes.is_empty()) {
-                    self.note_unevictable(collection.id, row_key);
-                }
+                self.leave_to_trim(collection.id);
                 break;
             }
             key_cost_left = key_cost_left.saturating_sub(change.key_cost);
@@ -212,6 +215,7 @@ impl ConcurrencyControl {
     /// Returns the rows to trim from a capped collection in this snapshot, or `None` if it is
     /// within its limits.
     pub fn surplus(&mut self, view: &ReadView, collection: &Collection) -> Result<Option<Surplus>> {
+        self.awaiting_trim.remove(&collection.id);
         let excess = self.excess(view, collection)?;
         Ok(excess.map(|excess| Surplus { excess, range: self.not_evicted(collection.id) }))
     }
@@ -228,13 +232,11 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Leaves a row to the background trim, because it has exceeded the whole budget of an eviction. Otherwise
-    /// every insert would spend that budget again under the lock.
-    fn note_unevictable(&mut self, collection: CollectionId, row_key: Vec<u8>) {
-        if self.unevictable.len() >= CACHED_COLLECTIONS_MAX {
-            self.unevictable.clear();
+    fn leave_to_trim(&mut self, collection: CollectionId) {
+        if self.awaiting_trim.len() >= CACHED_COLLECTIONS_MAX {
+            self.awaiting_trim.clear();
         }
-        self.unevictable.insert(collection, row_key);
+        self.awaiting_trim.insert(collection);
     }
 
     fn not_evicted(&self, collection: CollectionId) -> Range {
@@ -251,9 +253,8 @@ impl ConcurrencyControl {
     ) -> Result<Oldest> {
         let mut oldest = Oldest::default();
         let newest = self.pending.newest_row(collection.id).map(<[u8]>::to_vec);
-        let unevictable = self.unevictable.get(&collection.id).map(Vec::as_slice);
         let mut go = |row_key: &[u8], row: CurrentRow| {
-            if !excess.may_take() || unevictable == Some(row_key) {
+            if !excess.may_take() {
                 oldest.is_partial = excess.is_over();
                 return ControlFlow::Break(());
             }

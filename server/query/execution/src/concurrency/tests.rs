@@ -299,6 +299,14 @@ fn failed_eviction_is_not_repeated() {
     let change = insert(doc! { "_id": 6 });
     let admitted = primary.admit(BatchMode::Ordered, None, vec![("log", vec![change])]).unwrap();
     assert!(admitted.leaves_surplus, "the background trim must delete the row");
+    primary.control.withdraw();
+
+    // Inserts evict again once the trim has had its turn.
+    let (view, log) = (primary.documents.view(), primary.collection("log"));
+    assert!(primary.control.surplus(&view, &log).unwrap().is_some());
+    let change = insert(doc! { "_id": 6 });
+    assert_eq!(primary.write(BatchMode::Ordered, vec![("log", vec![change])]), ["accepted"]);
+    assert!(primary.row("log", 0).is_none());
 }
 
 #[test]
