@@ -6,7 +6,7 @@
 
 use crate::Collation;
 use crate::collation::stream_safe;
-use crate::long_runs::shorten_runs;
+use crate::long_runs::{Run, shorten_runs};
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
@@ -23,8 +23,8 @@ const CHECKPOINT_BYTES: usize = 4 << 10;
 /// Ends the weights of the base letters in a key.
 const LEVEL_SEPARATOR: u8 = 1;
 
-/// Precedes the key of a [removed window](crate::long_runs). It sorts before every byte of a key.
-const WINDOW_SEPARATOR: u8 = 0;
+/// Precedes the text itself in the key of a [shortened text](crate::long_runs). It sorts before every byte of a key.
+const TIEBREAKER_SEPARATOR: u8 = 0;
 
 /// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
@@ -140,24 +140,27 @@ impl Collation {
             call_long_step_hook();
         }
 
-        let text = stream_safe(text);
-        let text = shorten_runs(&text, |window| {
-            self.is_one_number(window) || !self.has_base_letter(window)
-        });
-        self.collator.write_sort_key_to(&text.remaining, sink)?;
+        let safe_text = stream_safe(text);
+        let shortened = shorten_runs(&safe_text, |window| self.run_in(window));
+        self.collator.write_sort_key_to(&shortened.remaining, sink)?;
 
-        for window in text.removed {
-            call_checkpoint_hook();
-            if self.collator.compare(window, "").is_ne() {
-                sink.write(&mut (), &[WINDOW_SEPARATOR])?;
-                self.collator.write_sort_key_to(window, sink)?;
-            }
+        if !shortened.removed.iter().all(|window| self.ignores(window)) {
+            sink.write(&mut (), &[TIEBREAKER_SEPARATOR])?;
+            sink.write(&mut (), text.as_bytes())?;
         }
         Ok(())
     }
 
-    fn is_one_number(&self, text: &str) -> bool {
-        self.settings().numeric_ordering && text.chars().all(char::is_numeric)
+    fn run_in(&self, window: &str) -> Option<Run> {
+        if self.settings().numeric_ordering && window.chars().all(char::is_numeric) {
+            return Some(Run::Digits);
+        }
+        (!self.has_base_letter(window)).then_some(Run::Ignorable)
+    }
+
+    fn ignores(&self, window: &str) -> bool {
+        call_checkpoint_hook();
+        self.collator.compare(window, "").is_eq()
     }
 
     /// Returns whether a stream-safe text has a primary weight. Reads only up to the first one.

@@ -1,9 +1,9 @@
 //! Shortens very long runs of characters that the collator buffers, because it cannot be interrupted in them.
 //!
 //! The collator can be interrupted only when it writes a base letter's weight. It buffers accents, ignored
-//! characters and the digits of a number. The text is therefore examined in windows. The first window of only such
-//! characters stays in place, and the consecutive ones are removed. This changes no result if the collation ignores
-//! them. Otherwise their keys follow that of the remaining text, so they still distinguish strings.
+//! characters and the digits of a number. The text is therefore examined in windows. The first window of a run
+//! stays in place, and the following ones are removed. This changes no result if the collation ignores their
+//! characters. Otherwise the caller must break ties, so that different strings stay different.
 
 use quire_bson::call_checkpoint_hook;
 use std::borrow::Cow;
@@ -11,13 +11,21 @@ use std::borrow::Cow;
 /// Shorter runs are never changed. This size is part of the on-disk format of index keys.
 pub(crate) const WINDOW_BYTES: usize = 128 << 10;
 
-/// A text, split into the parts that are collated separately.
+/// The characters that fill a whole window.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Run {
+    /// Characters without a primary weight.
+    Ignorable,
+    /// The digits of a number, under numeric ordering.
+    Digits,
+}
+
 pub(crate) struct ShortenedText<'t> {
     pub(crate) remaining: Cow<'t, str>,
     pub(crate) removed: Vec<&'t str>,
 }
 
-pub(crate) fn shorten_runs(text: &str, is_buffered: impl Fn(&str) -> bool) -> ShortenedText<'_> {
+pub(crate) fn shorten_runs(text: &str, run_in: impl Fn(&str) -> Option<Run>) -> ShortenedText<'_> {
     let unchanged = ShortenedText { remaining: Cow::Borrowed(text), removed: Vec::new() };
     if text.len() <= WINDOW_BYTES {
         return unchanged;
@@ -25,16 +33,16 @@ pub(crate) fn shorten_runs(text: &str, is_buffered: impl Fn(&str) -> bool) -> Sh
 
     let mut kept = Vec::new();
     let mut removed = Vec::new();
-    let mut is_in_run = false;
+    let mut previous_run = None;
     for window in windows(text) {
         call_checkpoint_hook();
-        let is_window_buffered = is_buffered(window);
-        if is_in_run && is_window_buffered {
+        let run = run_in(window);
+        if run.is_some() && run == previous_run {
             removed.push(window);
         } else {
             kept.push(window);
         }
-        is_in_run = is_window_buffered;
+        previous_run = run;
     }
 
     if removed.is_empty() {

@@ -3,6 +3,7 @@ use crate::{Collation, CollationSettings};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_checkpoint_hook, set_long_step_hook};
 use std::cell::Cell;
+use std::collections::HashSet;
 
 fn collation(locale: &str, strength: i32, extra: (&str, Bson)) -> Collation {
     let mut form = doc! {
@@ -187,13 +188,13 @@ fn unsplit_key(collation: &Collation, text: &str) -> String {
 #[test]
 fn long_text_has_the_collators_key() {
     let prefix = "x".repeat(WINDOW_BYTES - 1);
-    let mut collations = collations();
-    collations.push(collation("cs", 3, ("strength", 3.into())));
+    let czech = collation("cs", 3, ("numericOrdering", true.into()));
+    let shifted = collation("fr_CA", 4, ("alternate", "shifted".into()));
 
     // The end of the first window splits each of these.
-    for middle in ["e\u{301}", "ch", "1005", "a\0\0b", "a  \u{301}b"] {
+    for middle in ["e\u{301}", "ch", "1005", "a\0\0b", "  \u{301}b"] {
         let text = format!("{prefix}{middle}{prefix}\u{c9}");
-        for collation in &collations {
+        for collation in [&czech, &shifted] {
             assert!(collation.text_key(&text) == unsplit_key(collation, &text), "{middle:?}");
         }
     }
@@ -209,31 +210,42 @@ fn long_runs_of_ignored_characters_have_the_collators_key() {
     ];
 
     for (collation, ignored) in cases {
-        let run = ignored.repeat(4 * WINDOW_BYTES / ignored.len());
-        for text in [format!("c{run}h"), format!("{run}1{run}2"), format!("\u{c9}{run}")] {
+        let run = ignored.repeat(3 * WINDOW_BYTES / ignored.len());
+        let texts =
+            [format!("c{run}h"), format!("1{run}2"), format!("{run}5"), format!("\u{c9}{run}")];
+        for text in texts {
             assert!(collation.text_key(&text) == unsplit_key(&collation, &text), "{ignored:?}");
         }
     }
 }
 
 #[test]
-fn accents_within_a_long_run_distinguish_strings() {
-    let collation = collation("en", 2, ("strength", 2.into()));
-    let run = "\u{301}".repeat(WINDOW_BYTES * 2);
-    let text = |accent: char, last: char| format!("a{run}{accent}{run}{last}");
+fn different_strings_with_long_runs_stay_different() {
+    let collation = collation("en", 2, ("numericOrdering", true.into()));
 
-    assert!(collation.compare_text(&text('\u{301}', 'b'), &text('\u{300}', 'b')).is_lt());
-    assert!(collation.compare_text(&text('\u{301}', 'c'), &text('\u{300}', 'b')).is_gt());
-    assert!(collation.compare_text(&text('\u{301}', 'b'), &text('\u{301}', 'B')).is_eq());
+    for (character, other) in [("7", "0"), ("\u{301}", "\u{300}")] {
+        let run = character.repeat(WINDOW_BYTES / character.len());
+        let letters = "x".repeat(WINDOW_BYTES);
+        let texts = [
+            format!("{run}{character}"),
+            format!("{run}{other}{character}"),
+            format!("{run}{other}{other}{character}"),
+            format!("{run}{run}{letters}{run}"),
+            format!("{run}{letters}{run}{run}"),
+        ];
+
+        let keys: HashSet<_> = texts.iter().map(|text| collation.text_key(text)).collect();
+        assert_eq!(keys.len(), texts.len(), "{character:?}");
+    }
 }
 
 #[test]
-fn digits_within_a_long_number_distinguish_strings() {
-    let collation = collation("en", 1, ("numericOrdering", true.into()));
-    let digits = "7".repeat(2 * WINDOW_BYTES);
-    let numbers = ['0', '1', '8'].map(|digit| format!("{digits}{digit}{digits}"));
+fn letters_after_a_long_run_decide_the_order() {
+    let collation = collation("en", 3, ("strength", 3.into()));
+    let text = |accent: &str, last: char| format!("a{}{last}", accent.repeat(2 * WINDOW_BYTES));
 
-    assert!(numbers.map(|number| collation.text_key(&number)).is_sorted_by(|a, b| a < b));
+    assert!(collation.compare_text(&text("\u{301}", 'b'), &text("\u{300}", 'C')).is_lt());
+    assert!(collation.compare_text(&text("\u{300}", 'b'), &text("\u{301}", 'C')).is_lt());
 }
 
 #[test]
@@ -249,7 +261,8 @@ fn long_strings_compare_like_their_keys() {
         filled("e") + "c",
     ];
 
-    for collation in collations() {
+    for strength in [1, 5] {
+        let collation = collation("en", strength, ("strength", strength.into()));
         let keys = texts.each_ref().map(|text| collation.text_key(text));
         for (texts, keys) in texts.windows(2).zip(keys.windows(2)) {
             assert_eq!(collation.compare_text(&texts[0], &texts[1]), keys[0].cmp(&keys[1]));
