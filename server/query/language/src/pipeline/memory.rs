@@ -110,7 +110,7 @@ impl StageMemory {
         let needed = self.used.saturating_add(bytes);
         let is_granted = bytes < SPILLED_BYTES_MIN
             || needed <= self.charge.bytes()
-            || self.charge.try_hold_deferrable(needed);
+            || self.charge.try_hold(needed);
         if is_granted { Ok(()) } else { Err(MemoryLimitHit::Server) }
     }
 

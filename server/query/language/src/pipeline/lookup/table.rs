@@ -205,7 +205,10 @@ impl JoinTable {
             JoinedDocuments::InMemory(_) => self.memory.take_spillable(bytes),
             JoinedDocuments::OnDisk(_) => self.memory.take(bytes),
         };
-        match taken.and_then(|()| self.memory.reserve(self.by_key.imminent_growth_bytes())) {
+
+        // A table for several input documents can be replaced by smaller ones.
+        let growth_bytes = if self.rows() > 1 { self.by_key.imminent_growth_bytes() } else { 0 };
+        match taken.and_then(|()| self.memory.reserve(growth_bytes)) {
             Ok(()) => Ok(None),
             Err(full) => Ok(self.spill(full)?.map(TableProgress::Full)),
         }
