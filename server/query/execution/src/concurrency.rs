@@ -119,8 +119,8 @@ pub struct ConcurrencyControl {
     lost_ranges: VecDeque<(Timestamp, Timestamp)>,
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
-    /// The capped collections whose last eviction ran out of budget for index keys. Inserts evict nothing from
-    /// them until the background trim has had its turn, so that they do not repeat the work under the lock.
+    /// The capped collections whose oldest row exceeded an eviction's whole budget for index keys. Inserts evict nothing
+    /// from them until the background trim has had its turn, so that they do not repeat the work under the lock.
     awaiting_trim: HashSet<CollectionId>,
     locks: WriteLocks,
     lookups: LookupBudget,

@@ -172,7 +172,9 @@ impl ConcurrencyControl {
             let delete = RowChange::Delete { row_key, seen };
             let mut change = PreparedChange::without_keys(collection, delete, row_logging);
             if change.compute_evicted_keys(collection, &self.pending, key_cost_left).is_err() {
-                self.leave_to_trim(collection.id);
+                if changes.is_empty() {
+                    self.leave_to_trim(collection.id);
+                }
                 break;
             }
             key_cost_left = key_cost_left.saturating_sub(change.key_cost);

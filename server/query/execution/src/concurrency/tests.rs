@@ -310,6 +310,24 @@ fn failed_eviction_is_not_repeated() {
 }
 
 #[test]
+fn small_inserts_work_off_a_backlog_without_the_trim() {
+    let mut primary = with_collated_log();
+    let mut write = |docs: Vec<Document>| {
+        let changes = docs.into_iter().map(insert).collect();
+        primary.write(BatchMode::Ordered, vec![("log", changes)]);
+        primary.apply();
+        primary.documents.view().counts(primary.collection("log").id).unwrap().documents
+    };
+
+    // The budget of a small insert covers only one of these.
+    write(Vec::from_iter((0..4).map(|id| doc! { "_id": id, "a": "\u{1}".repeat(50_000) })));
+    assert_eq!(write(Vec::from_iter((4..7).map(|id| doc! { "_id": id }))), 6);
+
+    let counts = Vec::from_iter((7..11).map(|id| write(vec![doc! { "_id": id }])));
+    assert_eq!(counts.last(), Some(&4), "{counts:?}");
+}
+
+#[test]
 fn inserts_with_expensive_keys_evict_as_much_as_they_add() {
     let mut primary = with_collated_log();
 
