@@ -72,7 +72,7 @@ fn lower_into(word: &str, language: TextLanguage, out: &mut String) {
         out.push_str(word);
         return out.make_ascii_lowercase();
     }
-    for c in word.chars() {
+    for c in interruptible_chars(word) {
         match c {
             'I' if language.has_dotless_i() => out.push('ı'),
             'İ' if language.has_dotless_i() => out.push('i'),
@@ -84,7 +84,12 @@ fn lower_into(word: &str, language: TextLanguage, out: &mut String) {
 /// Appends `word` without combining diacritics. Marks that act as letters, such as Indic vowel
 /// signs, are kept.
 fn strip_diacritics_into(word: &str, out: &mut String) {
-    out.extend(word.nfd().filter(|c| !is_diacritic(*c)).nfc());
+    out.extend(interruptible_chars(word).nfd().filter(|c| !is_diacritic(*c)).nfc());
+}
+
+/// Returns the characters of a word or a phrase, which can be as long as a document.
+fn interruptible_chars(text: &str) -> impl Iterator<Item = char> {
+    text.chars().inspect(|_| call_checkpoint_hook())
 }
 
 fn is_diacritic(c: char) -> bool {
@@ -128,13 +133,17 @@ mod tests {
     }
 
     #[test]
-    fn each_word_is_a_checkpoint() {
+    fn tokenising_and_folding_can_be_interrupted() {
         use std::cell::Cell;
         thread_local!(static CHECKPOINTS: Cell<usize> = const { Cell::new(0) });
         quire_bson::set_checkpoint_hook(|| CHECKPOINTS.set(CHECKPOINTS.get() + 1));
 
         assert_eq!(words("the the cake", "english", TextSensitivity::default()), ["cake"]);
-        assert_eq!(CHECKPOINTS.get(), 3);
+        assert_eq!(CHECKPOINTS.take(), 3);
+
+        let long_word = "É".repeat(1000);
+        folded(&long_word, TextLanguage::find("none").unwrap(), TextSensitivity::default());
+        assert!(CHECKPOINTS.get() >= 1000);
     }
 
     #[test]
