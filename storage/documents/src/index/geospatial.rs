@@ -20,6 +20,9 @@ const COMPARISONS_PER_UNIT: usize = 4;
 /// This many bytes of coordinates count as one byte of the key generation budget.
 const COORDINATE_BYTES_PER_UNIT: usize = 4;
 
+/// Converting a decimal coordinate takes up to 3 µs.
+const DECIMAL_COST: usize = 32;
+
 /// A function that collects the cells covering a geometry.
 pub(super) type AddCells<'c> =
     dyn Fn(RawValue<'_>, &mut BTreeSet<i64>, &mut KeyBudget) -> Result<(), KeyError> + 'c;
@@ -81,6 +84,7 @@ fn cells_in(
     each_value(doc, &field.path, budget, &mut |value, budget| {
         if let RawValue::Array(inner) | RawValue::Document(inner) = value {
             budget.charge(inner.as_bytes().len() / COORDINATE_BYTES_PER_UNIT)?;
+            budget.charge(count_decimals(value) * DECIMAL_COST)?;
         }
         cells_of(value, &mut cells, budget)
     })?;
@@ -89,6 +93,16 @@ fn cells_in(
     }
     keys.multikey = u32::from(cells.len() > 1);
     Ok(keys)
+}
+
+fn count_decimals(value: RawValue<'_>) -> usize {
+    match value {
+        RawValue::Decimal128(_) => 1,
+        RawValue::Array(inner) | RawValue::Document(inner) => {
+            inner.iter().map(|element| count_decimals(element.value())).sum()
+        }
+        _ => 0,
+    }
 }
 
 fn null_key(field: &IndexField) -> Vec<u8> {
@@ -198,7 +212,7 @@ fn each_nested_value<'d>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quire_bson::{DocBuf, Document, bson, doc};
+    use quire_bson::{Bson, DocBuf, Document, bson, doc};
 
     fn keys(pattern: Document, doc: &Document) -> Result<(usize, u32), KeyError> {
         let spec = doc! { "v": 2, "key": pattern, "name": "test" };
@@ -242,6 +256,23 @@ mod tests {
         assert!(matches!(error_for(bson!([181, 0])), KeyError::PointOutOfBounds { .. }));
         assert!(matches!(error_for(bson!([1, "2"])), KeyError::InvalidCoordinatePair(_)));
         assert_eq!(error_for(point(0, 0)), KeyError::InvalidLocationArray);
+    }
+
+    #[test]
+    fn decimal_coordinates_cost_more_than_doubles() {
+        let cost = |coordinate: Bson| {
+            let spec = doc! { "v": 2, "key": { "p": "2dsphere" }, "name": "test" };
+            let spec = IndexSpec::parse(DocBuf::from(&spec)).unwrap();
+            let point = doc! { "type": "Point", "coordinates": [&coordinate, &coordinate] };
+            let doc = DocBuf::from(&doc! { "p": point });
+
+            let (mut keys, mut budget) = (IndexKeys::default(), KeyBudget::default());
+            crate::index::add_keys(&spec, doc.as_raw(), &mut keys, &mut budget).unwrap();
+            crate::KEY_COST_MAX - budget.remaining()
+        };
+
+        let decimal = Bson::Decimal128("1.5".parse().unwrap());
+        assert!(cost(decimal) >= cost(Bson::Double(1.5)) + 2 * DECIMAL_COST);
     }
 
     #[test]
