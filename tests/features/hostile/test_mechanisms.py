@@ -15,7 +15,7 @@ from datetime import datetime
 
 import pytest
 from attacker import encode
-from bson import UUID_SUBTYPE, Binary, Int64
+from bson import UUID_SUBTYPE, Binary, Decimal128, Int64
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
 from pymongo import IndexModel, UpdateOne
@@ -405,6 +405,18 @@ def test_capped_eviction_of_complex_polygons_does_not_stall(client: Client) -> N
     log.insert_many({"shape": comb(2000)} for _ in range(15))
     log.insert_one({"text": "x" * 3_990_000})
     assert log.count_documents({}) == 1
+
+
+@pytest.mark.tier2
+def test_capped_eviction_of_expensive_keys_does_not_stall(client: Client) -> None:
+    log = client.hostile.create_collection("log", capped=True, size=10**9, max=1)
+    log.create_indexes([IndexModel([("places.point", "2dsphere"), (f"f{n}", 1)]) for n in range(60)] + [IndexModel("words")])
+    coordinate = Decimal128("2.225073858507201136057409796709131E-308")
+    log.insert_one({"places": [{"point": [coordinate, coordinate]}] * 10_000})
+
+    log.insert_one({"words": [f"{n:x>3900}" for n in range(1000)]})
+    log.insert_one({"_id": "last"})
+    assert list(log.find()) == [{"_id": "last"}]
 
 
 @pytest.mark.tier2

@@ -29,6 +29,7 @@
 //! | another writer modified the row | [`ChangeVerdict::Stale`]: re-read and re-evaluate |
 //! | a unique value is taken | [`ChangeVerdict::Duplicate`] |
 //! | the entry reached its apply cost limit | [`ChangeVerdict::Deferred`]: resubmit the rest |
+//! | eviction needs expensive index keys | [`Admitted::unprepared_evictions`]: generate them, then resubmit |
 //! | the collection was altered or dropped | `CatalogChanged`: replan |
 //! | a catalog change is pending | `CatalogBusy`: wait for it, then replan |
 //! | a transaction has locked the row | `Locked`: wait for it to end, then replan |
@@ -36,6 +37,7 @@
 mod apply_cost;
 mod batch;
 mod capped;
+mod evicted_keys;
 mod import;
 mod key_limits;
 mod key_names;
@@ -71,7 +73,7 @@ use quire_documents::{
 };
 use quire_errors::Result;
 use quire_log::Timestamp;
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 use unique::PreparedChange;
 use write_locks::WriteLocks;
@@ -119,9 +121,6 @@ pub struct ConcurrencyControl {
     lost_ranges: VecDeque<(Timestamp, Timestamp)>,
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
-    /// The capped collections whose oldest row exceeded an eviction's whole budget for index keys. Inserts evict nothing
-    /// from them until the background trim has had its turn, so that they do not repeat the work under the lock.
-    awaiting_trim: HashSet<CollectionId>,
     locks: WriteLocks,
     lookups: LookupBudget,
     /// The next free collection and index ids. Lower ids may be reserved by open transactions.
@@ -139,7 +138,6 @@ impl ConcurrencyControl {
             progress,
             lost_ranges: VecDeque::new(),
             evicted: HashMap::new(),
-            awaiting_trim: HashSet::new(),
             locks: WriteLocks::default(),
             lookups: LookupBudget::new(|| Duration::ZERO),
             reserved: NextIds::default(),
@@ -219,19 +217,20 @@ impl ConcurrencyControl {
             holds?;
             draft.abort(changes);
         }
-        let Draft { verdicts, observed, mut effects, evicted, leaves_surplus, key_cost, .. } =
+        let Draft { verdicts, observed, mut effects, leaves_surplus, unprepared_evictions, .. } =
             draft;
-        if effects.is_empty() {
-            return Ok(Admitted { verdicts, depends_on, observed, entry: None, leaves_surplus });
+        let mut entry = None;
+        if !effects.is_empty() {
+            effects.extend(batch.record.map(|record| record.into_effect(&verdicts, self.last)));
+            let planned = self.entry(read.catalog(), effects, now_millis);
+            entry =
+                Some(PlannedEntry { evicted: draft.evicted, key_cost: draft.key_cost, ..planned });
         }
-        effects.extend(batch.record.map(|record| record.into_effect(&verdicts, self.last)));
-        let entry = self.entry(read.catalog(), effects, now_millis);
-        let entry = Some(PlannedEntry { evicted, key_cost, ..entry });
-        Ok(Admitted { verdicts, depends_on, observed, entry, leaves_surplus })
+        Ok(Admitted { verdicts, depends_on, observed, entry, leaves_surplus, unprepared_evictions })
     }
 
-    /// Validates a batch's changes in order. Returns false if an atomic batch fails. After a
-    /// failure or an error, the changes accepted so far remain recorded as pending, and the caller
+    /// Validates a batch's changes in order. Returns false if an atomic batch fails, or an eviction
+    /// is unprepared. After that or an error, the changes accepted so far remain recorded as pending, and the caller
     /// must withdraw them.
     fn draft(
         &mut self,
@@ -241,7 +240,8 @@ impl ConcurrencyControl {
         draft: &mut Draft,
     ) -> Result<bool, BatchRejection> {
         let mut failed = false;
-        for PreparedWrites { collection, changes, deferred, row_logging } in batch {
+        for writes in batch {
+            let PreparedWrites { collection, changes, deferred, .. } = writes;
             if *deferred > 0 && mode == BatchMode::Atomic {
                 return Err(key_error(&KeyError::TooLarge).into());
             }
@@ -262,7 +262,11 @@ impl ConcurrencyControl {
             let verdict = if is_stopped { ChangeVerdict::Skipped } else { ChangeVerdict::Deferred };
             draft.verdicts.extend(std::iter::repeat_n(verdict, *deferred));
             if collection.capped().is_some() {
-                self.evict(read, collection, *row_logging, first, draft)?;
+                self.evict(read, writes, first, draft)?;
+                if !draft.unprepared_evictions.is_empty() {
+                    draft.verdicts.clear();
+                    return Ok(false);
+                }
             }
         }
         Ok(true)

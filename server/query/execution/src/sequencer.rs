@@ -8,6 +8,7 @@ mod catalog_changes;
 mod changed_rows;
 mod cold_reads;
 mod commit_wait;
+mod eviction;
 mod import;
 mod log_window;
 mod long_hold;
@@ -39,11 +40,12 @@ use crate::concurrency::{
 use crate::wait::Signal;
 use changed_rows::RowTrackers;
 use commit_wait::ProposalStatus;
+use eviction::EvictionQueues;
 use long_hold::LongHolds;
 use parking_lot::Mutex;
 use quire_bson::RawValue;
 use quire_consensus::{Payload, Replica, Submitted};
-use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, RowLogging};
+use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, ReadView, RowLogging};
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
 use rejection::disk_full;
@@ -87,6 +89,7 @@ pub struct Sequencer {
     clock: Arc<dyn Clock>,
     applied: Arc<Signal>,
     surplus: Signal,
+    eviction_queues: EvictionQueues,
     disk_space: Mutex<DiskSpaceLevel>,
     long_holds: LongHolds,
     row_trackers: RowTrackers,
@@ -124,6 +127,7 @@ impl Sequencer {
             clock,
             applied,
             surplus: Signal::default(),
+            eviction_queues: EvictionQueues::default(),
             disk_space: Mutex::default(),
             long_holds,
             row_trackers: RowTrackers::default(),
@@ -255,6 +259,21 @@ impl Sequencer {
             cost_target,
         )?;
 
+        if collection.capped().is_some() {
+            // Boxed to keep the future small for other collections.
+            return Box::pin(self.sequence_evicting(&live, prepared, options, recording)).await;
+        }
+        self.sequence_prepared(&live, prepared, options, recording).await
+    }
+
+    /// Waits for the writer's turn in the log, and then validates and proposes its changes.
+    async fn sequence_prepared(
+        &self,
+        live: &ReadView,
+        prepared: PreparedWrites<'_>,
+        options: BatchOptions<'_>,
+        recording: Option<RetryableWriteRecord<'_>>,
+    ) -> Result<Sequenced, BatchRejection> {
         let cost = prepared.apply_cost();
         let turn = self.wait_for_turn(options.share, cost, options.deadline).await?;
 
@@ -267,7 +286,7 @@ impl Sequencer {
             BatchOptions { is_delayable: false, .. } => ProposalPace::MoreFollows,
             BatchOptions { .. } => ProposalPace::Delayed,
         };
-        let sequenced = self.propose_from_cache(&live, batch, gate.flatten(), pace, turn)?;
+        let sequenced = self.propose_from_cache(live, batch, gate.flatten(), pace, turn)?;
         if sequenced.entry.is_some() {
             options.share.spend(cost);
         }
@@ -305,6 +324,7 @@ impl Sequencer {
             depends_on: admitted.depends_on,
             observed: admitted.observed,
             entry,
+            unprepared_evictions: admitted.unprepared_evictions,
         })
     }
 

@@ -3,6 +3,7 @@
 //! A batch holds changes to one or more collections. It becomes a single log entry, so every member
 //! sees all of its changes or none.
 
+use super::evicted_keys::PreparedEvictions;
 use super::unique::{self, PreparedChange};
 use super::write_locks::TransactionId;
 use super::{ApplyCost, CurrentRow, ProposedPosition};
@@ -66,6 +67,7 @@ pub struct PreparedWrites<'a> {
     /// Number of trailing changes deferred to a later log entry for lack of space.
     pub(super) deferred: usize,
     pub(super) row_logging: RowLogging,
+    pub(super) evictions: Option<Arc<PreparedEvictions>>,
 }
 
 /// Writes that are proposed together as one log entry.
@@ -133,6 +135,9 @@ pub struct Admitted {
     pub entry: Option<PlannedEntry>,
     /// A capped collection is still over its limits and needs further trimming.
     pub leaves_surplus: bool,
+    /// If not empty, all changes were skipped, because they would evict these documents from a capped
+    /// collection. Call [`PreparedWrites::prepare_evictions`], and submit the batch again.
+    pub unprepared_evictions: Vec<Arc<DocBuf>>,
 }
 
 /// A log entry that is ready to be proposed.
@@ -158,6 +163,7 @@ pub(super) struct Draft {
     pub(super) effects: Vec<Effect>,
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) leaves_surplus: bool,
+    pub(super) unprepared_evictions: Vec<Arc<DocBuf>>,
     pub(super) key_cost: usize,
 }
 
@@ -182,7 +188,14 @@ impl<'a> PreparedWrites<'a> {
             }
         }
         unique::check_keys_absent(read, read_at, collection, &mut changes)?;
-        Ok(PreparedWrites { collection, deferred: count - changes.len(), changes, row_logging })
+        let deferred = count - changes.len();
+        Ok(PreparedWrites { collection, changes, deferred, row_logging, evictions: None })
+    }
+
+    /// Generates the index keys of [`Admitted::unprepared_evictions`]. Call it without the sequencer's lock.
+    pub fn prepare_evictions(&mut self, documents: Vec<Arc<DocBuf>>) -> Result<()> {
+        let evictions = Arc::make_mut(self.evictions.get_or_insert_default());
+        evictions.prepare(self.collection, documents)
     }
 
     pub fn collection(&self) -> &'a Collection {
@@ -190,7 +203,9 @@ impl<'a> PreparedWrites<'a> {
     }
 
     pub(crate) fn apply_cost(&self) -> ApplyCost {
-        ApplyCost::ENTRY + self.changes.iter().map(PreparedChange::apply_cost).sum()
+        let evicted_key_cost = self.evictions.as_deref().map_or(0, PreparedEvictions::key_cost);
+        let changes = self.changes.iter().map(PreparedChange::apply_cost).sum();
+        ApplyCost::ENTRY + changes + ApplyCost::of_keys(evicted_key_cost)
     }
 }
 
@@ -250,6 +265,7 @@ impl Draft {
             effects,
             evicted: Vec::new(),
             leaves_surplus: false,
+            unprepared_evictions: Vec::new(),
             key_cost: 0,
         }
     }

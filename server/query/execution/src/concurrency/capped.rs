@@ -5,16 +5,14 @@
 //! MongoDB, if an update grows the collection beyond its cap, the next insert evicts the excess.
 //! Any remaining excess, for example after lowering the cap, is trimmed incrementally later.
 
-use super::batch::Draft;
+use super::batch::{Draft, PreparedWrites};
+use super::evicted_keys::{PreparedEvictions, Unprepared};
 use super::unique::PreparedChange;
-use super::{
-    BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, ENTRY_KEY_COST_TARGET,
-    RowChange,
-};
+use super::{BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, RowChange};
 use quire_bson::DocBuf;
 use quire_documents::{
     Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, Range, ReadView,
-    Row, RowLogging, UpdatedRow,
+    Row, UpdatedRow,
 };
 use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
@@ -23,12 +21,7 @@ use std::sync::Arc;
 /// A write batch may evict this many rows, plus two for each row that it writes.
 const ROWS_MAX: usize = 1000;
 
-/// A write batch may evict index keys of twice the cost of its own, within these bounds. Its own cost has earned
-/// it a turn in the log, so small inserts must not be able to hold the lock for long.
-const KEY_COST_MIN: usize = 256 << 10;
-const KEY_COST_MAX: usize = 2 * ENTRY_KEY_COST_TARGET;
-
-/// Maximum number of collections whose eviction state is kept.
+/// Maximum number of collections whose eviction position is cached.
 const CACHED_COLLECTIONS_MAX: usize = 1024;
 
 /// The size of a capped collection relative to its limits.
@@ -143,41 +136,40 @@ impl Surplus {
 
 impl ConcurrencyControl {
     /// Evicts the oldest rows if the capped collection exceeds its limits. The collection's changes
-    /// are `draft.effects[first..]`.
+    /// are `draft.effects[first..]`. Evicts nothing if it sets `draft.unprepared_evictions`.
     pub(super) fn evict(
         &mut self,
         view: &ReadView,
-        collection: &Collection,
-        row_logging: RowLogging,
+        writes: &PreparedWrites<'_>,
         first: usize,
         draft: &mut Draft,
     ) -> Result<(), BatchRejection> {
+        let collection = writes.collection;
         let own = &draft.effects[first..];
         if !own.iter().any(|effect| matches!(effect, Effect::InsertRow { .. })) {
             return Ok(());
         }
         let Some(excess) = self.excess(view, collection)? else { return Ok(()) };
-        if self.awaiting_trim.contains(&collection.id) {
-            draft.leaves_surplus = true;
-            return Ok(());
-        }
-
         let oldest =
             self.oldest(view, collection, excess.after(own, collection.stores_pre_images()))?;
 
-        let count = oldest.rows.len();
-        let mut changes = Vec::with_capacity(count);
-        let mut key_cost_left = draft.key_cost.saturating_mul(2).clamp(KEY_COST_MIN, KEY_COST_MAX);
-        for (row_key, seen) in oldest.rows {
-            let delete = RowChange::Delete { row_key, seen };
-            let mut change = PreparedChange::without_keys(collection, delete, row_logging);
-            if change.compute_evicted_keys(collection, &self.pending, key_cost_left).is_err() {
-                if changes.is_empty() {
-                    self.leave_to_trim(collection.id);
-                }
-                break;
+        let none_prepared = PreparedEvictions::default();
+        let prepared = writes.evictions.as_deref().unwrap_or(&none_prepared);
+        let documents = Vec::from_iter(oldest.rows.iter().map(|(_, row)| &row.doc));
+        let keys = match prepared.keys_of(collection, &documents) {
+            Ok(keys) => keys,
+            Err(Unprepared(documents)) => {
+                draft.unprepared_evictions = documents;
+                return Ok(());
             }
-            key_cost_left = key_cost_left.saturating_sub(change.key_cost);
+        };
+
+        let count = oldest.rows.len();
+        let mut changes = Vec::with_capacity(keys.len());
+        for ((row_key, seen), keys) in oldest.rows.into_iter().zip(keys) {
+            let delete = RowChange::Delete { row_key, seen };
+            let mut change = PreparedChange::without_keys(collection, delete, writes.row_logging);
+            change.set_evicted_keys(keys, &self.pending);
             changes.push(change);
         }
 
@@ -217,7 +209,6 @@ impl ConcurrencyControl {
     /// Returns the rows to trim from a capped collection in this snapshot, or `None` if it is
     /// within its limits.
     pub fn surplus(&mut self, view: &ReadView, collection: &Collection) -> Result<Option<Surplus>> {
-        self.awaiting_trim.remove(&collection.id);
         let excess = self.excess(view, collection)?;
         Ok(excess.map(|excess| Surplus { excess, range: self.not_evicted(collection.id) }))
     }
@@ -232,13 +223,6 @@ impl ConcurrencyControl {
         if known.as_slice() < through {
             *known = through.to_vec();
         }
-    }
-
-    fn leave_to_trim(&mut self, collection: CollectionId) {
-        if self.awaiting_trim.len() >= CACHED_COLLECTIONS_MAX {
-            self.awaiting_trim.clear();
-        }
-        self.awaiting_trim.insert(collection);
     }
 
     fn not_evicted(&self, collection: CollectionId) -> Range {

@@ -133,10 +133,16 @@ impl Primary {
             })
             .collect();
         self.catch_up();
-        let batch = WriteBatch { writes: &mut writes, mode, record };
-        let snapshot = batch.needs_snapshot();
-        let read = if snapshot { self.documents.view() } else { self.documents.live() };
-        self.control.admit(&read, batch, NOW)
+        loop {
+            let batch = WriteBatch { writes: &mut writes.clone(), mode, record: record.clone() };
+            let snapshot = batch.needs_snapshot();
+            let read = if snapshot { self.documents.view() } else { self.documents.live() };
+            let admitted = self.control.admit(&read, batch, NOW)?;
+            if admitted.unprepared_evictions.is_empty() {
+                return Ok(admitted);
+            }
+            writes[0].prepare_evictions(admitted.unprepared_evictions).unwrap();
+        }
     }
 
     fn write(&mut self, mode: BatchMode, parts: Vec<(&str, Vec<RowChange>)>) -> Vec<&'static str> {
@@ -281,50 +287,55 @@ fn with_collated_log() -> Primary {
     primary
 }
 
-#[test]
-fn failed_eviction_is_not_repeated() {
-    let mut primary = with_collated_log();
-    let mut write = |change| {
-        assert_eq!(primary.write(BatchMode::Ordered, vec![("log", vec![change])]), ["accepted"]);
-        primary.apply();
-        primary.row("log", 0)
-    };
-    write(insert(doc! { "_id": 0, "a": "\u{1}".repeat(100_000) }));
-    let expensive = (1..5).map(|id| write(insert(doc! { "_id": id }))).last().flatten().unwrap();
-
-    // Another attempt would now succeed.
-    write(replace(0, expensive, doc! { "_id": 0 }));
-    assert!(write(insert(doc! { "_id": 5 })).is_some());
-
-    let change = insert(doc! { "_id": 6 });
-    let admitted = primary.admit(BatchMode::Ordered, None, vec![("log", vec![change])]).unwrap();
-    assert!(admitted.leaves_surplus, "the background trim must delete the row");
-    primary.control.withdraw();
-
-    // Inserts evict again once the trim has had its turn.
-    let (view, log) = (primary.documents.view(), primary.collection("log"));
-    assert!(primary.control.surplus(&view, &log).unwrap().is_some());
-    let change = insert(doc! { "_id": 6 });
-    assert_eq!(primary.write(BatchMode::Ordered, vec![("log", vec![change])]), ["accepted"]);
-    assert!(primary.row("log", 0).is_none());
+/// A document whose collated key is too expensive to generate under the lock.
+fn expensive(id: i32) -> RowChange {
+    insert(doc! { "_id": id, "a": "\u{1}".repeat(10_000) })
 }
 
 #[test]
-fn small_inserts_work_off_a_backlog_without_the_trim() {
+fn expensive_eviction_is_prepared_without_the_lock() {
     let mut primary = with_collated_log();
-    let mut write = |docs: Vec<Document>| {
-        let changes = docs.into_iter().map(insert).collect();
-        primary.write(BatchMode::Ordered, vec![("log", changes)]);
-        primary.apply();
-        primary.documents.view().counts(primary.collection("log").id).unwrap().documents
+    primary.write(BatchMode::Ordered, vec![("log", (0..4).map(expensive).collect())]);
+    primary.apply();
+
+    let (log, view) = (primary.collection("log"), primary.documents.view());
+    let (changes, cost) = (vec![insert(doc! { "_id": 4 })], super::ApplyCost::UNLIMITED);
+    let read_at = primary.documents.applied().timestamp;
+    let mut writes =
+        PreparedWrites::new(&view, read_at, &log, changes, RowLogging::REPLICATED, cost).unwrap();
+    let attempt = |primary: &mut Primary, writes: &PreparedWrites<'_>| {
+        let writes = &mut [writes.clone()];
+        let batch = WriteBatch { writes, mode: BatchMode::Ordered, record: None };
+        primary.control.admit(&view, batch, NOW).unwrap()
     };
 
-    // The budget of a small insert covers only one of these.
-    write(Vec::from_iter((0..4).map(|id| doc! { "_id": id, "a": "\u{1}".repeat(50_000) })));
-    assert_eq!(write(Vec::from_iter((4..7).map(|id| doc! { "_id": id }))), 6);
+    let refused = attempt(&mut primary, &writes);
+    assert_eq!(names(&refused.verdicts), ["skipped"]);
+    assert!(refused.entry.is_none());
+    assert!(primary.row("log", 4).is_none(), "a refused batch must leave no pending write");
 
-    let counts = Vec::from_iter((7..11).map(|id| write(vec![doc! { "_id": id }])));
-    assert_eq!(counts.last(), Some(&4), "{counts:?}");
+    // Another writer evicts the prepared document first.
+    writes.prepare_evictions(refused.unprepared_evictions).unwrap();
+    primary.write(BatchMode::Ordered, vec![("log", vec![insert(doc! { "_id": 5 })])]);
+    let refused_again = attempt(&mut primary, &writes);
+    assert_eq!(refused_again.unprepared_evictions.len(), 1);
+
+    writes.prepare_evictions(refused_again.unprepared_evictions).unwrap();
+    let admitted = attempt(&mut primary, &writes);
+    assert_eq!(names(&admitted.verdicts), ["accepted"]);
+    assert!(admitted.entry.unwrap().key_cost > 40_000);
+    assert!(primary.row("log", 1).is_none());
+}
+
+#[test]
+fn batch_evicts_its_own_expensive_rows_and_releases_their_ids() {
+    let mut primary = with_collated_log();
+    primary.write(BatchMode::Ordered, vec![("log", (0..10).map(expensive).collect())]);
+    assert_eq!(primary.write(BatchMode::Ordered, vec![("log", vec![expensive(0)])]), ["accepted"]);
+    primary.apply();
+
+    let stored = (0..10).filter(|id| primary.row("log", *id).is_some());
+    assert_eq!(Vec::from_iter(stored), [0, 7, 8, 9]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Unique index checks. Also generates a write's index keys, before the write takes the lock that
 //! orders all writes.
 
+use super::evicted_keys::EvictedKeys;
 use super::key_limits::{check_key_cost, check_key_length, check_unique_key_count};
 use super::pending::{AcceptedChange, Pending};
 use super::{ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
@@ -251,31 +252,18 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Like [`PreparedChange::compute_old_keys`], but for use under the sequencer's lock: it neither yields nor
-    /// evaluates partial filters, and fails if the keys cost more than `cost_max`.
-    pub(super) fn compute_evicted_keys(
-        &mut self,
-        collection: &Collection,
-        pending: &Pending,
-        cost_max: usize,
-    ) -> Result<(), KeyError> {
-        let (Some(seen), Some(row_key)) = (&self.seen, &self.row_key) else { return Ok(()) };
-        let mut generator = KeyGenerator::new(seen.doc.as_raw(), row_key.len()).within(cost_max);
-        for index in affected_indexes(collection, self.keeps_id) {
-            match generator.keys(index) {
-                Ok(keys) if is_unique(index) => self.released.extend(named(index, &keys)),
-                Err(error @ KeyError::TooLarge) => return Err(error),
-                Ok(_) | Err(_) => {}
-            }
-        }
+    /// Like [`PreparedChange::compute_old_keys`], for an evicted row whose keys are known. Runs under the
+    /// sequencer's lock, and so evaluates no partial filter.
+    pub(super) fn set_evicted_keys(&mut self, keys: EvictedKeys, pending: &Pending) {
+        self.key_cost = keys.cost;
+        self.released = keys.unique;
 
         // If a partial index excludes this row, another row may own the value. A stored owner is found
         // despite a release, but a pending one would be hidden.
+        let row_key = self.row_key.as_deref();
         self.released.retain(|(index, value)| {
-            pending.holder(*index, value).is_none_or(|holder| holder == row_key)
+            pending.holder(*index, value).is_none_or(|holder| Some(holder) == row_key)
         });
-        self.key_cost += generator.cost();
-        Ok(())
     }
 
     /// Generates the new document's index keys, recording their size, unique values and any error.
@@ -442,12 +430,15 @@ impl PreparedChange {
     }
 }
 
-fn affected_indexes(collection: &Collection, keeps_id: bool) -> impl Iterator<Item = &Arc<Index>> {
+pub(super) fn affected_indexes(
+    collection: &Collection,
+    keeps_id: bool,
+) -> impl Iterator<Item = &Arc<Index>> {
     let stored = collection.indexes.iter().filter(|index| index.storage == IndexStorage::Entries);
     stored.filter(move |index| !(keeps_id && index.is_on_id()))
 }
 
-fn is_unique(index: &Index) -> bool {
+pub(super) fn is_unique(index: &Index) -> bool {
     index.spec.unique || index.spec.prepare_unique
 }
 
@@ -457,7 +448,7 @@ fn is_member(index: &Index, partial: &[IndexId]) -> bool {
     index.spec.partial_filter.is_none() || partial.contains(&index.id)
 }
 
-fn named<'a>(
+pub(super) fn named<'a>(
     index: &'a Index,
     keys: &'a IndexKeys,
 ) -> impl Iterator<Item = (IndexId, Vec<u8>)> + 'a {

@@ -5,10 +5,12 @@
 
 use super::{Sequencer, lost};
 use crate::concurrency::{ChangeVerdict, PlannedEntry, ProposedPosition};
+use quire_bson::DocBuf;
 use quire_consensus::{Submitted, Ticket};
 use quire_documents::Effect;
 use quire_errors::Result;
 use quire_log::{StateMachine, Timestamp};
+use std::sync::Arc;
 
 /// A validated batch whose accepted changes have been proposed to the log.
 pub struct Sequenced {
@@ -19,6 +21,8 @@ pub struct Sequenced {
     /// The timestamps of the pending writes to the batch's rows and unique index values.
     pub(crate) observed: Vec<Timestamp>,
     pub(crate) entry: Option<ProposedEntry>,
+    /// See [`crate::concurrency::Admitted`]. Empty once the batch is returned to the writer.
+    pub(super) unprepared_evictions: Vec<Arc<DocBuf>>,
 }
 
 /// The log entry of a batch, for a command that reads its own writes before they are applied.

@@ -60,6 +60,7 @@ impl Sequencer {
             depends_on: state.control.last_proposed(),
             observed: Vec::new(),
             entry: None,
+            unprepared_evictions: Vec::new(),
         })
     }
 }

@@ -10,6 +10,7 @@ use quire_consensus::{LostCause, ProposalLost};
 use quire_documents::{SessionHeader, SessionKey};
 use quire_errors::Result;
 
+#[derive(Clone)]
 pub struct RetryableWriteRecord<'a> {
     pub record: StatementRecord,
     /// Called before the write is proposed; `None` if this batch belongs to the previous batch's

@@ -127,6 +127,7 @@ impl Sequencer {
                     depends_on,
                     observed: Vec::new(),
                     entry: None,
+                    unprepared_evictions: Vec::new(),
                 })
             });
             (proposed, state.take_waiters(transaction.id()))

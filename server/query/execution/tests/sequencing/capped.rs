@@ -63,6 +63,31 @@ fn large_excess_is_trimmed_in_batches() {
     assert!(report.is_valid(), "{report:?}");
 }
 
+#[test]
+fn concurrent_writers_of_expensive_documents_keep_the_cap() {
+    const WRITERS: i32 = 4;
+    const INSERTS: i32 = 20;
+    let node = SequencingNode::new();
+    node.create("capped", doc! {"capped": true, "size": 1_i64 << 40, "max": 3});
+    node.index("capped", &doc! {"v": 2, "name": "a", "key": {"a": 1}}).unwrap();
+    let values = Vec::from_iter(0..2_000);
+
+    std::thread::scope(|threads| {
+        for writer in 0..WRITERS {
+            let (node, values) = (&node, &values);
+            threads.spawn(move || {
+                for id in writer * INSERTS..(writer + 1) * INSERTS {
+                    node.write("capped", vec![insert(&doc! {"_id": id, "a": values})]);
+                }
+            });
+        }
+    });
+
+    assert_eq!(node.rows("capped").len(), 3);
+    let report = node.documents.view().validate(&node.collection("capped"), None).unwrap();
+    assert!(report.is_valid(), "{report:?}");
+}
+
 /// Calls a hook at each check for interruption.
 struct HookedWatch<F>(F);
 
