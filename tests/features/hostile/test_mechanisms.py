@@ -420,6 +420,17 @@ def test_capped_eviction_of_expensive_keys_does_not_stall(client: Client) -> Non
 
 
 @pytest.mark.tier2
+def test_capped_eviction_skips_the_keys_of_an_excluding_partial_index() -> None:
+    with Server("--memoryLimitGB", "2", *TEST_COMMANDS) as server, server.client() as client:
+        log = client.hostile.create_collection("log", capped=True, size=10**9, max=1)
+        log.create_index("keys", unique=True, partialFilterExpression={"indexed": True})
+        log.insert_one({"keys": list(range(1_250_000))})
+
+        log.insert_one({"_id": "last"})
+        assert list(log.find()) == [{"_id": "last"}]
+
+
+@pytest.mark.tier2
 def test_scan_over_invisible_keys_is_interrupted(client: Client) -> None:
     items = client.hostile.items
     items.create_index("keys")

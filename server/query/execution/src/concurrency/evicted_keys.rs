@@ -5,7 +5,8 @@
 //! the lock, where it can be interrupted, and submits its batch again.
 
 use super::ENTRY_KEY_COST_TARGET;
-use super::unique::{affected_indexes, is_unique, key_error, named};
+use super::unique::{affected_indexes, is_member, is_unique, key_error, named};
+use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
 use quire_documents::{Collection, IndexId, KeyError, KeyGenerator};
 use quire_errors::Result;
@@ -25,9 +26,9 @@ const EVICTED_KEY_COST_TARGET: usize = 2 * ENTRY_KEY_COST_TARGET;
 /// the remaining excess to the background trim.
 const PREPARATIONS_MAX: usize = 3;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct EvictedKeys {
-    /// The keys in unique indexes, including partial ones that exclude the document.
+    /// The keys in unique indexes, which may include partial ones that exclude the document.
     pub(super) unique: Vec<(IndexId, Vec<u8>)>,
     pub(super) cost: usize,
 }
@@ -61,13 +62,20 @@ impl PreparedEvictions {
     ) -> Result<()> {
         self.preparations += 1;
 
+        let rules = rules_of(collection)?;
         let mut cost = 0;
         for document in documents {
             checkpoint()?;
             let generator = key_generator(&document).interruptible(|| checkpoint().is_ok());
             let is_fatal = |error: &KeyError| *error == KeyError::Interrupted;
-            let keys =
+            let mut keys =
                 generate(collection, generator, is_fatal).map_err(|error| key_error(&error))?;
+
+            // Each key is released under the lock, and only those in the index were limited in number.
+            let partial = rules.partial_of(document.as_raw())?;
+            keys.unique.retain(|(id, _)| {
+                collection.index(*id).is_some_and(|index| is_member(index, &partial))
+            });
 
             cost += keys.cost;
             self.by_document.insert(DocumentContent(document), keys);

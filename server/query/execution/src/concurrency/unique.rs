@@ -444,7 +444,7 @@ pub(super) fn is_unique(index: &Index) -> bool {
 
 /// Returns whether a document belongs in the index. `partial` lists the partial indexes that the
 /// document matches.
-fn is_member(index: &Index, partial: &[IndexId]) -> bool {
+pub(super) fn is_member(index: &Index, partial: &[IndexId]) -> bool {
     index.spec.partial_filter.is_none() || partial.contains(&index.id)
 }
 

@@ -71,6 +71,8 @@ fn concurrent_writers_of_expensive_documents_keep_the_cap() {
     node.create("capped", doc! {"capped": true, "size": 1_i64 << 40, "max": 3});
     node.index("capped", &doc! {"v": 2, "name": "a", "key": {"a": 1}}).unwrap();
     let values = Vec::from_iter(0..2_000);
+    // Marks the index as multikey, which would make concurrent writers plan again.
+    node.write("capped", vec![insert(&doc! {"_id": -1, "a": &values})]);
 
     std::thread::scope(|threads| {
         for writer in 0..WRITERS {
