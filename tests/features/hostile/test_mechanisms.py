@@ -430,6 +430,21 @@ def test_capped_eviction_skips_the_keys_of_an_excluding_partial_index() -> None:
         assert list(log.find()) == [{"_id": "last"}]
 
 
+def test_unique_keys_of_all_indexes_are_limited_together(client: Client) -> None:
+    items = client.hostile.items
+    items.create_index("a", unique=True)
+    items.insert_one({"a": list(range(60_000)), "b": list(range(60_000))})
+
+    with pytest.raises(OperationFailure, match="120000 unique index keys"):
+        items.create_index("b", unique=True)
+    eventually(lambda: len(items.index_information()) == 2, "the index to be dropped")
+
+    items.delete_many({})
+    items.create_index("b", unique=True)
+    with pytest.raises(OperationFailure, match="120000 unique index keys"):
+        items.insert_one({"a": list(range(60_000)), "b": list(range(60_000))})
+
+
 @pytest.mark.tier2
 def test_scan_over_invisible_keys_is_interrupted(client: Client) -> None:
     items = client.hostile.items

@@ -58,7 +58,7 @@ pub use batch::{
     StatementRecord, WriteBatch,
 };
 pub use import::Import;
-pub(crate) use key_limits::{check_key_cost, check_key_length};
+pub(crate) use key_limits::{check_key_cost, check_key_length, check_unique_key_count};
 pub use proposed_position::ProposedPosition;
 pub use row::{CurrentRow, IdLocation, Lookup};
 pub use transaction::{EntrySizes, Transaction};

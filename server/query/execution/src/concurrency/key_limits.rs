@@ -1,5 +1,5 @@
-//! The limits on a document's index keys that follow the memory limit. The primary checks them before
-//! it proposes a write, because applying the write cannot be cancelled.
+//! The limits on a document's index keys that protect the server's memory and the sequencer's lock. The primary
+//! checks them before it proposes a write, because applying the write cannot be cancelled.
 
 use super::EXPENSIVE_KEY_COST;
 use quire_documents::KeyError;
@@ -17,20 +17,16 @@ pub(crate) fn check_key_cost(cost: usize) -> Result<(), KeyError> {
     if is_too_large { Err(KeyError::TooLarge) } else { Ok(()) }
 }
 
-/// Limits a document's unique keys. They are tracked under the sequencer's lock, where the memory limit
-/// cannot stop an operation.
-pub(super) fn check_unique_key_count(keys: usize) -> Result<()> {
-    const ALWAYS_ALLOWED: usize = 10_000;
-    const BUDGET_BYTES_PER_KEY: usize = 512;
+/// Limits a document's keys in all its unique indexes. Each takes about a microsecond under the sequencer's lock.
+pub(crate) fn check_unique_key_count(keys: usize) -> Result<()> {
+    const UNIQUE_KEYS_MAX: usize = 100_000;
 
-    if keys > ALWAYS_ALLOWED
-        && let Some(budget) = current_budget()
-        && keys > budget.bytes_max() / BUDGET_BYTES_PER_KEY
-    {
+    if keys > UNIQUE_KEYS_MAX {
         let message = format!(
-            "the document's {keys} unique index keys need too much memory; raise memory.limitGB"
+            "the document's {keys} unique index keys exceed the limit of {UNIQUE_KEYS_MAX}; \
+             split its arrays between several documents"
         );
-        return Err(CommandError::new(Code::ExceededMemoryLimit, message));
+        return Err(CommandError::new(Code::TransactionTooLargeForCache, message));
     }
     Ok(())
 }

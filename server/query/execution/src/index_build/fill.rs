@@ -3,14 +3,14 @@
 
 use super::sorted_run::{RunBuilder, RunEntry, RunMerge, RunRows};
 use super::{building, still_building};
-use crate::concurrency::{ApplyCost, check_key_cost, check_key_length};
+use crate::concurrency::{ApplyCost, check_key_cost, check_key_length, check_unique_key_count};
 use crate::sequencer::RowTracker;
 use crate::wait::yield_now;
 use crate::{LogShare, Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
 use quire_bson::RawDoc;
 use quire_documents::{
-    Collection, CollectionId, Direction, Effect, IndexEntryBatch, IndexId, IndexStorage, KeyError,
-    KeyGenerator, Range,
+    Collection, CollectionId, Direction, Effect, IndexEntryBatch, IndexId, IndexKeys, IndexStorage,
+    KeyError, KeyGenerator, Range,
 };
 use quire_errors::{CommandError, Result};
 use quire_log::Timestamp;
@@ -149,6 +149,7 @@ impl<'a> FillPhase<'a> {
         let mut generator =
             KeyGenerator::new(doc, key.len()).interruptible(|| checkpoint().is_ok());
         let mut remaining = self.indexes.len();
+        let mut unique_keys = 0;
         for index in collection.indexes.iter().filter(|index| !index.is_on_id()) {
             if remaining == 0 || index.storage != IndexStorage::Entries {
                 continue;
@@ -159,10 +160,17 @@ impl<'a> FillPhase<'a> {
                 continue;
             }
             let keys = generator.keys(index);
-            let Some(((position, _), multikey)) = new else { continue };
-            remaining -= 1;
+            remaining -= usize::from(new.is_some());
             if index.spec.partial_filter.is_some() && !partial.contains(&index.id) {
                 continue;
+            }
+            if index.spec.unique {
+                unique_keys += keys.as_ref().map_or(0, IndexKeys::len);
+            }
+
+            let Some(((position, _), multikey)) = new else { continue };
+            if index.spec.unique {
+                check_unique_key_count(unique_keys)?;
             }
             match keys {
                 Ok(keys) if keys.is_empty() => {}
