@@ -17,7 +17,7 @@ pub(crate) fn check_key_cost(cost: usize) -> Result<(), KeyError> {
     if is_too_large { Err(KeyError::TooLarge) } else { Ok(()) }
 }
 
-/// Limits a document's keys in all its unique indexes. Each takes about a microsecond under the sequencer's lock.
+/// Limits a document's keys in all its unique indexes except `_id`'s. Each takes 1 to 10 µs under the sequencer's lock.
 pub(crate) fn check_unique_key_count(keys: usize) -> Result<()> {
     const UNIQUE_KEYS_MAX: usize = 100_000;
 

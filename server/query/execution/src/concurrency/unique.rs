@@ -295,7 +295,9 @@ impl PreparedChange {
         let affordable = check_key_cost(generator.cost())
             .and_then(|()| new_row_key.map_or(Ok(()), check_key_length))
             .map_err(|error| key_error(&error));
-        if let Err(error) = affordable.and_then(|()| check_unique_key_count(self.held.len())) {
+        let id_index = collection.id_index().map(|index| index.id);
+        let unique_keys = self.held.iter().filter(|(index, _)| Some(*index) != id_index).count();
+        if let Err(error) = affordable.and_then(|()| check_unique_key_count(unique_keys)) {
             self.held.clear();
             self.unindexable = Some(error);
         }
