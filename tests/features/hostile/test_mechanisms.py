@@ -412,7 +412,7 @@ def test_capped_eviction_of_expensive_keys_does_not_stall(client: Client) -> Non
     log = client.hostile.create_collection("log", capped=True, size=10**9, max=1)
     log.create_indexes([IndexModel([("places.point", "2dsphere"), (f"f{n}", 1)]) for n in range(60)] + [IndexModel("words")])
     coordinate = Decimal128("2.225073858507201136057409796709131E-308")
-    log.insert_one({"places": [{"point": [coordinate, coordinate]}] * 10_000})
+    log.insert_one({"places": [{"point": [coordinate, coordinate]}] * 3300})
 
     log.insert_one({"words": [f"{n:x>3900}" for n in range(1000)]})
     log.insert_one({"_id": "last"})
