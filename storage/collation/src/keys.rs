@@ -7,6 +7,7 @@
 use crate::Collation;
 use crate::collation::stream_safe;
 use crate::long_runs::{Run, shorten_runs};
+use crate::settings::Alternate;
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
@@ -141,7 +142,8 @@ impl Collation {
         }
 
         let safe_text = stream_safe(text);
-        let shortened = shorten_runs(&safe_text, |window| self.run_in(window));
+        let shortened =
+            shorten_runs(&safe_text, |window| self.run_in(window), |window| self.stand_in(window));
         self.collator.write_sort_key_to(&shortened.remaining, sink)?;
 
         if !shortened.removed.iter().all(|window| self.ignores(window)) {
@@ -156,6 +158,14 @@ impl Collation {
             return Some(Run::Digits);
         }
         (!self.has_base_letter(window)).then_some(Run::Ignorable)
+    }
+
+    /// With `alternate: "shifted"`, accents are ignored after a space or punctuation, even across control
+    /// characters. Returns a space if the window has that effect.
+    fn stand_in(&self, window: &str) -> &'static str {
+        let hides_accent = self.settings().alternate == Alternate::Shifted
+            && self.ignores(&format!("{window}\u{301}"));
+        if hides_accent { " " } else { "" }
     }
 
     fn ignores(&self, window: &str) -> bool {

@@ -25,7 +25,12 @@ pub(crate) struct ShortenedText<'t> {
     pub(crate) removed: Vec<&'t str>,
 }
 
-pub(crate) fn shorten_runs(text: &str, run_in: impl Fn(&str) -> Option<Run>) -> ShortenedText<'_> {
+/// Replaces each removed window with its `stand_in`, which must have the same effect on the following text.
+pub(crate) fn shorten_runs(
+    text: &str,
+    run_in: impl Fn(&str) -> Option<Run>,
+    stand_in: impl Fn(&str) -> &'static str,
+) -> ShortenedText<'_> {
     let unchanged = ShortenedText { remaining: Cow::Borrowed(text), removed: Vec::new() };
     if text.len() <= WINDOW_BYTES {
         return unchanged;
@@ -39,6 +44,7 @@ pub(crate) fn shorten_runs(text: &str, run_in: impl Fn(&str) -> Option<Run>) -> 
         let run = run_in(window);
         if run.is_some() && run == previous_run {
             removed.push(window);
+            kept.push(stand_in(window));
         } else {
             kept.push(window);
         }

@@ -220,6 +220,23 @@ fn long_runs_of_ignored_characters_have_the_collators_key() {
 }
 
 #[test]
+fn punctuation_in_any_window_of_a_run_hides_the_next_accent() {
+    for strength in 1..=3 {
+        let collation = collation("en", strength, ("alternate", "shifted".into()));
+        for hidden in ["", " ", "-", "-\u{301}"] {
+            for window in 0..5 {
+                let before = "\0".repeat(window * WINDOW_BYTES + 7);
+                let after = "\0".repeat((5 - window) * WINDOW_BYTES);
+                let text = format!("a{before}{hidden}{after}\u{301}b");
+
+                let is_exact = collation.text_key(&text) == unsplit_key(&collation, &text);
+                assert!(is_exact, "{hidden:?} in window {window}, strength {strength}");
+            }
+        }
+    }
+}
+
+#[test]
 fn different_strings_with_long_runs_stay_different() {
     let collation = collation("en", 2, ("numericOrdering", true.into()));
 
