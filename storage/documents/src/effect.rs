@@ -53,6 +53,9 @@ pub use row_update::{RowDifference, RowLogging, UpdatedRow, has_same_id, id_docu
 pub struct Effects {
     /// The leader's wall clock time, in milliseconds since the Unix epoch. Reported in the oplog.
     pub wall_millis: i64,
+    /// The leader's [cost](crate::KeyGenerator::cost) of the index keys that applying the entry generates.
+    /// It selects the thread that applies the entry, and affects no data. Zero if it is negligible.
+    pub key_cost: usize,
     /// The names for the collection and index ids in `effects`. Only oplog readers need them.
     pub names: EntryNames,
     pub effects: Vec<Effect>,

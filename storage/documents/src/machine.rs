@@ -657,12 +657,15 @@ impl StateMachine for Documents {
         }
     }
 
-    fn staged_bytes(&self) -> usize {
-        self.store_state.read().staged.map_or(0, |staged| staged.bytes)
+    fn computation_cost(&self, entries: &[Entry]) -> usize {
+        // Applying a malformed entry reports its error.
+        let writes = entries.iter().filter(|entry| entry.kind == EntryKind::Effects);
+        let costs = writes.filter_map(|entry| Effects::key_cost_of(&entry.payload).ok());
+        costs.fold(0, usize::saturating_add)
     }
 
     fn weight(&self, entries: &[Entry]) -> usize {
-        let staged = self.staged_bytes();
+        let staged = self.store_state.read().staged.map_or(0, |staged| staged.bytes);
         let publishes = |entry: &Entry| {
             entry.kind == EntryKind::Effects
                 && Effects::decode(&entry.payload)

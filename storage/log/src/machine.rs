@@ -90,9 +90,9 @@ pub trait StateMachine: Send + Sync {
         entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }
 
-    /// Returns the bytes staged for an uncommitted multi-entry transaction. Its commit entry
-    /// applies them all, so even a small entry can be expensive.
-    fn staged_bytes(&self) -> usize {
+    /// Estimates the CPU time that `entries` need beyond their weight, in the same unit. Even a small
+    /// entry can be expensive, such as the delete of a document with many index keys.
+    fn computation_cost(&self, _: &[Entry]) -> usize {
         0
     }
 

@@ -145,6 +145,7 @@ impl BinaryWriter {
     }
 }
 
+#[derive(Clone)]
 pub struct BinaryReader<'a> {
     rest: &'a [u8],
     /// The checksum was verified, so documents need no validation.

@@ -445,6 +445,50 @@ def test_unique_keys_of_all_indexes_are_limited_together(client: Client) -> None
         items.insert_one({"a": list(range(60_000)), "b": list(range(60_000))})
 
 
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_one_of_several_documents_gets_a_contested_key(client: Client, in_transaction: bool) -> None:
+    writers, keys_each = 4, 9000
+    items = client.hostile.items
+    items.create_index("keys", unique=True)
+
+    def insert(keys: list[int]) -> bool:
+        try:
+            with client.start_session() as session:
+                if in_transaction:
+                    session.with_transaction(lambda _: items.insert_one({"keys": keys}, session=session))
+                else:
+                    items.insert_one({"keys": keys})
+        except DuplicateKeyError:
+            return False
+        return True
+
+    for contested in (-1, 10**9):
+        documents = [[contested, *range(n * keys_each, (n + 1) * keys_each)] for n in range(writers)]
+        with ThreadPoolExecutor(writers + 1) as pool:
+            assert sum(pool.map(insert, [*documents, [contested]])) == 1
+        assert items.delete_many({}).deleted_count == 1
+
+
+@pytest.mark.tier2
+def test_many_unique_keys_and_small_expensive_deletes_stall_no_member() -> None:
+    databases = 12
+    with ReplicaSet().start(3, "--memoryLimitGB", "2", *TEST_COMMANDS) as cluster, cluster.client(w=3) as client:
+        collections = [client[f"hostile{n}"].items for n in range(databases)]
+        for items in collections:
+            items.create_index("keys", unique=True)
+            items.insert_one({"keys": [-1, -2]})
+        with ThreadPoolExecutor(databases) as pool:
+            list(pool.map(lambda items: items.insert_one({"keys": list(range(99_000))}), collections))
+
+        large = client.hostile.large
+        large.create_index("keys")
+        large.insert_one({"keys": list(range(1_000_000))})
+        # Fast commits let the members return to applying entries on the threads that receive them.
+        for _ in range(200):
+            client.hostile.small.insert_one({})
+        assert large.delete_one({}).deleted_count == 1
+
+
 @pytest.mark.tier2
 def test_scan_over_invisible_keys_is_interrupted(client: Client) -> None:
     items = client.hostile.items

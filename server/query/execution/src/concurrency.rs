@@ -41,6 +41,7 @@ mod evicted_keys;
 mod import;
 mod key_limits;
 mod key_names;
+mod key_reservation;
 mod lookup_budget;
 mod pending;
 mod proposed_position;
@@ -86,9 +87,9 @@ pub(crate) const ENTRY_BYTES_TARGET: usize = 4 << 20;
 /// bounds the memory and time needed to apply an entry.
 pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 
-/// An entry whose index key cost reaches this value takes milliseconds to apply, even if it is
-/// small.
-pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
+/// A batch ends at this many unique keys, because validation may have to look them all up again. A
+/// document with more uses a [`key_reservation`].
+const UNIQUE_KEYS_TARGET: usize = 8192;
 
 /// Number of past proposal losses, such as leader changes, to remember. No running write outlives
 /// this many.
@@ -114,6 +115,8 @@ pub struct ConcurrencyControl {
     pending: Pending,
     last: Timestamp,
     proposed: Timestamp,
+    /// The last applied entry that was never tracked as pending, such as another leader's.
+    last_untracked: Timestamp,
     catalog_change: Timestamp,
     progress: Progress,
     /// Timestamp ranges of writes that were proposed but lost (as in a leader change), each as
@@ -134,6 +137,7 @@ impl ConcurrencyControl {
             pending: Pending::over(progress.applied),
             last: progress.applied,
             proposed: progress.applied,
+            last_untracked: progress.applied,
             catalog_change: Timestamp::ZERO,
             progress,
             lost_ranges: VecDeque::new(),
@@ -163,6 +167,7 @@ impl ConcurrencyControl {
             // Some applied entries are not tracked as pending: another leader proposed them, or
             // this member had discarded them as lost.
             self.pending.note_external_writes(progress.applied);
+            self.last_untracked = progress.applied;
         }
         self.pending.discard_through(progress.applied);
     }
@@ -223,15 +228,15 @@ impl ConcurrencyControl {
         if !effects.is_empty() {
             effects.extend(batch.record.map(|record| record.into_effect(&verdicts, self.last)));
             let planned = self.entry(read.catalog(), effects, now_millis);
-            entry =
-                Some(PlannedEntry { evicted: draft.evicted, key_cost: draft.key_cost, ..planned });
+            let planned = planned.with_key_cost(draft.key_cost);
+            entry = Some(PlannedEntry { evicted: draft.evicted, ..planned });
         }
         Ok(Admitted { verdicts, depends_on, observed, entry, leaves_surplus, unprepared_evictions })
     }
 
     /// Validates a batch's changes in order. Returns false if an atomic batch fails, or an eviction
-    /// is unprepared. After that or an error, the changes accepted so far remain recorded as pending, and the caller
-    /// must withdraw them.
+    /// is unprepared. After that or an error, the changes accepted so far remain recorded as pending,
+    /// and the caller must withdraw them.
     fn draft(
         &mut self,
         read: &ReadView,
@@ -282,7 +287,9 @@ impl ConcurrencyControl {
         if let Some(error) = change.unindexable {
             return Ok(ChangeVerdict::Unindexable(error));
         }
+        self.check_reservation(&change)?;
         self.check_unlocked(collection.id, &change)?;
+        self.lookups.add_change();
         draft.observed.extend(self.pending.writes_before(collection.id, &change));
         let row_key = change.row_key.as_deref();
         if let Some((row_key, seen)) = row_key.zip(change.seen.as_ref())
@@ -321,7 +328,7 @@ impl ConcurrencyControl {
 
     fn entry(&self, catalog: &Catalog, effects: Vec<Effect>, now_millis: i64) -> PlannedEntry {
         let names = EntryNames::of(&effects, catalog);
-        self.entry_of(Effects { wall_millis: now_millis, names, effects })
+        self.entry_of(Effects { wall_millis: now_millis, key_cost: 0, names, effects })
     }
 
     fn entry_of(&self, effects: Effects) -> PlannedEntry {

@@ -58,8 +58,8 @@ impl StateMachine for FailPointStateMachine {
         self.machine.prefetch(entries)
     }
 
-    fn staged_bytes(&self) -> usize {
-        self.machine.staged_bytes()
+    fn computation_cost(&self, entries: &[Entry]) -> usize {
+        self.machine.computation_cost(entries)
     }
 
     fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {

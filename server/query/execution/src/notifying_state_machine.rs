@@ -74,8 +74,8 @@ impl StateMachine for NotifyingStateMachine {
         self.documents.prefetch(entries)
     }
 
-    fn staged_bytes(&self) -> usize {
-        self.documents.staged_bytes()
+    fn computation_cost(&self, entries: &[Entry]) -> usize {
+        self.documents.computation_cost(entries)
     }
 
     fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {

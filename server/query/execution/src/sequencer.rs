@@ -13,6 +13,7 @@ mod import;
 mod log_window;
 mod long_hold;
 mod rejection;
+mod reserved_keys;
 mod retryable_writes;
 mod scheduler;
 mod state_guard;
@@ -34,8 +35,8 @@ pub(crate) use transactions::LockRejection;
 use crate::CommitDeadline;
 use crate::concurrency::{
     ApplyCost, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow,
-    EXPENSIVE_KEY_COST, IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange,
-    TransactionId, WriteBatch,
+    IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId,
+    WriteBatch,
 };
 use crate::wait::Signal;
 use changed_rows::RowTrackers;
@@ -250,7 +251,7 @@ impl Sequencer {
         };
         let read_at = self.documents.applied().timestamp;
         let live = self.documents.live();
-        let prepared = PreparedWrites::new(
+        let mut prepared = PreparedWrites::new(
             &live,
             read_at,
             collection,
@@ -258,6 +259,7 @@ impl Sequencer {
             self.row_logging(),
             cost_target,
         )?;
+        let _reserved = self.reserve_keys(&mut prepared, options.deadline).await?;
 
         if collection.capped().is_some() {
             // Boxed to keep the future small for other collections.
@@ -287,7 +289,8 @@ impl Sequencer {
             BatchOptions { .. } => ProposalPace::Delayed,
         };
         let sequenced = self.propose_from_cache(live, batch, gate.flatten(), pace, turn)?;
-        if sequenced.entry.is_some() {
+        // Preparing evictions takes long, so the next attempt must wait for its own turn.
+        if sequenced.entry.is_some() || !sequenced.unprepared_evictions.is_empty() {
             options.share.spend(cost);
         }
         Ok(sequenced)
@@ -351,10 +354,6 @@ impl Sequencer {
         pace: ProposalPace,
     ) -> Result<Submitted, BatchRejection> {
         gate.map_or(Ok(()), CommitGate::pass)?;
-        // Queue an expensive entry rather than commit it inline: this thread also serves other
-        // clients.
-        let pace =
-            if entry.key_cost >= EXPENSIVE_KEY_COST { ProposalPace::MoreFollows } else { pace };
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
         let frees_space = || parts.is_empty() && effects.effects.iter().all(Effect::frees_space);
         if self.disk_space() < DiskSpaceLevel::Plenty && !frees_space() {

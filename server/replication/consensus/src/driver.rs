@@ -3,9 +3,10 @@
 //! On an idle node, the thread that proposes a write commits it itself ("inline"), which saves a
 //! thread handoff of about 30 µs. Under load, the replica thread takes all queued proposals and
 //! commits them with one disk sync (group commit). Small messages from peers are also processed
-//! inline, on the receiving thread. Timer ticks and retries always run on the replica thread.
+//! inline, on the receiving thread. Timer ticks, retries and the application of expensive entries
+//! always run on the replica thread.
 
-use crate::member::{Member, MemberView, ReadyOutcome};
+use crate::member::{Member, MemberView, ReadyOutcome, Runner};
 use crate::message::{Message, Transport};
 use crate::options::ReplicaOptions;
 use crate::proposal::{LostCause, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
@@ -112,9 +113,8 @@ pub(crate) struct ReplicaShared {
     /// is low. The replica thread updates it too, so that it falls again after slow syncs.
     average_batch_nanos: AtomicU64,
     has_capacity: AtomicBool,
-    /// True if so few log entries are waiting to be applied that a client or network thread can
-    /// apply them itself, instead of waking the replica thread.
-    has_small_backlog: AtomicBool,
+    /// True if the last batch left committed entries for the replica thread to apply.
+    has_backlog: AtomicBool,
     awaits_others: AtomicBool,
     wants_retry: AtomicBool,
     has_unsent_commit: AtomicBool,
@@ -207,7 +207,7 @@ impl ReplicaShared {
             tick_micros: AtomicU64::new(0),
             average_batch_nanos: AtomicU64::new(0),
             has_capacity: AtomicBool::new(true),
-            has_small_backlog: AtomicBool::new(true),
+            has_backlog: AtomicBool::new(false),
             awaits_others: AtomicBool::new(false),
             wants_retry: AtomicBool::new(false),
             has_unsent_commit: AtomicBool::new(false),
@@ -303,7 +303,7 @@ impl ReplicaShared {
         drop(queue);
         while let Some(now) = batch {
             let carried_proposals = !now.group.is_empty();
-            if self.run_batch(now) {
+            if self.run_batch(now, Runner::Inline) {
                 self.wake();
             }
             // The messages may have advanced the commit index and unblocked queued proposals.
@@ -335,7 +335,7 @@ impl ReplicaShared {
     pub(crate) fn should_run_inline(&self) -> bool {
         let usual = Duration::from_nanos(self.average_batch_nanos.load(Ordering::Relaxed));
         usual <= self.options.inline_sync_max
-            && self.has_small_backlog.load(Ordering::Relaxed)
+            && !self.has_backlog.load(Ordering::Relaxed)
             && self.has_capacity.load(Ordering::Relaxed)
             && !self.wants_retry.load(Ordering::Relaxed)
     }
@@ -352,7 +352,7 @@ impl ReplicaShared {
         let mut member = self.member.lock();
         let mut ready = ReadyOutcome::default();
         member.propose(vec![QueuedProposal { proposal, waiter }], &mut ready);
-        if self.process_ready(member, ready) {
+        if self.process_ready(member, ready, Runner::Inline) {
             self.wake();
         }
         self.counters.inline_groups.fetch_add(1, Ordering::Relaxed);
@@ -373,11 +373,12 @@ impl ReplicaShared {
         &self,
         mut member: parking_lot::MutexGuard<'_, Member>,
         mut before: ReadyOutcome,
+        runner: Runner,
     ) -> bool {
         let mut failed = Vec::new();
         let mut ready = loop {
             let guard = AbortOnPanic;
-            let mut ready = member.process_ready(self.transport.as_ref());
+            let mut ready = member.process_ready_on(runner, self.transport.as_ref());
             std::mem::forget(guard);
             ready.merge_earlier(&mut before);
             let Some(cause) = ready.lost.take() else { break ready };
@@ -389,7 +390,7 @@ impl ReplicaShared {
         let writable = member.is_writable();
         let rejection = member.rejection_cause();
         self.has_capacity.store(member.has_capacity(), Ordering::Relaxed);
-        self.has_small_backlog.store(member.has_small_backlog(), Ordering::Relaxed);
+        self.has_backlog.store(ready.more, Ordering::Relaxed);
         self.awaits_others.store(member.awaits_others(), Ordering::Relaxed);
         self.wants_retry.store(member.wants_retry(), Ordering::Relaxed);
         self.has_unsent_commit.store(member.has_unsent_commit(), Ordering::Relaxed);
@@ -503,7 +504,7 @@ impl ReplicaShared {
     /// Applies the committed entries that a crash removed from the state machine. Until then the
     /// server must not serve clients: it would authenticate them against an old set of users.
     pub(crate) fn replay(&self) {
-        while self.process_ready(self.member.lock(), ReadyOutcome::default()) {}
+        while self.process_ready(self.member.lock(), ReadyOutcome::default(), Runner::Dedicated) {}
     }
 
     /// Main loop of the replica thread. Runs until the queue is closed.
@@ -511,7 +512,7 @@ impl ReplicaShared {
         let mut timers = ReplicaTimers::default();
         let mut more = false;
         while let Some(batch) = self.next_batch(&mut timers, more) {
-            more = self.run_batch(batch);
+            more = self.run_batch(batch, Runner::Dedicated);
             self.release();
         }
         // Abort the proposals still in flight. Whether they commit is decided after a restart or by
@@ -593,7 +594,7 @@ impl ReplicaShared {
         self.idle.notify_all();
     }
 
-    fn run_batch(&self, batch: DriverBatch) -> bool {
+    fn run_batch(&self, batch: DriverBatch, runner: Runner) -> bool {
         let DriverBatch { messages, group, reads, ticks, broadcasts_commit } = batch;
         let started = Instant::now();
         let mut member = self.member.lock();
@@ -623,7 +624,7 @@ impl ReplicaShared {
             member.broadcast_commit();
         }
         std::mem::forget(guard);
-        let more = self.process_ready(member, ready);
+        let more = self.process_ready(member, ready, runner);
         // Only batches that synced writes to the log count towards the average batch duration.
         if self.counters.groups.load(Ordering::Relaxed) != groups {
             self.record_batch_duration(started);

@@ -63,8 +63,13 @@ use snapshot_sender::SnapshotSender;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The largest total size of unapplied log entries that is still considered quick to apply.
-const SMALL_BACKLOG_BYTES: usize = 2 << 20;
+/// The kind of thread that runs the member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Runner {
+    /// A thread that also serves clients or peers. It applies only cheap entries.
+    Inline,
+    Dedicated,
+}
 
 /// A Raft node with its log and its state machine.
 pub struct Member {
@@ -458,6 +463,15 @@ impl Member {
 
     /// Executes all pending work: writes the log, sends messages and applies committed entries.
     pub fn process_ready(&mut self, transport: &dyn Transport) -> ReadyOutcome {
+        self.process_ready_on(Runner::Dedicated, transport)
+    }
+
+    /// Like [`Member::process_ready`], but may leave expensive entries to a dedicated thread.
+    pub(crate) fn process_ready_on(
+        &mut self,
+        runner: Runner,
+        transport: &dyn Transport,
+    ) -> ReadyOutcome {
         let mut ready = ReadyOutcome::default();
         if self.halted {
             return ready;
@@ -478,7 +492,7 @@ impl Member {
             ready.more = true;
             return ready;
         }
-        self.apply(transport, &mut ready);
+        self.apply(runner, transport, &mut ready);
         // A member with incomplete data requests a snapshot without waiting for the leader to offer
         // one.
         if self.receiver.is_partial()
@@ -525,13 +539,6 @@ impl Member {
 
     pub(crate) fn meter(&self) -> &Arc<WorkMeter> {
         &self.meter
-    }
-
-    /// Returns whether the backlog is small enough to process quickly. The backlog consists of the
-    /// entries not yet applied or not yet written to the data store.
-    pub(crate) fn has_small_backlog(&self) -> bool {
-        self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes())
-            <= SMALL_BACKLOG_BYTES
     }
 
     pub fn is_halted(&self) -> bool {

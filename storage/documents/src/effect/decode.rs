@@ -21,17 +21,47 @@ impl Effects {
         input.i64()
     }
 
+    /// Returns [`Effects::key_cost`] without decoding the effects or verifying the checksum.
+    pub(crate) fn key_cost_of(bytes: &[u8]) -> Result<usize, MalformedRecord> {
+        Ok(Header::read(&mut BinaryReader::new(bytes))?.key_cost)
+    }
+
     pub fn decode(bytes: &Bytes) -> Result<Effects, MalformedRecord> {
         check_version(*bytes.first().ok_or(MalformedRecord::Truncated)?)?;
         let mut input = BinaryReader::with_checksum(bytes)?;
-        input.u8()?;
-        let wall_millis = input.i64()?;
-        let names = EntryNames::read(&mut input)?;
-        // The smallest encoded change takes two bytes: the contents of no layers.
-        let count = input.count(2)?;
+        let Header { wall_millis, names, count, key_cost } = Header::read(&mut input)?;
         let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;
-        Ok(Effects { wall_millis, names, effects })
+        Ok(Effects { wall_millis, key_cost, names, effects })
+    }
+}
+
+/// The part of a payload that precedes the effects.
+struct Header {
+    wall_millis: i64,
+    names: EntryNames,
+    count: usize,
+    key_cost: usize,
+}
+
+impl Header {
+    fn read(input: &mut BinaryReader<'_>) -> Result<Header, MalformedRecord> {
+        check_version(input.u8()?)?;
+        let wall_millis = input.i64()?;
+        let names = EntryNames::read(input)?;
+        // The smallest encoded change takes two bytes: the contents of no layers.
+        let count = input.count(2)?;
+
+        let mut key_cost = 0;
+        if matches!(input.clone().u8(), Ok(tag::KEY_COST)) {
+            input.u8()?;
+            key_cost = input.len()?;
+            // Every value has exactly one encoding.
+            if key_cost == 0 {
+                return Err(MalformedRecord::Number);
+            }
+        }
+        Ok(Header { wall_millis, names, count, key_cost })
     }
 }
 

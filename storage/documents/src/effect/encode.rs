@@ -12,6 +12,7 @@
 //! | number of index specifications | `len` |
 //! | each specification | id, `doc` |
 //! | number of effects | `len` |
+//! | cost of the index keys, unless zero | the tag `KEY_COST`, then `len` |
 //! | each effect | its type [`tag`], then its fields in the order of [`Effect`] |
 //! | checksum | the CRC-32C of everything before it |
 //!
@@ -57,6 +58,8 @@ pub(super) mod tag {
     pub(in crate::effect) const RAISE_FORMAT: u8 = 28;
     pub(in crate::effect) const PRIOR_VERSION: u8 = 29;
     pub(in crate::effect) const LAYER_CONTENTS: u8 = 30;
+    /// Precedes the effects, and is not one of them.
+    pub(in crate::effect) const KEY_COST: u8 = 31;
 }
 
 impl Effects {
@@ -72,6 +75,10 @@ impl Effects {
         out.i64(self.wall_millis);
         self.names.write(&mut out);
         out.len(self.effects.len());
+        if self.key_cost > 0 {
+            out.u8(tag::KEY_COST);
+            out.len(self.key_cost);
+        }
         for effect in &self.effects {
             write(&mut out, effect);
         }

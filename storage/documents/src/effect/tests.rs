@@ -240,8 +240,10 @@ fn names() -> impl Strategy<Value = EntryNames> {
 
 fn effects() -> impl Strategy<Value = Effects> {
     let list = proptest::collection::vec(effect(), 0..6);
-    (any::<i64>(), names(), list).prop_map(|(wall_millis, names, effects)| Effects {
+    let fields = (any::<i64>(), prop_oneof![Just(0), 0..1_usize << 32], names(), list);
+    fields.prop_map(|(wall_millis, key_cost, names, effects)| Effects {
         wall_millis,
+        key_cost,
         names,
         effects,
     })
@@ -326,6 +328,7 @@ fn encoding_matches_documented_format() {
     let before = PriorRow { bytes: 300, inserted_at: Timestamp::new(2, 9) };
     let effects = Effects {
         wall_millis: 1,
+        key_cost: 40,
         names: EntryNames { collections: vec![collection], indexes: Vec::new() },
         effects: vec![deletion(Some(id), Some(before))],
     };
@@ -337,11 +340,13 @@ fn encoding_matches_documented_format() {
         &[1, b'd', 2, b'c', b'c'],
         &[0],
         &[1],
+        &[31, 40],
         &[3, 2, 0, 0, 0, 1, 0xAA, 4, 0, 0, 0, 3, 0, 0, 0],
         &[1, 14, 0, 0, 0, 0x10, b'_', b'i', b'd', 0, 5, 0, 0, 0, 0],
         &[1, 0xAC, 0x02, 9, 0, 0, 0, 2, 0, 0, 0],
     ]
     .concat();
     assert_eq!(effects.encode(), sealed(&written));
+    assert_eq!(Effects::key_cost_of(&effects.encode()).ok(), Some(40));
     assert!(effects.names.encoded_bytes() >= 26);
 }

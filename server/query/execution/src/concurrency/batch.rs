@@ -210,6 +210,17 @@ impl<'a> PreparedWrites<'a> {
 }
 
 impl PlannedEntry {
+    /// Sets the cost of the index keys, and logs it for the other members unless it is negligible.
+    pub(super) fn with_key_cost(mut self, key_cost: usize) -> PlannedEntry {
+        const LOGGED_KEY_COST_MIN: usize = 4 << 10;
+
+        self.key_cost = key_cost;
+        if key_cost >= LOGGED_KEY_COST_MIN {
+            self.effects.key_cost = key_cost;
+        }
+        self
+    }
+
     /// Returns the cost of the entry and its parts.
     pub(crate) fn apply_cost(&self) -> ApplyCost {
         let parts = self.parts.iter().map(|(_, part)| ApplyCost::of_entry(&part.effects)).sum();

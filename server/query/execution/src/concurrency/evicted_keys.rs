@@ -5,7 +5,7 @@
 //! the lock, where it can be interrupted, and submits its batch again.
 
 use super::ENTRY_KEY_COST_TARGET;
-use super::unique::{affected_indexes, is_member, is_unique, key_error, named};
+use super::unique::{affected_indexes, is_member, is_unique, key_error, limit_releases, named};
 use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
 use quire_documents::{Collection, IndexId, KeyError, KeyGenerator};
@@ -76,6 +76,7 @@ impl PreparedEvictions {
             keys.unique.retain(|(id, _)| {
                 collection.index(*id).is_some_and(|index| is_member(index, &partial))
             });
+            limit_releases(collection, &mut keys.unique, &[]);
 
             cost += keys.cost;
             self.by_document.insert(DocumentContent(document), keys);

@@ -90,6 +90,6 @@ impl ConcurrencyControl {
             }
             None => self.entry(read.catalog(), draft.effects, now_millis),
         };
-        Ok(PlannedEntry { key_cost: draft.key_cost, ..entry })
+        Ok(entry.with_key_cost(draft.key_cost))
     }
 }

@@ -1,7 +1,6 @@
 //! The limits on a document's index keys that protect the server's memory and the sequencer's lock. The primary
 //! checks them before it proposes a write, because applying the write cannot be cancelled.
 
-use super::EXPENSIVE_KEY_COST;
 use quire_documents::KeyError;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::interruption::current_budget;
@@ -9,18 +8,20 @@ use quire_query::interruption::current_budget;
 /// Lowers the limit on a document's index entries if memory is small. Applying an update holds several
 /// copies of the old and the new entries.
 pub(crate) fn check_key_cost(cost: usize) -> Result<(), KeyError> {
+    const ALWAYS_ALLOWED_COST: usize = 1 << 20;
     const MEMORY_LIMIT_DIVISOR: usize = 32;
 
-    let is_too_large = cost > EXPENSIVE_KEY_COST
+    let is_too_large = cost > ALWAYS_ALLOWED_COST
         && current_budget()
             .is_some_and(|budget| cost > budget.process.limit_bytes() / MEMORY_LIMIT_DIVISOR);
     if is_too_large { Err(KeyError::TooLarge) } else { Ok(()) }
 }
 
-/// Limits a document's keys in all its unique indexes except `_id`'s. Each takes 1 to 10 µs under the sequencer's lock.
-pub(crate) fn check_unique_key_count(keys: usize) -> Result<()> {
-    const UNIQUE_KEYS_MAX: usize = 100_000;
+/// Each of a document's unique keys takes about a microsecond under the sequencer's lock.
+pub(super) const UNIQUE_KEYS_MAX: usize = 100_000;
 
+/// Limits a document's keys in all its unique indexes except `_id`'s.
+pub(crate) fn check_unique_key_count(keys: usize) -> Result<()> {
     if keys > UNIQUE_KEYS_MAX {
         let message = format!(
             "the document's {keys} unique index keys exceed the limit of {UNIQUE_KEYS_MAX}; \

@@ -44,7 +44,9 @@ pub(super) struct AcceptedChange {
 struct Trace {
     revision: Timestamp,
     row: RowName,
-    values: Vec<ValueName>,
+    is_new_record: bool,
+    released: Vec<ValueName>,
+    held: Vec<ValueName>,
     growth: (i64, i64),
 }
 
@@ -138,15 +140,28 @@ impl Pending {
         self.recent.restart_at(applied);
     }
 
-    /// Returns true if no write after `read_at` can have changed the row, or acquired the unique
-    /// value, that `key` names. Otherwise the caller must look it up.
+    /// Returns true if no write after `read_at` can have changed the row. Otherwise the caller must
+    /// look it up.
     pub(super) fn is_untouched_since(
         &self,
         read_at: Timestamp,
         collection: CollectionId,
-        key: &[u8],
+        row_key: &[u8],
     ) -> bool {
-        self.recent.unchanged_since(collection, key, read_at)
+        let versions = self.rows.get(&KeyNameRef(collection, row_key));
+        versions.is_none_or(|versions| versions.newest.0 <= read_at)
+            && self.recent.unchanged_since(collection, row_key, read_at)
+    }
+
+    /// Returns true if an applied write may have acquired the unique value after `read_at`. For
+    /// pending writes, see [`Pending::holder`].
+    pub(super) fn may_be_stored_since(
+        &self,
+        read_at: Timestamp,
+        collection: CollectionId,
+        value: &[u8],
+    ) -> bool {
+        !self.recent.unchanged_since(collection, value, read_at)
     }
 
     /// The newest pending version of a row: `Some(None)` when it is being deleted.
@@ -231,31 +246,48 @@ impl Pending {
     }
 
     pub(super) fn add(&mut self, written: AcceptedChange) {
-        let AcceptedChange { collection, row_key, revision, released, held, growth, .. } = written;
-        if !written.is_new_record {
-            self.recent.record(collection, &row_key, revision);
-        }
-        held.iter().for_each(|(_, value)| self.recent.record(collection, value, revision));
-        let mut values = Vec::with_capacity(released.len() + held.len());
-        let holders = released.into_iter().map(|value| (value, None));
-        let holder = |value| (value, Some(row_key.clone()));
-        for ((index, value), holder) in holders.chain(held.into_iter().map(holder)) {
-            let name: ValueName = (index, value.into());
-            add_version(&mut self.values, name.clone(), revision, holder);
-            values.push(name);
-        }
+        let AcceptedChange { collection, row_key, is_new_record, revision, growth, .. } = written;
+        let released = self.add_values(written.released, revision, None);
+        let held = self.add_values(written.held, revision, Some(&row_key));
         self.growth.entry(collection).or_default().add(growth);
+
         let row = (collection, row_key);
         add_version(&mut self.rows, row.clone(), revision, written.row);
-        self.order.push_back(Trace { revision, row, values, growth });
+        self.order.push_back(Trace { revision, row, is_new_record, released, held, growth });
+    }
+
+    fn add_values(
+        &mut self,
+        values: Vec<(IndexId, Vec<u8>)>,
+        revision: Timestamp,
+        holder: Option<&Arc<[u8]>>,
+    ) -> Vec<ValueName> {
+        let mut names = Vec::with_capacity(values.len());
+        for (index, value) in values {
+            let name: ValueName = (index, value.into());
+            add_version(&mut self.values, name.clone(), revision, holder.cloned());
+            names.push(name);
+        }
+        names
     }
 
     /// Removes the pending writes that have been applied.
     pub(super) fn discard_through(&mut self, applied: Timestamp) {
         while self.order.front().is_some_and(|oldest| oldest.revision <= applied) {
             if let Some(trace) = self.order.pop_front() {
+                self.record_applied(&trace);
                 self.discard(trace, End::Applied);
             }
+        }
+    }
+
+    fn record_applied(&mut self, trace: &Trace) {
+        let (collection, row_key) = &trace.row;
+        if !trace.is_new_record {
+            self.recent.record(*collection, row_key, trace.revision);
+        }
+        for (_, value) in &trace.held {
+            self.recent.record(*collection, value, trace.revision);
         }
     }
 
@@ -269,14 +301,14 @@ impl Pending {
     }
 
     fn discard(&mut self, trace: Trace, end: End) {
-        let Trace { revision, row, values, growth } = trace;
+        let Trace { revision, row, released, held, growth, .. } = trace;
         if let Some(grown) = self.growth.get_mut(&row.0) {
             grown.subtract(growth);
             if grown.changes == 0 {
                 self.growth.remove(&row.0);
             }
         }
-        for value in values {
+        for value in released.into_iter().chain(held) {
             discard_version(&mut self.values, value, revision, end);
         }
         discard_version(&mut self.rows, row, revision, end);
@@ -375,6 +407,26 @@ mod tests {
         assert_eq!(pending.holder(INDEX, b"old"), None);
         pending.discard_above(Timestamp(1));
         assert_eq!(pending.holder(INDEX, b"old"), Some(&b"row"[..]));
+    }
+
+    #[test]
+    fn write_invalidates_reads_until_it_is_rejected() {
+        let is_untouched =
+            |pending: &Pending, at| pending.is_untouched_since(Timestamp(at), COLLECTION, b"row");
+        let may_be_stored =
+            |pending: &Pending| pending.may_be_stored_since(Timestamp(1), COLLECTION, b"new");
+        let mut pending = Pending::over(Timestamp::ZERO);
+
+        pending.add(write(2, Some(1)));
+        assert!(!is_untouched(&pending, 1) && is_untouched(&pending, 2));
+
+        pending.discard_above(Timestamp(1));
+        assert!(is_untouched(&pending, 1) && !may_be_stored(&pending));
+
+        pending.add(write(3, Some(1)));
+        pending.discard_through(Timestamp(3));
+        assert!(!is_untouched(&pending, 2) && is_untouched(&pending, 3));
+        assert!(may_be_stored(&pending));
     }
 
     #[test]

@@ -4,6 +4,8 @@
 //! read, the row is unchanged. Otherwise it may have changed, and is looked up in storage while
 //! holding the write lock. The unique index values that writes acquire, including `_id`s, are
 //! recorded in the same way.
+//!
+//! A write is recorded once it is applied. Until then, the overlay of pending writes has its exact keys.
 
 use quire_documents::CollectionId;
 use quire_log::Timestamp;

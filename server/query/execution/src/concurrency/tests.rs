@@ -1,6 +1,7 @@
 //! Tests of concurrency control without a replica, lock or runtime. Each test applies entries
 //! explicitly.
 
+mod many_keys;
 mod transactions;
 
 use super::{

@@ -65,6 +65,8 @@ pub struct Transaction {
     written: HashMap<CollectionId, Arc<Collection>>,
     /// The write locks are held for this many changes, counting from the first.
     locked: usize,
+    /// The positions of the locked changes that await [`Transaction::look_up_locked_values`].
+    unchecked: Vec<usize>,
     /// The placeholder timestamp of the transaction's latest write. Real timestamps are assigned at
     /// commit.
     last: Timestamp,
@@ -366,6 +368,7 @@ impl ConcurrencyControl {
             unread_bytes: 0,
             written: HashMap::new(),
             locked: 0,
+            unchecked: Vec::new(),
             last: PROVISIONAL_BASE,
             log_bytes: 0,
             left_out_bytes: 0,

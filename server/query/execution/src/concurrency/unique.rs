@@ -2,9 +2,14 @@
 //! orders all writes.
 
 use super::evicted_keys::EvictedKeys;
-use super::key_limits::{check_key_cost, check_key_length, check_unique_key_count};
+use super::key_limits::{
+    UNIQUE_KEYS_MAX, check_key_cost, check_key_length, check_unique_key_count,
+};
+use super::key_reservation::KeyReservation;
 use super::pending::{AcceptedChange, Pending};
-use super::{ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
+use super::{
+    ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange, UNIQUE_KEYS_TARGET,
+};
 use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
@@ -16,6 +21,7 @@ use quire_documents::{
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 use quire_query::interruption::checkpoint;
+use std::collections::HashSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -38,6 +44,7 @@ pub(super) struct PreparedChange {
     /// A timestamp at which no other row had the change's new unique values or, for an insert, its
     /// row key.
     pub(super) absent_at: Option<Timestamp>,
+    pub(super) reservation: Option<Box<KeyReservation>>,
     /// Approximate size in bytes of the index keys generated for the old and the new document.
     pub(super) key_cost: usize,
     doc: Option<Arc<DocBuf>>,
@@ -52,7 +59,8 @@ pub(super) struct PreparedChange {
 }
 
 /// Generates the index keys for a prefix of `changes`: as many as fit into one log entry, and at
-/// least one. The entry is full once it costs `cost_target`.
+/// least one. The entry is full once it costs `cost_target`. A change with very many new unique values
+/// is alone in its entry.
 pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
@@ -62,13 +70,22 @@ pub(super) fn prepare(
 ) -> Result<Vec<PreparedChange>> {
     let mut prepared = Vec::with_capacity(changes.len());
     let mut key_cost = 0;
+    let mut unique_keys = 0;
     let mut cost = ApplyCost::ENTRY;
     for change in changes {
         let change = prepare_one(collection, rules, change, row_logging)?;
+        if change.has_many_new_values() && !prepared.is_empty() {
+            break;
+        }
+
         key_cost += change.key_cost;
+        unique_keys += change.held.len();
         cost = cost + change.apply_cost();
         prepared.push(change);
-        if key_cost >= ENTRY_KEY_COST_TARGET || cost >= cost_target {
+        if key_cost >= ENTRY_KEY_COST_TARGET
+            || unique_keys >= UNIQUE_KEYS_TARGET
+            || cost >= cost_target
+        {
             break;
         }
     }
@@ -88,7 +105,31 @@ pub(super) fn prepare_one(
     };
     prepared.compute_old_keys(collection, &partial_before)?;
     prepared.compute_new_keys(collection)?;
+    limit_releases(collection, &mut prepared.released, &prepared.held);
     Ok(prepared)
+}
+
+/// Omits most of the values that a document releases if it exceeds the limit on unique keys, because each
+/// takes time under the sequencer's lock. Keeps its `_id`, and the values that the new version has.
+///
+/// Such a document was stored before its index became unique. It is therefore no pending owner, and
+/// validation ignores the stored entries of a row with a pending write.
+pub(super) fn limit_releases(
+    collection: &Collection,
+    released: &mut Vec<(IndexId, Vec<u8>)>,
+    held: &[(IndexId, Vec<u8>)],
+) {
+    if count_unique_keys(collection, released) > UNIQUE_KEYS_MAX {
+        let id_index = collection.id_index().map(|index| index.id);
+        let held: HashSet<&(IndexId, Vec<u8>)> = held.iter().collect();
+        released.retain(|value| Some(value.0) == id_index || held.contains(value));
+    }
+}
+
+/// Returns the number of values outside the `_id` index.
+fn count_unique_keys(collection: &Collection, values: &[(IndexId, Vec<u8>)]) -> usize {
+    let id_index = collection.id_index().map(|index| index.id);
+    values.iter().filter(|(index, _)| Some(*index) != id_index).count()
 }
 
 impl PreparedChange {
@@ -143,6 +184,7 @@ impl PreparedChange {
             seen_key_bytes: 0,
             seen_indexed: None,
             absent_at: None,
+            reservation: None,
             unindexable: None,
             marks_multikey: false,
             key_cost: 0,
@@ -172,6 +214,11 @@ impl PreparedChange {
     /// Returns the unique values that the new document has and the old one lacks.
     pub(super) fn new_values(&self) -> impl Iterator<Item = &(IndexId, Vec<u8>)> {
         self.held.iter().filter(|value| self.released.binary_search(value).is_err())
+    }
+
+    /// Returns true if the new values are too many to look up under the sequencer's lock.
+    pub(super) fn has_many_new_values(&self) -> bool {
+        self.held.len() > UNIQUE_KEYS_TARGET && self.new_values().nth(UNIQUE_KEYS_TARGET).is_some()
     }
 
     /// Returns the unique values that a transaction locks for the change. A delete locks those that
@@ -295,8 +342,7 @@ impl PreparedChange {
         let affordable = check_key_cost(generator.cost())
             .and_then(|()| new_row_key.map_or(Ok(()), check_key_length))
             .map_err(|error| key_error(&error));
-        let id_index = collection.id_index().map(|index| index.id);
-        let unique_keys = self.held.iter().filter(|(index, _)| Some(*index) != id_index).count();
+        let unique_keys = count_unique_keys(collection, &self.held);
         if let Err(error) = affordable.and_then(|()| check_unique_key_count(unique_keys)) {
             self.held.clear();
             self.unindexable = Some(error);
@@ -482,15 +528,17 @@ pub fn key_error(error: &KeyError) -> CommandError {
 }
 
 /// Checks for duplicate `_id`s and unique values before taking the global write lock, so that only
-/// later writes need checking under the lock.
+/// later writes need checking under the lock. Skips a change whose keys must be reserved first.
 pub(super) fn check_keys_absent(
     read: &ReadView,
     read_at: Timestamp,
     collection: &Collection,
     prepared: &mut [PreparedChange],
 ) -> Result<()> {
-    for change in prepared.iter_mut().filter(|change| change.takes_keys()) {
-        change.absent_at = taken_key(read, collection, change)?.is_none().then_some(read_at);
+    for change in prepared {
+        if change.takes_keys() && !change.has_many_new_values() {
+            change.absent_at = taken_key(read, collection, change)?.is_none().then_some(read_at);
+        }
     }
     Ok(())
 }
@@ -505,6 +553,9 @@ impl ConcurrencyControl {
         change: &PreparedChange,
     ) -> Result<Option<CommandError>> {
         let Some(doc) = &change.doc else { return Ok(None) };
+        if let Some(KeyReservation { duplicate: Some(error), .. }) = change.reservation.as_deref() {
+            return Ok(Some(error.clone()));
+        }
         if change.seen.is_none()
             && let Some(row_key) = &change.row_key
             && !change.absent_at.is_some_and(|read_at| {
@@ -535,14 +586,15 @@ impl ConcurrencyControl {
         index: &Index,
         value: &[u8],
     ) -> Result<Option<Vec<u8>>> {
-        // An index build adds entries without a write that would be recorded.
-        let absent_at = change.absent_at.filter(|_| index.state == IndexState::Ready);
-        if absent_at.is_some_and(|at| self.pending.is_untouched_since(at, collection.id, value)) {
-            return Ok(None);
-        }
         let row_key = change.row_key.as_deref();
         if let Some(holder) = self.pending.holder(index.id, value) {
             return Ok((Some(holder) != row_key).then(|| holder.to_vec()));
+        }
+
+        // An index build adds entries without a write that would be recorded.
+        let absent_at = change.absent_at.filter(|_| index.state == IndexState::Ready);
+        if absent_at.is_some_and(|at| !self.pending.may_be_stored_since(at, collection.id, value)) {
+            return Ok(None);
         }
         self.lookups.spend(|| self.stored_holder(read, collection, index, value, row_key))
     }

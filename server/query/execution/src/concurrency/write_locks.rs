@@ -1,4 +1,5 @@
-//! Write locks that open transactions hold on rows and unique index values.
+//! Write locks that open transactions and [key reservations](super::key_reservation) hold on rows and
+//! unique index values.
 //!
 //! Uniqueness depends on them: a commit does not look up its locked values again, so every writer must
 //! check the locks. A commit still validates the rows that it has read, like any other batch.
@@ -8,7 +9,9 @@ use hashbrown::HashMap;
 use quire_documents::{CollectionId, IndexId};
 use std::sync::Arc;
 
-/// Identifies a transaction started on this member.
+const IDLE_CAPACITY: usize = 1 << 16;
+
+/// Identifies a transaction or a key reservation on this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId(u64);
 
@@ -53,6 +56,18 @@ impl WriteLocks {
         self.values.get(&KeyNameRef(index, value)).copied()
     }
 
+    /// Returns a writer other than `own` that has locked the row or one of the values.
+    pub(super) fn other_holder<'v>(
+        &self,
+        own: Option<TransactionId>,
+        (collection, row_key): (CollectionId, Option<&[u8]>),
+        values: impl IntoIterator<Item = &'v (IndexId, Vec<u8>)>,
+    ) -> Option<TransactionId> {
+        let of_row = row_key.and_then(|row_key| self.row(collection, row_key));
+        let of_values = values.into_iter().filter_map(|(index, value)| self.value(*index, value));
+        of_row.into_iter().chain(of_values).find(|holder| Some(*holder) != own)
+    }
+
     pub(super) fn is_in(&self, id: TransactionId, collection: CollectionId) -> bool {
         self.holders.get(&id).is_some_and(|held| held.collections.contains(&collection))
     }
@@ -65,11 +80,11 @@ impl WriteLocks {
     }
 
     /// Locks a row (if its key is already known) and its unique index values for a transaction.
-    pub(super) fn add(
+    pub(super) fn add<'v>(
         &mut self,
         id: TransactionId,
         (collection, row_key): (CollectionId, Option<&[u8]>),
-        values: &[(IndexId, Vec<u8>)],
+        values: impl IntoIterator<Item = &'v (IndexId, Vec<u8>)>,
     ) {
         let held = self.holders.entry(id).or_default();
         if !held.collections.contains(&collection) {
@@ -98,6 +113,11 @@ impl WriteLocks {
         }
         for value in &values {
             self.values.remove(value);
+        }
+
+        // The table can have grown to millions of values.
+        if self.holders.is_empty() {
+            self.values.shrink_to(IDLE_CAPACITY);
         }
     }
 }

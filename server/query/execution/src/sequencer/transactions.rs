@@ -42,6 +42,11 @@ pub(super) struct ClosedCollection<'a> {
 }
 
 impl State {
+    /// Returns true if a catalog change keeps new writers from taking write locks in the collection.
+    pub(super) fn is_closed(&self, collection: CollectionId) -> bool {
+        self.held.contains(&collection) || self.closed.contains(&collection)
+    }
+
     /// Takes the signal that wakes a transaction's waiters. Returns `None` while the transaction
     /// holds locks.
     fn take_waiters(&mut self, id: TransactionId) -> Option<Arc<Signal>> {
@@ -62,15 +67,16 @@ impl Sequencer {
     pub(crate) fn acquire_locks(&self, transaction: &mut Transaction) -> Result<(), LockRejection> {
         // An attempt that fails keeps the locks that it has acquired, and the next one continues.
         try_from_cache(&self.documents.live(), || self.try_acquire_locks(transaction))
-            .unwrap_or_else(|| self.try_acquire_locks(transaction))
+            .unwrap_or_else(|| self.try_acquire_locks(transaction))?;
+
+        transaction.look_up_locked_values(&self.documents.live()).map_err(LockRejection::Error)
     }
 
     fn try_acquire_locks(&self, transaction: &mut Transaction) -> Result<(), LockRejection> {
         let mut state = self.lock_for_writes()?;
         let id = transaction.id();
         let is_closed = |collection: CollectionId| {
-            let is_closed = state.held.contains(&collection) || state.closed.contains(&collection);
-            is_closed && !state.control.has_locks_in(id, collection)
+            state.is_closed(collection) && !state.control.has_locks_in(id, collection)
         };
         if !(state.held.is_empty() && state.closed.is_empty())
             && transaction.unlocked_collections().any(is_closed)

@@ -2,7 +2,7 @@
 
 use crate::node::{SequencingNode, block_on, insert, poll, replace};
 use quire_bson::{DocBuf, Document, ObjectId, doc};
-use quire_documents::{Effect, Effects, EntryNames, Namespace};
+use quire_documents::{Effect, Effects, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::{
     CommitBacklog, DeleteStatement, Selection, UpdateStatement, WriteContext, delete,
@@ -224,7 +224,7 @@ fn lost_row_restored_by_replication_is_writable() {
         doc: DocBuf::from(&doc).into(),
         partial: Vec::new(),
     };
-    let effects = Effects { wall_millis: 0, names: EntryNames::default(), effects: vec![insert] };
+    let effects = Effects { effects: vec![insert], ..Effects::default() };
     let entry = Entry {
         index: applied.index.next(),
         term: applied.term,

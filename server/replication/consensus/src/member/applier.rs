@@ -38,9 +38,9 @@ pub(super) struct Applier {
 struct Backlog {
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// The batch of entries that failed to apply or waits for a prefetch. It is retried unchanged,
-    /// because part of it may have taken effect.
-    failed: Vec<Entry>,
+    /// The batch of entries that failed to apply, or waits for a prefetch or another thread. It is
+    /// retried unchanged, because part of it may have taken effect.
+    set_aside: Vec<Entry>,
     prefetch: Prefetch,
     uncompacted: u64,
 }
@@ -78,7 +78,7 @@ impl Applier {
     /// Returns whether there are entries to apply or a failed batch to retry.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
         self.backlog.prefetch != Prefetch::Running
-            && (!self.backlog.failed.is_empty() || core.committed() > machine.applied().index)
+            && (!self.backlog.set_aside.is_empty() || core.committed() > machine.applied().index)
     }
 
     /// If applying `step` would wait for a slow disk, takes it and returns the job that loads its
@@ -92,9 +92,14 @@ impl Applier {
             return None;
         }
         let job = machine.prefetch(step)?;
-        self.backlog.failed = std::mem::take(step);
+        self.backlog.set_aside = std::mem::take(step);
         self.backlog.prefetch = Prefetch::Running;
         Some(job)
+    }
+
+    /// Keeps `step` for the next call of [`Applier::next_step`].
+    pub(super) fn set_aside(&mut self, step: Vec<Entry>) {
+        self.backlog.set_aside = step;
     }
 
     pub(super) fn prefetched(&mut self) {
@@ -109,8 +114,8 @@ impl Applier {
         core: &Core,
         is_due: impl Fn(&Entry) -> bool,
     ) -> Result<Vec<Entry>, Fatal> {
-        if !self.backlog.failed.is_empty() {
-            return Ok(std::mem::take(&mut self.backlog.failed));
+        if !self.backlog.set_aside.is_empty() {
+            return Ok(std::mem::take(&mut self.backlog.set_aside));
         }
         let follows = core.role() != Role::Leader;
         if follows && machine.is_paused() {
@@ -146,7 +151,7 @@ impl Applier {
 
     /// Schedules a retry of a failed batch. The batch is empty if reading the log failed.
     pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
-        self.backlog.failed = step;
+        self.backlog.set_aside = step;
         self.backlog.prefetch = Prefetch::NotStarted;
         self.last_failure = Some(fatal.kind);
         if let Some(times) = self.failures.failed() {

@@ -16,8 +16,6 @@ pub(super) struct LogWriter {
     reopen_failures: FailureCount,
     /// Whether the last append failed for lack of space.
     is_disk_full: bool,
-    /// Payload bytes of the log entries that this process has appended but not yet applied.
-    unapplied_bytes: usize,
     group_commits: u64,
     truncations: u64,
 }
@@ -30,7 +28,7 @@ pub(super) struct PendingReopen {
     pub(super) reported: bool,
 }
 
-pub(super) fn payload_bytes(entries: &[Entry]) -> usize {
+fn payload_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
 }
 
@@ -43,7 +41,6 @@ impl LogWriter {
             pending_reopen: None,
             reopen_failures: FailureCount::default(),
             is_disk_full: false,
-            unapplied_bytes: 0,
             group_commits: 0,
             truncations: 0,
         }
@@ -65,9 +62,7 @@ impl LogWriter {
         let hard_state = work.hard_state.unwrap_or_else(|| core.hard_state());
         self.assert_keeps_promises(&work.entries, hard_state);
 
-        let bytes = payload_bytes(&work.entries);
-        meter.begin_step(bytes);
-        self.unapplied_bytes = self.unapplied_bytes.saturating_add(bytes);
+        meter.begin_step(payload_bytes(&work.entries));
         let appended = self.log.append(&work.entries, Some(hard_state));
         self.is_disk_full = matches!(appended, Err(LogError::NoSpace(_)));
         appended?;
@@ -201,17 +196,6 @@ impl LogWriter {
         if self.log.reopen(core.last()).is_err() {
             self.require_reopen(core.last());
         }
-    }
-
-    /// Reduces the count of unapplied bytes. Resets it once all entries are applied, because it may
-    /// include overwritten entries.
-    pub(super) fn note_applied(&mut self, bytes: usize, caught_up: bool) {
-        self.unapplied_bytes =
-            if caught_up { 0 } else { self.unapplied_bytes.saturating_sub(bytes) };
-    }
-
-    pub(super) fn unapplied_bytes(&self) -> usize {
-        self.unapplied_bytes
     }
 
     /// The number of log appends that contained data changes.

@@ -1,7 +1,6 @@
 //! The write path of a Raft member: propose, append and sync, commit, apply, reply.
 
-use super::log_writer::payload_bytes;
-use super::{Member, ReadyOutcome};
+use super::{Member, ReadyOutcome, Runner};
 use crate::Membership;
 use crate::message::{Consensus, ConsensusKind, Message, Transport};
 use crate::options::StartMode;
@@ -13,6 +12,10 @@ use std::sync::Arc;
 /// Limits on how much of the log is applied at once, so that Raft messages are not delayed.
 const MAX_BYTES_PER_CALL: usize = 16 << 20;
 const MAX_ENTRIES_PER_CALL: usize = 4_000;
+
+/// The limits for a thread that also serves clients. Applying this much takes up to about 20 ms.
+const MAX_INLINE_BYTES: usize = 1 << 20;
+const MAX_INLINE_ENTRIES: usize = 256;
 
 impl Member {
     /// Returns whether the member accepts proposals.
@@ -192,8 +195,13 @@ impl Member {
         term > message.term || (term == message.term && has_promise)
     }
 
-    /// Applies committed entries, up to `MAX_BYTES_PER_CALL` and `MAX_ENTRIES_PER_CALL`.
-    pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut ReadyOutcome) {
+    /// Applies committed entries, up to the limits for one call on this kind of thread.
+    pub(super) fn apply(
+        &mut self,
+        runner: Runner,
+        transport: &dyn Transport,
+        settled: &mut ReadyOutcome,
+    ) {
         if let Some(reason) = self.resync.reported.take()
             && self.has_valid_state()
         {
@@ -225,9 +233,18 @@ impl Member {
                 settled.prefetch = Some(job);
                 break;
             }
+
             let weight = self.machine.weight(&step);
-            bytes = bytes.saturating_add(weight);
+            let cost = weight.saturating_add(self.machine.computation_cost(&step));
+            bytes = bytes.saturating_add(cost);
             entries = entries.saturating_add(step.len());
+            let is_cheap = bytes <= MAX_INLINE_BYTES && entries <= MAX_INLINE_ENTRIES;
+            if runner == Runner::Inline && !is_cheap {
+                self.applier.set_aside(step);
+                settled.more = true;
+                break;
+            }
+
             self.meter.begin_step(weight);
             if let Err(fatal) = self.apply_step(&step) {
                 return match fatal.kind {
@@ -238,7 +255,6 @@ impl Member {
             let applied = self.machine.applied();
             self.core.applied(applied);
             self.proposals.answer_applied(applied, self.core.term(), settled);
-            self.writer.note_applied(payload_bytes(&step), applied.index >= self.core.last());
             if self.applier.succeeded(&step) {
                 self.compact();
             }

@@ -182,11 +182,10 @@ fn commit_weight_includes_staged_parts() {
     let [first, second, last] = transaction();
     let (small, parts) = (last.payload.len(), first.payload.len() + second.payload.len());
     documents.apply(&[first, second]).unwrap();
-    assert_eq!(documents.staged_bytes(), parts);
     assert_eq!(documents.weight(std::slice::from_ref(&last)), small + parts);
     assert_eq!(documents.weight(&[entry(8, vec![])]), entry(8, vec![]).payload.len());
-    documents.apply(&[last]).unwrap();
-    assert_eq!(documents.staged_bytes(), 0);
+    documents.apply(std::slice::from_ref(&last)).unwrap();
+    assert_eq!(documents.weight(&[last]), small);
 }
 
 /// An engine that reads the store during a write, after the batch has taken effect but before the

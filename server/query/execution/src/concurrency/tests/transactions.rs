@@ -46,14 +46,14 @@ impl Primary {
         primary
     }
 
-    fn begin(&mut self) -> Transaction {
+    pub(super) fn begin(&mut self) -> Transaction {
         self.catch_up();
         let state = UncommittedState::over(&self.documents.view()).unwrap();
         self.control.begin_transaction(state, (SESSION, 3), RowLogging::REPLICATED)
     }
 
     /// Applies a row change within the transaction, then acquires the transaction's write locks.
-    fn write_in(
+    pub(super) fn write_in(
         &mut self,
         transaction: &mut Transaction,
         name: &str,
@@ -63,6 +63,7 @@ impl Primary {
         let verdicts = transaction.write(&collection, vec![change]).unwrap();
         self.catch_up();
         self.control.acquire_locks(&self.documents.live(), transaction)?;
+        transaction.look_up_locked_values(&self.documents.live())?;
         Ok(names(&verdicts)[0])
     }
 
@@ -76,7 +77,7 @@ impl Primary {
         self.write_in(transaction, "a", update(id, seen, doc! { "_id": id, "n": n }))
     }
 
-    fn commit(&mut self, transaction: &mut Transaction) -> Result<(), BatchRejection> {
+    pub(super) fn commit(&mut self, transaction: &mut Transaction) -> Result<(), BatchRejection> {
         self.catch_up();
         let entry = self.control.commit(&self.documents.live(), transaction, NOW)?;
         self.control.note_proposed(&entry);

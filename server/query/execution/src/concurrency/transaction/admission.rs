@@ -6,13 +6,40 @@ use crate::concurrency::unique::PreparedChange;
 use crate::concurrency::{
     BatchRejection, ChangeVerdict, ConcurrencyControl, PlannedEntry, TransactionId,
 };
+use crate::local_failure;
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, Layout, NextIds, ReadView, Statements,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
-use std::collections::HashMap;
+use quire_query::interruption::checkpoint;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+
+impl Transaction {
+    /// Completes the conflict check of changes with very many unique values, which are locked before they
+    /// are looked up. Call it without the sequencer's lock. `live` must show the current data.
+    pub fn look_up_locked_values(&mut self, live: &ReadView) -> Result<()> {
+        for position in &self.unchecked {
+            let UncommittedChange { collection, change, .. } = &self.changes[*position];
+            let of_collection =
+                self.changes.iter().filter(|own| own.collection.id == collection.id);
+            let own_rows: HashSet<&[u8]> =
+                of_collection.filter_map(|own| own.change.row_key.as_deref()).collect();
+
+            for (index, value) in change.new_values() {
+                checkpoint()?;
+                let Some(index) = collection.index(*index) else { continue };
+                let holder = live.find_row_with_key(index, value, None).map_err(local_failure)?;
+                if holder.is_some_and(|holder| !own_rows.contains(holder.as_slice())) {
+                    return Err(conflict());
+                }
+            }
+        }
+        self.unchecked.clear();
+        Ok(())
+    }
+}
 
 impl ConcurrencyControl {
     /// Reserves ids for one collection and the given number of indexes. They stay unused if the
@@ -50,7 +77,7 @@ impl ConcurrencyControl {
     }
 
     /// Acquires write locks for the transaction's new changes. `read` must show the current data,
-    /// not the transaction's snapshot.
+    /// not the transaction's snapshot. Afterwards, call [`Transaction::look_up_locked_values`].
     pub fn acquire_locks(
         &mut self,
         read: &ReadView,
@@ -69,6 +96,9 @@ impl ConcurrencyControl {
                     return Err(conflict().into());
                 }
                 self.locks.add(id, (collection.id, contested_row(change)), change.locked_values());
+                if change.has_many_new_values() {
+                    transaction.unchecked.push(transaction.locked);
+                }
             }
             transaction.locked += 1;
         }
@@ -93,6 +123,7 @@ impl ConcurrencyControl {
                 return Ok(false);
             }
         }
+        let checks_storage_later = change.has_many_new_values();
         for (index, value) in change.new_values() {
             match self.locks.value(*index, value) {
                 Some(lock_holder) if lock_holder == id => continue,
@@ -102,7 +133,11 @@ impl ConcurrencyControl {
             let Some(index) = collection.index(*index) else { continue };
             // The unique key was unused in the transaction's snapshot. A row that has it now is a
             // conflict, unless this transaction wrote that row.
-            let holder = self.value_holder(read, collection, change, index, value)?;
+            let holder = if checks_storage_later {
+                self.pending.holder(index.id, value).map(<[u8]>::to_vec)
+            } else {
+                self.value_holder(read, collection, change, index, value)?
+            };
             if holder.is_some_and(|holder| self.locks.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
             }
@@ -120,11 +155,9 @@ impl ConcurrencyControl {
         if self.locks.is_empty() {
             return Ok(());
         }
-        let row_key = change.row_key.as_deref();
-        let by_row = row_key.and_then(|row_key| self.locks.row(collection, row_key));
-        let mut values = change.held.iter();
+        let own = change.reservation.as_ref().map(|reservation| reservation.owner);
         let by =
-            by_row.or_else(|| values.find_map(|(index, value)| self.locks.value(*index, value)));
+            self.locks.other_holder(own, (collection, change.row_key.as_deref()), &change.held);
         by.map_or(Ok(()), |by| Err(BatchRejection::Locked { by, collection }))
     }
 
@@ -178,6 +211,9 @@ impl ConcurrencyControl {
     ) -> Result<PlannedEntry, BatchRejection> {
         self.check_alive(transaction)?;
         self.check_not_busy()?;
+        if !transaction.unchecked.is_empty() {
+            return Err(conflict().into());
+        }
         // The locks have kept other writers from the transaction's unique values until now.
         if self.locks.has(transaction.id) {
             for locked in transaction.changes.iter_mut().take(transaction.locked) {
@@ -208,7 +244,7 @@ impl ConcurrencyControl {
             effects.push(Effect::RecordStatements { session, txn_number, revision, statements });
             self.entry(read.catalog(), effects, now_millis)
         };
-        Ok(PlannedEntry { changes_catalog, key_cost: transaction.key_cost, ..entry })
+        Ok(PlannedEntry { changes_catalog, ..entry.with_key_cost(transaction.key_cost) })
     }
 
     fn draft_changes(

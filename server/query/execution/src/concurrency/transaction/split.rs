@@ -83,7 +83,7 @@ impl ConcurrencyControl {
             let names = all_names.subset_for(&effects);
             let next = next_position(position, &effects);
             effects.push(Effect::StagePart(position));
-            parts.push((Timestamp(time), Effects { wall_millis, names, effects }));
+            parts.push((Timestamp(time), Effects { wall_millis, key_cost: 0, names, effects }));
             position = next;
         }
         let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
@@ -92,7 +92,7 @@ impl ConcurrencyControl {
             Effect::PublishParts { parts: count },
             Effect::RecordStatements { session, txn_number, revision: commit, statements },
         ];
-        let effects = Effects { wall_millis, names: all_names, effects };
+        let effects = Effects { wall_millis, key_cost: 0, names: all_names, effects };
         PlannedEntry { parts, ..self.entry_of(effects) }
     }
 }

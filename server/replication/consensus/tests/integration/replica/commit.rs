@@ -86,6 +86,14 @@ fn idle_node_commits_inline() {
 }
 
 #[test]
+fn inline_commit_leaves_expensive_entry_to_replica_thread() {
+    let bench = ReplicaFixture::new(ReplicaOptions::default());
+    block_on(bench.propose(super::fixture::EXPENSIVE).unwrap().commit()).unwrap();
+    let own = std::thread::current().name().unwrap_or_default().to_owned();
+    assert_ne!(bench.ledger.threads.lock().last(), Some(&own));
+}
+
+#[test]
 fn enqueue_never_commits_inline() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
     let submitted = bench.replica.enqueue(0, Timestamp(2), b"a".to_vec()).unwrap();

@@ -11,12 +11,15 @@ use quire_log::{
 };
 use std::future::Future;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The payload of a small entry that takes long to apply.
+pub const EXPENSIVE: &[u8] = b"expensive";
 
 /// A state machine whose state is the list of applied entries.
 #[derive(Default)]
@@ -30,7 +33,6 @@ pub struct EntryLedger {
     pub failures: AtomicU32,
     pub attempts: AtomicU32,
     pub losses: AtomicU32,
-    pub staged: AtomicUsize,
     /// If set, apply calls use the CPU until it is cleared.
     pub computes: AtomicBool,
     held: Mutex<bool>,
@@ -95,8 +97,8 @@ impl StateMachine for EntryLedger {
         Ok(())
     }
 
-    fn staged_bytes(&self) -> usize {
-        self.staged.load(Ordering::SeqCst)
+    fn computation_cost(&self, entries: &[Entry]) -> usize {
+        entries.iter().filter(|entry| entry.payload == EXPENSIVE).count() * (100 << 20)
     }
 
     fn notify_proposals_lost(&self) {

@@ -1,6 +1,6 @@
 //! Tests for when, and on which thread, peer messages are processed.
 
-use super::fixture::{EntryLedger, open_log, wait_until};
+use super::fixture::{EXPENSIVE, EntryLedger, open_log, wait_until};
 use parking_lot::Mutex;
 use quire_consensus::{
     Consensus, ConsensusKind, Membership, Message, NoObserver, Replica, ReplicaContext,
@@ -9,7 +9,6 @@ use quire_consensus::{
 use quire_log::{LogIndex, MemorySegments, Term, Timestamp};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const OWN: u64 = 7;
@@ -91,19 +90,6 @@ fn large_message_runs_on_replica_thread() {
 }
 
 #[test]
-fn staged_backlog_disables_inline_processing() {
-    let ledger = EntryLedger::default();
-    ledger.staged.store(100 << 20, Ordering::SeqCst);
-    let (replica, answers) = member(ledger);
-    // The replica checks the state machine's backlog only after it has processed a batch of
-    // messages, so deliver one heartbeat first.
-    deliver(&replica, heartbeat(Vec::new()));
-    wait_until(|| answers.0.lock().len() == 1);
-    deliver(&replica, heartbeat(Vec::new()));
-    assert_ne!(responder_thread(&answers, 2), std::thread::current().name().unwrap_or_default());
-}
-
-#[test]
 fn queued_message_is_processed_on_next_tick() {
     let (replica, answers) = member(EntryLedger::default());
     replica.set_tick(Duration::from_millis(5));
@@ -136,12 +122,16 @@ fn deliver_until(members: &[Replica; 2], wire: &Wire, holds: impl Fn() -> bool) 
 }
 
 fn pair(wire: &Arc<Wire>) -> [Replica; 2] {
-    let members = [1, 2].map(|node| {
+    pair_over(wire, &Default::default())
+}
+
+fn pair_over(wire: &Arc<Wire>, [first, second]: &[Arc<EntryLedger>; 2]) -> [Replica; 2] {
+    let members = [(1, first), (2, second)].map(|(node, ledger)| {
         let transport = Arc::new(From(node, wire.clone()));
         let context = ReplicaContext { transport, observer: Arc::new(NoObserver) };
         let log = open_log(Arc::new(MemorySegments::default()));
         let options = ReplicaOptions { node, ..ReplicaOptions::default() };
-        Replica::join(log, Arc::new(EntryLedger::default()), options, context).unwrap()
+        Replica::join(log, ledger.clone(), options, context).unwrap()
     });
     let leader = &members[0];
     leader.bootstrap().unwrap();
@@ -170,6 +160,26 @@ fn commit_index_is_broadcast_without_ticks() {
             leader.propose(leader.epoch(), Timestamp(stamp), b"a".to_vec()).unwrap().commit();
         deliver_until(&members, &wire, || leader.applied().index > before);
         deliver_until(&members, &wire, || follower.applied() == leader.applied());
+    }
+}
+
+#[test]
+fn expensive_entry_is_never_applied_inline() {
+    let (wire, ledgers) = (Arc::new(Wire::default()), Default::default());
+    let members = pair_over(&wire, &ledgers);
+    let [leader, follower] = &members;
+    let own_thread = std::thread::current().name().unwrap_or_default().to_owned();
+
+    for stamp in 30..60 {
+        let before = leader.applied().index;
+        let _ticket =
+            leader.propose(leader.epoch(), Timestamp(stamp), EXPENSIVE.to_vec()).unwrap().commit();
+        deliver_until(&members, &wire, || leader.applied().index > before);
+        deliver_until(&members, &wire, || follower.applied() == leader.applied());
+
+        for ledger in &ledgers {
+            assert_ne!(ledger.threads.lock().last(), Some(&own_thread));
+        }
     }
 }
 
