@@ -470,6 +470,27 @@ def test_one_of_several_documents_gets_a_contested_key(client: Client, in_transa
 
 
 @pytest.mark.tier2
+def test_wtimeout_does_not_fail_documents_with_many_unique_keys(client: Client) -> None:
+    items = client.hostile.items
+    items.create_index("keys", unique=True)
+    documents = [{"keys": list(range(n * 60_000, (n + 1) * 60_000))} for n in range(5)]
+
+    reply = client.hostile.command("insert", "items", documents=documents, writeConcern={"w": "majority", "wtimeout": 1})
+    assert reply["n"] == len(documents)
+
+
+@pytest.mark.tier2
+def test_many_writers_with_many_unique_keys_do_not_stall() -> None:
+    writers, keys_each = 48, 90_000
+    with Server("--memoryLimitGB", "8", *TEST_COMMANDS) as server, server.client() as client:
+        items = client.hostile.items
+        items.create_index("keys", unique=True)
+        items.insert_one({"keys": [-1, -2]})
+        with ThreadPoolExecutor(writers) as pool:
+            list(pool.map(lambda n: items.insert_one({"keys": list(range(n * keys_each, (n + 1) * keys_each))}), range(writers)))
+
+
+@pytest.mark.tier2
 def test_many_unique_keys_and_small_expensive_deletes_stall_no_member() -> None:
     databases = 12
     with ReplicaSet().start(3, "--memoryLimitGB", "2", *TEST_COMMANDS) as cluster, cluster.client(w=3) as client:

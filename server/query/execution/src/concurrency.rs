@@ -91,6 +91,9 @@ pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 /// document with more uses a [`key_reservation`].
 const UNIQUE_KEYS_TARGET: usize = 8192;
 
+/// Removing this many rows and unique values from a table in memory takes tens of milliseconds.
+const MANY_KEYS: usize = 1 << 16;
+
 /// Number of past proposal losses, such as leader changes, to remember. No running write outlives
 /// this many.
 const LOST_RANGES_MAX: usize = 16;
@@ -170,6 +173,11 @@ impl ConcurrencyControl {
             self.last_untracked = progress.applied;
         }
         self.pending.discard_through(progress.applied);
+    }
+
+    /// Returns true if [`ConcurrencyControl::catch_up`] can take tens of milliseconds.
+    pub fn may_discard_many(&self, progress: Progress) -> bool {
+        progress != self.progress && self.pending.key_count() >= MANY_KEYS
     }
 
     fn discard_lost(&mut self, applied: Timestamp) {
@@ -289,7 +297,6 @@ impl ConcurrencyControl {
         }
         self.check_reservation(&change)?;
         self.check_unlocked(collection.id, &change)?;
-        self.lookups.add_change();
         draft.observed.extend(self.pending.writes_before(collection.id, &change));
         let row_key = change.row_key.as_deref();
         if let Some((row_key, seen)) = row_key.zip(change.seen.as_ref())

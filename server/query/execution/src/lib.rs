@@ -5,6 +5,7 @@
 //! only through the replicated log.
 
 mod background_deletes;
+mod blocking;
 pub mod capped_trim;
 mod catalog_check;
 mod collection_cache;
@@ -34,6 +35,7 @@ pub mod wait;
 mod work_stats;
 pub mod writes;
 
+pub use blocking::set_blocking_hook;
 pub use collection_cache::{clear_collection_caches, plans_of, rules_of};
 pub use commit_deadline::CommitDeadline;
 pub use concurrency::{

@@ -33,6 +33,7 @@ pub(crate) use rejection::superseded;
 pub(crate) use transactions::LockRejection;
 
 use crate::CommitDeadline;
+use crate::blocking::blocking_if;
 use crate::concurrency::{
     ApplyCost, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow,
     IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId,
@@ -49,12 +50,17 @@ use quire_consensus::{Payload, Replica, Submitted};
 use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, ReadView, RowLogging};
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
+use quire_memory::{FairSemaphore, PermitDuration};
 use rejection::disk_full;
+use reserved_keys::RESERVATIONS_MAX;
 use scheduler::LogScheduler;
 use state_guard::StateGuard;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// A batch of this cost can hold the sequencer's lock for tens of milliseconds.
+const LONG_BATCH_COST: ApplyCost = ApplyCost(20_000_000);
 
 /// The leader's wall clock. Lower layers receive the time as a parameter.
 pub trait Clock: Send + Sync {
@@ -91,6 +97,7 @@ pub struct Sequencer {
     applied: Arc<Signal>,
     surplus: Signal,
     eviction_queues: EvictionQueues,
+    reservations: FairSemaphore,
     disk_space: Mutex<DiskSpaceLevel>,
     long_holds: LongHolds,
     row_trackers: RowTrackers,
@@ -129,6 +136,7 @@ impl Sequencer {
             applied,
             surplus: Signal::default(),
             eviction_queues: EvictionQueues::default(),
+            reservations: FairSemaphore::new(RESERVATIONS_MAX, PermitDuration::Unbounded),
             disk_space: Mutex::default(),
             long_holds,
             row_trackers: RowTrackers::default(),
@@ -153,7 +161,7 @@ impl Sequencer {
 
     /// Returns the total time for which writers have held the sequencer's lock.
     pub fn lock_time(&self) -> Duration {
-        self.state.lock().lock_time
+        self.lock().lock_time
     }
 
     /// Returns the signal that fires each time a batch of log entries has been applied.
@@ -288,7 +296,8 @@ impl Sequencer {
             BatchOptions { is_delayable: false, .. } => ProposalPace::MoreFollows,
             BatchOptions { .. } => ProposalPace::Delayed,
         };
-        let sequenced = self.propose_from_cache(live, batch, gate.flatten(), pace, turn)?;
+        let propose = || self.propose_from_cache(live, batch, gate.flatten(), pace, turn);
+        let sequenced = blocking_if(cost >= LONG_BATCH_COST, propose)?;
         // Preparing evictions takes long, so the next attempt must wait for its own turn.
         if sequenced.entry.is_some() || !sequenced.unprepared_evictions.is_empty() {
             options.share.spend(cost);
@@ -413,7 +422,8 @@ impl Sequencer {
     /// Locks the sequencer state and brings it up to date with the applied log position.
     fn lock(&self) -> StateGuard<'_> {
         let mut state = StateGuard::lock(&self.state);
-        state.control.catch_up(progress(&self.documents, &self.replica, &self.applied));
+        let progress = progress(&self.documents, &self.replica, &self.applied);
+        blocking_if(state.control.may_discard_many(progress), || state.control.catch_up(progress));
         state
     }
 }

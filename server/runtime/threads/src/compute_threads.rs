@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
-use tokio::runtime::{Handle, RuntimeMetrics};
+use tokio::runtime::{Handle, RuntimeFlavor, RuntimeMetrics};
 use tokio::task::block_in_place;
 
 /// The stack size of threads that run requests. Nested sub-pipelines, expressions and documents
@@ -91,6 +91,8 @@ thread_local! {
 
 impl ComputeThreads {
     pub fn start() -> io::Result<ComputeThreads> {
+        quire_execution::set_blocking_hook(run_blocking);
+
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         Ok(ComputeThreads {
             cpu_permits: FairSemaphore::new(cpus, PermitDuration::TimeSlice),
@@ -280,6 +282,13 @@ fn leave_runtime() {
     block_in_place(|| {
         let _ = served.recv();
     });
+}
+
+/// Runs `work` while another thread takes over this Tokio worker, if this thread is one.
+fn run_blocking(work: &mut dyn FnMut()) {
+    let has_workers = Handle::try_current()
+        .is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+    if has_workers { block_in_place(work) } else { work() }
 }
 
 /// Releases the CPU permit of this thread's computation, if it has one, and runs `wait`. The

@@ -2,9 +2,8 @@
 //!
 //! A writer looks up its keys before it takes the lock, and repeats the lookups that another write may
 //! have outdated. These normally hit the cache. Among very long keys or many tombstones, each takes
-//! milliseconds, and a write can have thousands. In an index that is being built, all are repeated.
+//! milliseconds, and a write can have thousands.
 
-use super::UNIQUE_KEYS_TARGET;
 use quire_errors::{CommandError, Result};
 use std::cell::Cell;
 use std::time::Duration;
@@ -13,32 +12,20 @@ use std::time::Duration;
 const ALLOWANCE: Duration = Duration::from_micros(20);
 const EXCESS_MAX: Duration = Duration::from_millis(100);
 
-/// The number of lookups that have an allowance. It covers any batch of documents with few keys.
-const ALLOWED_LOOKUPS: usize = 2 * UNIQUE_KEYS_TARGET;
-
-/// Each change raises that number, because a transaction can have far more changes than a batch.
-const ALLOWED_LOOKUPS_PER_CHANGE: usize = 16;
-
 #[derive(Debug)]
 pub(super) struct LookupBudget {
     cpu_clock: fn() -> Duration,
-    allowed_lookups: Cell<usize>,
     /// The time by which the lookups of this validation have exceeded their allowance.
     excess: Cell<Duration>,
 }
 
 impl LookupBudget {
     pub(super) fn new(cpu_clock: fn() -> Duration) -> LookupBudget {
-        let allowed_lookups = Cell::new(ALLOWED_LOOKUPS);
-        LookupBudget { cpu_clock, allowed_lookups, excess: Cell::default() }
+        LookupBudget { cpu_clock, excess: Cell::default() }
     }
 
-    pub(super) fn reset(&mut self) {
-        *self = LookupBudget::new(self.cpu_clock);
-    }
-
-    pub(super) fn add_change(&mut self) {
-        *self.allowed_lookups.get_mut() += ALLOWED_LOOKUPS_PER_CHANGE;
+    pub(super) fn reset(&self) {
+        self.excess.set(Duration::ZERO);
     }
 
     /// Runs `lookup`, unless the earlier ones have exhausted the budget.
@@ -46,7 +33,7 @@ impl LookupBudget {
         if self.excess.get() > EXCESS_MAX {
             return Err(CommandError::overloaded(
                 "checking the write's unique keys would delay other writers for too long; write \
-                 fewer keys at once, index shorter values, or wait for the end of an index build",
+                 fewer keys at once, or index shorter values",
             ));
         }
 
@@ -57,11 +44,7 @@ impl LookupBudget {
     }
 
     fn record(&self, lookup_time: Duration) {
-        let allowed_lookups = self.allowed_lookups.get();
-        let allowance = if allowed_lookups > 0 { ALLOWANCE } else { Duration::ZERO };
-
-        self.allowed_lookups.set(allowed_lookups.saturating_sub(1));
-        self.excess.set((self.excess.get() + lookup_time).saturating_sub(allowance));
+        self.excess.set((self.excess.get() + lookup_time).saturating_sub(ALLOWANCE));
     }
 }
 
@@ -72,11 +55,8 @@ mod tests {
 
     #[test]
     fn excess_is_limited_for_each_validation() {
-        let mut budget = LookupBudget::new(|| Duration::ZERO);
-        for _ in 0..500_000 {
-            budget.add_change();
-            budget.record(ALLOWANCE);
-        }
+        let budget = LookupBudget::new(|| Duration::ZERO);
+        (0..500_000).for_each(|_| budget.record(ALLOWANCE));
         budget.record(EXCESS_MAX);
         assert!(budget.spend(|| Ok(())).is_ok());
 
@@ -85,13 +65,5 @@ mod tests {
 
         budget.reset();
         assert!(budget.spend(|| Ok(())).is_ok());
-    }
-
-    #[test]
-    fn fast_lookups_of_one_change_are_limited_too() {
-        let mut budget = LookupBudget::new(|| Duration::ZERO);
-        budget.add_change();
-        (0..100_000).for_each(|_| budget.record(ALLOWANCE / 4));
-        assert!(budget.spend(|| Ok(())).is_err());
     }
 }

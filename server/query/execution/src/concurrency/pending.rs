@@ -134,6 +134,10 @@ impl Pending {
         }
     }
 
+    pub(super) fn key_count(&self) -> usize {
+        self.rows.len() + self.values.len()
+    }
+
     /// Records that untracked writes, such as another leader's, may have changed any row up to
     /// `applied`.
     pub(super) fn note_external_writes(&mut self, applied: Timestamp) {

@@ -40,6 +40,10 @@ impl WriteLocks {
         self.holders.is_empty()
     }
 
+    pub(super) fn key_count(&self) -> usize {
+        self.rows.len() + self.values.len()
+    }
+
     pub(super) fn holder_count(&self) -> usize {
         self.holders.len()
     }

@@ -114,13 +114,13 @@ impl Sequencer {
 
     /// Sets the first index id to assign, so that ids from different Raft groups do not collide.
     pub fn start_index_ids_at(&self, first: IndexId) {
-        self.state.lock().control.start_index_ids_at(first);
+        self.lock().control.start_index_ids_at(first);
     }
 
     /// Ensures that all timestamps assigned from now on are greater than `seen`, a timestamp that a
     /// client has already observed.
     pub fn advance_past(&self, seen: Timestamp) {
-        self.state.lock().control.advance_past(seen);
+        self.lock().control.advance_past(seen);
     }
 
     /// Proposes a replica set membership change, ordered with all other writes.

@@ -21,6 +21,7 @@ use quire_errors::Result;
 use quire_log::StateMachine;
 use quire_memory::{FairPermit, FairSemaphore, PendingPermit, PermitDuration, Tenant};
 use quire_query::interruption::current_budget;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 /// About 150 small documents in one entry, or 40 entries with one each.
@@ -139,15 +140,17 @@ impl LogTurn<'_> {
             && self.sequencer.window().has_room_for_turn()
     }
 
-    /// A write whose `wtimeout` has passed is still executed. Without a majority, it must not wait for
-    /// the log before it can report the timeout.
     fn may_pass_queue(&self, deadline: &CommitDeadline) -> bool {
         let request_bytes_max = || current_budget().map_or(usize::MAX, |budget| budget.bytes_max());
         let window = self.sequencer.window();
-        window.is_stalled()
-            && deadline.left().is_some_and(|left| left.is_zero())
-            && window.has_memory_for_overdue_turn(request_bytes_max())
+        is_overdue(&window, deadline) && window.has_memory_for_overdue_turn(request_bytes_max())
     }
+}
+
+/// A write whose `wtimeout` has passed is still executed. Without a majority, it must not wait for the log
+/// before it can report the timeout.
+fn is_overdue(window: &LogWindow, deadline: &CommitDeadline) -> bool {
+    window.is_stalled() && deadline.left().is_some_and(|left| left.is_zero())
 }
 
 impl Drop for LogTurn<'_> {
@@ -183,6 +186,24 @@ impl Sequencer {
     /// Like [`Sequencer::wait_for_turn`], for one step of a long task.
     pub(super) async fn wait_for_bulk_turn(&self, cost: ApplyCost) -> Result<Option<LogTurn<'_>>> {
         self.wait_for_turn(&LogShare::bulk(), cost, &CommitDeadline::unlimited()).await
+    }
+
+    /// Waits for `work`, which depends on the log. Returns `None` once the writer must not wait any longer.
+    pub(super) async fn wait_unless_overdue<T>(
+        &self,
+        work: impl Future<Output = T>,
+        deadline: &CommitDeadline,
+    ) -> Option<T> {
+        let mut work = pin!(work);
+        loop {
+            let timer = deadline.sleep_if_limited(DEADLINE_POLL);
+            if let Either::First(result) = race(&mut work, timer).await {
+                return Some(result);
+            }
+            if is_overdue(&self.window(), deadline) {
+                return None;
+            }
+        }
     }
 
     fn enqueue_unless_paid(&self, share: &LogShare, cost: ApplyCost) -> Option<LogTurn<'_>> {

@@ -1,10 +1,14 @@
-//! A guard for the sequencer's lock that measures how long it is held.
+//! A guard for the sequencer's lock that measures how long it is held. A thread that waits long
+//! for the lock passes its other tasks on, so that reads and heartbeats continue.
 
 use super::State;
+use crate::blocking::blocking_if;
 use parking_lot::{Mutex, MutexGuard};
 use quire_query::abort::AbortShield;
 use std::ops::{Deref, DerefMut};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+const SHORT_WAIT_MAX: Duration = Duration::from_millis(10);
 
 pub(super) struct StateGuard<'s> {
     state: MutexGuard<'s, State>,
@@ -15,7 +19,10 @@ pub(super) struct StateGuard<'s> {
 
 impl StateGuard<'_> {
     pub(super) fn lock(state: &Mutex<State>) -> StateGuard<'_> {
-        StateGuard { state: state.lock(), acquired: Instant::now(), _shield: AbortShield::raise() }
+        let state = state
+            .try_lock_for(SHORT_WAIT_MAX)
+            .unwrap_or_else(|| blocking_if(true, || state.lock()));
+        StateGuard { state, acquired: Instant::now(), _shield: AbortShield::raise() }
     }
 }
 

@@ -24,7 +24,7 @@ impl Sequencer {
 
     /// Records that all of a capped collection's rows up to this key are evicted.
     pub(crate) fn note_evicted(&self, collection: CollectionId, through: &[u8]) {
-        self.state.lock().control.note_evicted(collection, through);
+        self.lock().control.note_evicted(collection, through);
     }
 
     pub fn surplus_signal(&self) -> &Signal {

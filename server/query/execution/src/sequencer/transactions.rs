@@ -7,6 +7,7 @@ use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
 use super::{LogShare, ProposalPace, Sequenced, Sequencer, State};
 use crate::CommitDeadline;
+use crate::blocking::blocking_if;
 use crate::concurrency::{BatchRejection, Transaction, TransactionId};
 use crate::wait::Signal;
 use parking_lot::Mutex;
@@ -84,7 +85,11 @@ impl Sequencer {
             let generation = state.control.progress().generation;
             return Err(LockRejection::Closed { generation });
         }
-        Ok(state.control.acquire_locks(&self.documents.live(), transaction)?)
+
+        let is_long = state.control.has_many_locks();
+        Ok(blocking_if(is_long, || {
+            state.control.acquire_locks(&self.documents.live(), transaction)
+        })?)
     }
 
     /// Reserves ids for a transaction's new collection and its indexes.
@@ -103,10 +108,17 @@ impl Sequencer {
 
         let cost = transaction.lock().apply_cost();
         let _turn = self.wait_for_turn(&LogShare::default(), cost, deadline).await?;
-        self.propose_commit(&mut transaction.lock())
+
+        let mut transaction = transaction.lock();
+        let is_long = transaction.bytes() > SHORT_BYTES_MAX;
+        blocking_if(is_long, || self.propose_commit(&mut transaction, is_long))
     }
 
-    fn propose_commit(&self, transaction: &mut Transaction) -> Result<Sequenced, BatchRejection> {
+    fn propose_commit(
+        &self,
+        transaction: &mut Transaction,
+        is_long: bool,
+    ) -> Result<Sequenced, BatchRejection> {
         let long_hold;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;
@@ -116,7 +128,7 @@ impl Sequencer {
             if state.control.needs_split(transaction) && self.replica.has_parts_waiting() {
                 return Err(state.busy());
             }
-            long_hold = (transaction.bytes() > SHORT_BYTES_MAX).then(|| self.long_holds.begin());
+            long_hold = is_long.then(|| self.long_holds.begin());
             let (live, now) = (self.documents.live(), self.clock.now_millis());
             let planned = state.control.commit(&live, transaction, now);
             let pace = match state.control.lock_holder_count() >= COMMIT_SIBLINGS {
@@ -149,7 +161,7 @@ impl Sequencer {
     pub(crate) fn end_transaction(&self, id: TransactionId) {
         let awaited = {
             let mut state = self.lock();
-            state.control.end_transaction(id);
+            blocking_if(state.control.has_many_locks(), || state.control.end_transaction(id));
             state.take_waiters(id)
         };
         awaited.iter().for_each(|over| over.notify());
@@ -177,7 +189,7 @@ impl Sequencer {
     }
 
     pub(super) fn close_to_transactions(&self, collection: CollectionId) -> ClosedCollection<'_> {
-        self.state.lock().closed.push(collection);
+        self.lock().closed.push(collection);
         ClosedCollection { sequencer: self, collection }
     }
 }
@@ -185,7 +197,7 @@ impl Sequencer {
 impl Drop for ClosedCollection<'_> {
     fn drop(&mut self) {
         {
-            let closed = &mut self.sequencer.state.lock().closed;
+            let closed = &mut self.sequencer.lock().closed;
             // Remove only one occurrence of the collection id. Other catalog changes may also be
             // blocking transactions on this collection.
             if let Some(own) = closed.iter().position(|id| *id == self.collection) {

@@ -54,7 +54,7 @@ impl Sequencer {
 
     /// Acquires the fsync lock (reentrant), blocking all later writes. Returns the new lock count.
     pub fn fsync_lock(&self) -> u32 {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         state.fsync_locks = state.fsync_locks.saturating_add(1);
         state.fsync_locks
     }
@@ -62,7 +62,7 @@ impl Sequencer {
     /// Releases the fsync lock once. Returns the remaining count, or `None` if it was not held.
     pub fn fsync_unlock(&self) -> Option<u32> {
         let left = {
-            let mut state = self.state.lock();
+            let mut state = self.lock();
             state.fsync_locks = state.fsync_locks.checked_sub(1)?;
             state.fsync_locks
         };
@@ -73,13 +73,13 @@ impl Sequencer {
     }
 
     pub fn fsync_lock_count(&self) -> u32 {
-        self.state.lock().fsync_locks
+        self.lock().fsync_locks
     }
 
     /// Blocks a collection's writers, then waits for its open transactions to end and its pending
     /// writes to be applied.
     pub async fn hold_collection(&self, collection: CollectionId) -> CollectionHold<'_> {
-        self.state.lock().held.push(collection);
+        self.lock().held.push(collection);
         let hold = CollectionHold { sequencer: self, collection };
         self.drain_transactions(collection).await;
         self.caught_up().await;
@@ -90,7 +90,7 @@ impl Sequencer {
 impl Drop for CollectionHold<'_> {
     fn drop(&mut self) {
         {
-            let held = &mut self.sequencer.state.lock().held;
+            let held = &mut self.sequencer.lock().held;
             // Remove only one occurrence of the collection from the list, because other callers may
             // also be blocking writes to it.
             if let Some(own) = held.iter().position(|id| *id == self.collection) {

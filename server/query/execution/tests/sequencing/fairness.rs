@@ -1,14 +1,16 @@
 //! Tests of how writers share the log.
 
-use crate::node::{SequencingNode, block_on, block_on_wakeup, node, poll};
+use crate::node::{SequencingNode, block_on, block_on_unless, block_on_wakeup, node, poll};
 use crate::statements::{Attempts, TestIdentities};
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::Namespace;
 use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::{Code, Result};
 use quire_execution::writes::{InsertOptions, InsertOutcome, WriteContext, insert};
-use quire_execution::{CommitDeadline, LogShare, Sequenced};
+use quire_execution::{CommitDeadline, LogShare, Sequenced, set_blocking_hook};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 use std::time::Duration;
 
 /// Keeps the log from advancing until the result is dropped.
@@ -168,4 +170,28 @@ fn waiting_writer_fails_if_the_log_cannot_be_applied() {
     drop(blocker);
 
     assert_eq!(block_on_wakeup(writer).unwrap_err().code(), Code::OutOfDiskSpace);
+}
+
+#[test]
+fn thread_that_waits_long_for_the_lock_passes_on_its_tasks() {
+    const WAITER: &str = "waiter";
+    static HAS_PASSED_ON: AtomicBool = AtomicBool::new(false);
+    set_blocking_hook(|work| {
+        HAS_PASSED_ON.fetch_or(thread::current().name() == Some(WAITER), Ordering::SeqCst);
+        work();
+    });
+
+    let node = node();
+    thread::scope(|scope| {
+        // A catalog change is planned under the sequencer's lock.
+        let hold_lock = node.sequencer.change_catalog(|_| {
+            let waiter = thread::Builder::new().name(WAITER.to_owned());
+            waiter.spawn_scoped(scope, || node.sequencer.proposed_position()).unwrap();
+
+            let has_passed_on = || HAS_PASSED_ON.load(Ordering::SeqCst);
+            block_on_unless(has_passed_on, std::future::pending::<()>());
+            Ok((Vec::new(), ()))
+        });
+        block_on(hold_lock).unwrap();
+    });
 }

@@ -139,6 +139,21 @@ fn reserved_keys_block_all_other_writers() {
 }
 
 #[test]
+fn reservation_does_not_block_the_owner_of_a_key() {
+    let mut primary = multikey_primary();
+    let collection = primary.collection("b");
+    primary.write_to_b(insert(doc! { "_id": 1, "u": 7 }));
+    let mut writes = primary.prepare(&collection, vec![insert(many(2, 0))]);
+    primary.reserve(&mut writes).unwrap();
+
+    let update = replace(1, primary.row("b", 1).unwrap(), doc! { "_id": 1, "u": 7, "n": 1 });
+    let mut transaction = primary.begin();
+    primary.write_in(&mut transaction, "b", update).unwrap();
+    primary.commit(&mut transaction).unwrap();
+    assert_eq!(names(&primary.submit(writes).unwrap()), ["duplicate"]);
+}
+
+#[test]
 fn change_of_leader_invalidates_a_reservation() {
     for loses_writes in [false, true] {
         let mut primary = multikey_primary();

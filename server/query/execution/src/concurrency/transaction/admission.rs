@@ -4,7 +4,7 @@ use super::{PROVISIONAL_BASE, Transaction, UncommittedChange};
 use crate::concurrency::batch::Draft;
 use crate::concurrency::unique::PreparedChange;
 use crate::concurrency::{
-    BatchRejection, ChangeVerdict, ConcurrencyControl, PlannedEntry, TransactionId,
+    BatchRejection, ChangeVerdict, ConcurrencyControl, MANY_KEYS, PlannedEntry, TransactionId,
 };
 use crate::local_failure;
 use quire_documents::{
@@ -145,8 +145,8 @@ impl ConcurrencyControl {
         Ok(true)
     }
 
-    /// Fails if a transaction has locked the change's row or one of its unique values. The error
-    /// names the transaction to wait for.
+    /// Fails if another writer has locked the change's row or one of its new unique values. The
+    /// error names the writer to wait for.
     pub(in crate::concurrency) fn check_unlocked(
         &self,
         collection: CollectionId,
@@ -156,8 +156,8 @@ impl ConcurrencyControl {
             return Ok(());
         }
         let own = change.reservation.as_ref().map(|reservation| reservation.owner);
-        let by =
-            self.locks.other_holder(own, (collection, change.row_key.as_deref()), &change.held);
+        let row = (collection, change.row_key.as_deref());
+        let by = self.locks.other_holder(own, row, change.new_values());
         by.map_or(Ok(()), |by| Err(BatchRejection::Locked { by, collection }))
     }
 
@@ -191,6 +191,11 @@ impl ConcurrencyControl {
     /// Returns true if the transaction holds locks in the collection.
     pub fn has_locks_in(&self, id: TransactionId, collection: CollectionId) -> bool {
         self.locks.is_in(id, collection)
+    }
+
+    /// Returns true if releasing locks, or growing their table, can take tens of milliseconds.
+    pub fn has_many_locks(&self) -> bool {
+        self.locks.key_count() >= MANY_KEYS
     }
 
     pub fn has_locks(&self, id: TransactionId) -> bool {
