@@ -52,7 +52,13 @@ impl Overlay {
 
     /// Buffers a batch. Existing clones and readers do not see it.
     pub fn write(&mut self, batch: &Batch) -> EngineResult<()> {
+        self.write_yielding(batch, || ())
+    }
+
+    /// Like [`Overlay::write`], but calls `yield_cpu` before each operation.
+    pub fn write_yielding(&mut self, batch: &Batch, yield_cpu: fn()) -> EngineResult<()> {
         for (space, operation) in batch.iter() {
+            yield_cpu();
             match operation {
                 BatchOperation::Put { key, value } => self.change(space, key, Some(value.into())),
                 BatchOperation::Delete { key } => self.change(space, key, None),

@@ -491,6 +491,42 @@ def test_many_writers_with_many_unique_keys_do_not_stall() -> None:
 
 
 @pytest.mark.tier2
+def test_requests_hold_no_threads_during_a_large_commit() -> None:
+    connections = 300
+    with Server("--memoryLimitGB", "4", *TEST_COMMANDS) as server, server.client(maxPoolSize=connections + 10) as client:
+        # The commit itself is a known stall.
+        client.admin.command("setParameter", quireCpuStallMillis=60_000, transactionLifetimeLimitSeconds=600)
+        items = client.hostile.items
+        items.create_index("keys", unique=True)
+        threads = []
+
+        def count_threads() -> None:
+            threads.append(len(os.listdir(f"/proc/{server.pid}/task")))
+
+        def use_sequencer() -> None:
+            client.admin.command("serverStatus")
+            client.other.items.update_one({"_id": 1}, {"$inc": {"n": 1}}, upsert=True)
+
+        with client.start_session() as session, ExitStack() as running:
+            session.start_transaction()
+            for n in range(10):
+                items.insert_one({"keys": list(range(n * 99_000, (n + 1) * 99_000))}, session=session)
+            for step in [count_threads, *[use_sequencer] * connections]:
+                running.enter_context(repeating(step))
+            session.commit_transaction()
+        assert max(threads) < connections / 2
+
+
+@pytest.mark.tier2
+def test_transaction_yields_while_it_buffers_many_keys() -> None:
+    with Server("--memoryLimitGB", "4", *TEST_COMMANDS) as server, server.client() as client:
+        client.hostile.items.create_index("keys")
+        with client.start_session() as session:
+            session.start_transaction()
+            client.hostile.items.insert_one({"keys": list(range(1_000_000))}, session=session)
+
+
+@pytest.mark.tier2
 def test_many_unique_keys_and_small_expensive_deletes_stall_no_member() -> None:
     databases = 12
     with ReplicaSet().start(3, "--memoryLimitGB", "2", *TEST_COMMANDS) as cluster, cluster.client(w=3) as client:

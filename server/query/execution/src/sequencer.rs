@@ -13,6 +13,7 @@ mod import;
 mod log_window;
 mod long_hold;
 mod rejection;
+mod releases;
 mod reserved_keys;
 mod retryable_writes;
 mod scheduler;
@@ -48,13 +49,14 @@ use parking_lot::Mutex;
 use quire_bson::RawValue;
 use quire_consensus::{Payload, Replica, Submitted};
 use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, ReadView, RowLogging};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use quire_log::{Bytes, StateMachine};
 use quire_memory::{FairSemaphore, PermitDuration};
 use rejection::disk_full;
+use releases::Release;
 use reserved_keys::RESERVATIONS_MAX;
 use scheduler::LogScheduler;
-use state_guard::StateGuard;
+use state_guard::{PublishedState, StateGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,6 +105,8 @@ pub struct Sequencer {
     row_trackers: RowTrackers,
     scheduler: LogScheduler,
     state: Mutex<State>,
+    published: Mutex<PublishedState>,
+    releases: Mutex<Vec<Release>>,
 }
 
 /// State protected by the sequencer's lock.
@@ -115,7 +119,6 @@ struct State {
     closed: Vec<CollectionId>,
     /// For each transaction that blocks others, the signal that fires when it ends.
     awaited: HashMap<TransactionId, Arc<Signal>>,
-    lock_time: Duration,
 }
 
 impl Sequencer {
@@ -140,13 +143,18 @@ impl Sequencer {
             disk_space: Mutex::default(),
             long_holds,
             row_trackers: RowTrackers::default(),
+            published: Mutex::new(PublishedState {
+                proposed: control.last_proposed(),
+                fsync_locks: 0,
+                lock_time: Duration::ZERO,
+            }),
+            releases: Mutex::default(),
             state: Mutex::new(State {
                 control,
                 fsync_locks: 0,
                 held: Vec::new(),
                 closed: Vec::new(),
                 awaited: HashMap::new(),
-                lock_time: Duration::ZERO,
             }),
         }
     }
@@ -161,7 +169,7 @@ impl Sequencer {
 
     /// Returns the total time for which writers have held the sequencer's lock.
     pub fn lock_time(&self) -> Duration {
-        self.lock().lock_time
+        self.published.lock().lock_time
     }
 
     /// Returns the signal that fires each time a batch of log entries has been applied.
@@ -179,7 +187,7 @@ impl Sequencer {
     /// unapplied write that produced it, if any.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         let read_at = {
-            let state = self.lock();
+            let state = self.lock_unless_crowded()?;
             if let Some(pending) = state.control.pending_row(collection.id, row_key) {
                 return Ok(pending);
             }
@@ -202,11 +210,12 @@ impl Sequencer {
 
     /// Finds the row key for a key of the `_id` index, including writes that are not yet applied.
     pub(crate) fn locate(&self, collection: &Collection, id_key: &[u8]) -> Result<IdLocation> {
-        let index = collection.stored_id_index();
-        match index.and_then(|index| self.lock().control.pending_id(index.id, id_key)) {
-            Some(pending) => Ok(pending),
-            None => IdLocation::applied(&self.documents.live(), collection, id_key),
+        if let Some(index) = collection.stored_id_index()
+            && let Some(pending) = self.lock_unless_crowded()?.control.pending_id(index.id, id_key)
+        {
+            return Ok(pending);
         }
+        IdLocation::applied(&self.documents.live(), collection, id_key)
     }
 
     /// Validates changes to one collection and proposes the accepted ones as one log entry. If
@@ -286,6 +295,7 @@ impl Sequencer {
     ) -> Result<Sequenced, BatchRejection> {
         let cost = prepared.apply_cost();
         let turn = self.wait_for_turn(options.share, cost, options.deadline).await?;
+        self.wait_for_long_hold().await;
 
         let mut writes = [prepared];
         let (record, gate) = recording.map(|r| (r.record, r.gate)).unzip();
@@ -403,6 +413,18 @@ impl Sequencer {
         Ok(state)
     }
 
+    /// Locks the state for a caller that cannot wait asynchronously. Fails if too many threads wait already.
+    fn lock_unless_crowded(&self) -> Result<StateGuard<'_>> {
+        const WAITING_THREADS_MAX: usize = 64;
+
+        if self.long_holds.threads() >= WAITING_THREADS_MAX {
+            return Err(CommandError::overloaded(
+                "too many writes are waiting for a large transaction to commit; retry the write",
+            ));
+        }
+        Ok(self.lock())
+    }
+
     /// Waits while a large commit holds the sequencer's lock. Async callers should await this
     /// before locking, to avoid blocking a thread.
     pub async fn wait_for_long_hold(&self) {
@@ -419,11 +441,14 @@ impl Sequencer {
         }
     }
 
-    /// Locks the sequencer state and brings it up to date with the applied log position.
+    /// Locks the sequencer state and brings it up to date with the applied log position and the
+    /// released locks.
     fn lock(&self) -> StateGuard<'_> {
-        let mut state = StateGuard::lock(&self.state);
+        let mut state = StateGuard::lock(self);
         let progress = progress(&self.documents, &self.replica, &self.applied);
         blocking_if(state.control.may_discard_many(progress), || state.control.catch_up(progress));
+
+        self.perform_releases(&mut state);
         state
     }
 }

@@ -21,6 +21,7 @@ pub struct UncommittedState {
     catalog: Arc<Catalog>,
     counts: BTreeMap<CollectionId, CollectionCounts>,
     position: AppliedPosition,
+    yield_cpu: fn(),
 }
 
 impl UncommittedState {
@@ -37,7 +38,14 @@ impl UncommittedState {
             catalog: Arc::clone(view.catalog()),
             counts: BTreeMap::new(),
             position,
+            yield_cpu: || (),
         }
+    }
+
+    /// Makes [`UncommittedState::apply`] call `yield_cpu` regularly. It may block, but must not unwind.
+    #[must_use]
+    pub fn yielding(self, yield_cpu: fn()) -> UncommittedState {
+        UncommittedState { yield_cpu, ..self }
     }
 
     /// Returns the transaction's read timestamp. Its snapshot contains at least all writes up to
@@ -74,10 +82,11 @@ impl UncommittedState {
         let bytes = effects.iter().map(Effect::encoded_bytes).fold(0, usize::saturating_add);
         let mut step = Step::new(&self.rows, Arc::clone(&self.catalog), &self.counts, bytes);
         for effect in effects {
+            (self.yield_cpu)();
             step.apply(effect)?;
         }
         let StepOutcome { batch, catalog, counts, .. } = step.finish(self.position);
-        self.rows.write(&batch)?;
+        self.rows.write_yielding(&batch, self.yield_cpu)?;
         if let Some(changed) = catalog {
             self.catalog = changed;
         }

@@ -21,11 +21,12 @@ use crate::catalog_check::check_catalog_change;
 use crate::collection_cache::rules_of;
 use crate::local_failure;
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, KEY_COST_MAX, Namespace, ReadView, RowLogging,
-    SessionKey, UncommittedState,
+    Catalog, Collection, CollectionId, Effect, IndexState, KEY_COST_MAX, Namespace, ReadView,
+    RowLogging, SessionKey, UncommittedState,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
+use quire_query::interruption::checkpoint;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -43,6 +44,9 @@ const UNREAD_MAX: usize = 64;
 /// Approximate size limit for the index keys that a transaction adds and removes, since they are
 /// applied in one batch.
 const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
+
+/// The commit looks up the keys of a unique index that is being built again, under the sequencer's lock.
+const BUILDING_INDEX_KEYS_MAX: usize = 200_000;
 
 pub struct Transaction {
     id: TransactionId,
@@ -76,6 +80,8 @@ pub struct Transaction {
     left_out_bytes: usize,
     /// The approximate size in bytes of the index keys that the transaction adds and removes.
     key_cost: usize,
+    /// The number of keys that the transaction adds to unique indexes that are being built.
+    building_index_keys: usize,
     row_logging: RowLogging,
 }
 
@@ -310,6 +316,7 @@ impl Transaction {
         }
         self.key_cost += change.key_cost;
         self.check_key_cost(usize::MAX)?;
+        self.count_building_index_keys(collection, &change)?;
         if change.takes_keys()
             && let Some(error) = unique::find_duplicate_in(&self.view()?, collection, &change)?
         {
@@ -339,6 +346,25 @@ impl Transaction {
         Ok(ChangeVerdict::Accepted)
     }
 
+    fn count_building_index_keys(
+        &mut self,
+        collection: &Collection,
+        change: &PreparedChange,
+    ) -> Result<()> {
+        let indexes = change.new_values().filter_map(|(index, _)| collection.index(*index));
+        self.building_index_keys +=
+            indexes.filter(|index| index.state != IndexState::Ready).count();
+        if self.building_index_keys <= BUILDING_INDEX_KEYS_MAX {
+            return Ok(());
+        }
+
+        let message = format!(
+            "the transaction adds more than {BUILDING_INDEX_KEYS_MAX} keys to a unique index that is being built; \
+             split it, or repeat it after the build"
+        );
+        Err(CommandError::new(Code::TransactionTooLargeForCache, message))
+    }
+
     fn add_bytes(&mut self, effects: &[Effect]) {
         let bytes = effects.iter().map(Effect::encoded_bytes);
         self.log_bytes = bytes.fold(self.log_bytes, usize::saturating_add);
@@ -361,7 +387,8 @@ impl ConcurrencyControl {
             session,
             txn_number,
             epoch: self.progress.epoch,
-            state,
+            // The next checkpoint reports an interruption. Stopping here would leave half a change.
+            state: state.yielding(|| _ = checkpoint()),
             created: Vec::new(),
             changes: Vec::new(),
             unread: 0,
@@ -373,6 +400,7 @@ impl ConcurrencyControl {
             log_bytes: 0,
             left_out_bytes: 0,
             key_cost: 0,
+            building_index_keys: 0,
             row_logging,
         }
     }

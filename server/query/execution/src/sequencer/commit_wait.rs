@@ -86,7 +86,9 @@ impl Sequencer {
     /// Waits until every write proposed so far has been applied or has failed to commit.
     pub async fn caught_up(&self) {
         self.wait_for_long_hold().await;
-        self.reach(self.proposed_position()).await;
+        // Locking also waits for a writer that is proposing now.
+        let last_proposed = self.lock().control.last_proposed();
+        self.reach(last_proposed).await;
     }
 
     /// Waits until the write with timestamp `revision` is readable. Returns false if the write may
@@ -101,9 +103,9 @@ impl Sequencer {
         }
     }
 
-    /// Returns the position of the last proposed entry.
+    /// Returns the position of the last entry whose proposer has released the sequencer's lock. Never waits.
     pub fn proposed_position(&self) -> ProposedPosition {
-        self.lock().control.last_proposed()
+        self.published.lock().proposed
     }
 
     /// Waits until all entries up to the given position are applied or lost.

@@ -3,13 +3,16 @@
 //! A large commit is planned and encoded under the lock, because later writes depend on it. A few
 //! hundred megabytes take about a second, during which every runtime thread could block on the lock
 //! and stall reads too. Writers therefore wait on a signal, as they do for a catalog change.
+//!
+//! A holder that expects a long hold announces it. Otherwise the first thread that has to wait long does.
 
 use crate::wait::Signal;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(super) struct LongHolds {
-    is_active: AtomicBool,
+    /// The number of threads that hold the lock, or wait for it, for a long time.
+    threads: AtomicUsize,
     /// Signalled when a long operation releases the lock, and also by unrelated events.
     signal: Arc<Signal>,
 }
@@ -19,17 +22,21 @@ pub(super) struct LongHoldGuard<'a>(&'a LongHolds);
 
 impl LongHolds {
     pub(super) fn new(signal: Arc<Signal>) -> LongHolds {
-        LongHolds { is_active: AtomicBool::new(false), signal }
+        LongHolds { threads: AtomicUsize::new(0), signal }
     }
 
     pub(super) fn begin(&self) -> LongHoldGuard<'_> {
-        self.is_active.store(true, Ordering::Release);
+        self.threads.fetch_add(1, Ordering::AcqRel);
         LongHoldGuard(self)
+    }
+
+    pub(super) fn threads(&self) -> usize {
+        self.threads.load(Ordering::Acquire)
     }
 
     /// Returns the signal's notification count if a long operation holds the lock.
     pub(super) fn generation(&self) -> Option<u64> {
-        let is_active = || self.is_active.load(Ordering::Acquire);
+        let is_active = || self.threads() > 0;
         // Check again after reading the counter, to avoid waiting for a notification that was
         // already sent.
         is_active().then(|| self.signal.generation()).filter(|_| is_active())
@@ -44,8 +51,9 @@ impl LongHolds {
 
 impl Drop for LongHoldGuard<'_> {
     fn drop(&mut self) {
-        self.0.is_active.store(false, Ordering::Release);
-        self.0.signal.notify();
+        if self.0.threads.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.0.signal.notify();
+        }
     }
 }
 
@@ -72,6 +80,7 @@ mod tests {
             waiting.as_mut().poll(&mut cx).is_pending(),
             "an unrelated signal must not end the wait"
         );
+        drop(holds.begin());
         let seen = holds.generation().unwrap();
         drop(hold);
         assert!(signal.generation() > seen);

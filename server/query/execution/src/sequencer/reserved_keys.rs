@@ -41,6 +41,7 @@ impl Sequencer {
 
         for values in keys.values.chunks(KEYS_PER_STEP) {
             checkpoint()?;
+            self.wait_for_long_hold().await;
             let mut state = self.lock_for_writes()?;
             // A catalog change waits for all write locks, so new ones would starve it.
             if state.is_closed(collection) {

@@ -1,8 +1,11 @@
-//! A guard for the sequencer's lock that measures how long it is held. A thread that waits long
-//! for the lock passes its other tasks on, so that reads and heartbeats continue.
+//! The sequencer's lock, and the part of its state that can be read without it.
+//!
+//! A thread that waits long for the lock passes its other tasks on, and makes later writers wait
+//! asynchronously (see `long_hold`). Reads therefore continue, and few threads wait.
 
-use super::State;
+use super::{Sequencer, State};
 use crate::blocking::blocking_if;
+use crate::concurrency::ProposedPosition;
 use parking_lot::{Mutex, MutexGuard};
 use quire_query::abort::AbortShield;
 use std::ops::{Deref, DerefMut};
@@ -10,19 +13,34 @@ use std::time::{Duration, Instant};
 
 const SHORT_WAIT_MAX: Duration = Duration::from_millis(10);
 
+/// The state at the last release of the lock, for callers that must not wait for it.
+#[derive(Clone, Copy)]
+pub(super) struct PublishedState {
+    pub(super) proposed: ProposedPosition,
+    pub(super) fsync_locks: u32,
+    pub(super) lock_time: Duration,
+}
+
 pub(super) struct StateGuard<'s> {
     state: MutexGuard<'s, State>,
+    published: &'s Mutex<PublishedState>,
     acquired: Instant,
     /// An abort would leave the state half updated.
     _shield: AbortShield,
 }
 
 impl StateGuard<'_> {
-    pub(super) fn lock(state: &Mutex<State>) -> StateGuard<'_> {
-        let state = state
-            .try_lock_for(SHORT_WAIT_MAX)
-            .unwrap_or_else(|| blocking_if(true, || state.lock()));
-        StateGuard { state, acquired: Instant::now(), _shield: AbortShield::raise() }
+    pub(super) fn lock(sequencer: &Sequencer) -> StateGuard<'_> {
+        let state = sequencer.state.try_lock_for(SHORT_WAIT_MAX).unwrap_or_else(|| {
+            let _long_hold = sequencer.long_holds.begin();
+            blocking_if(true, || sequencer.state.lock())
+        });
+        StateGuard {
+            state,
+            published: &sequencer.published,
+            acquired: Instant::now(),
+            _shield: AbortShield::raise(),
+        }
     }
 }
 
@@ -42,6 +60,11 @@ impl DerefMut for StateGuard<'_> {
 
 impl Drop for StateGuard<'_> {
     fn drop(&mut self) {
-        self.state.lock_time = self.state.lock_time.saturating_add(self.acquired.elapsed());
+        let held = self.acquired.elapsed();
+
+        let mut published = self.published.lock();
+        published.proposed = self.state.control.last_proposed();
+        published.fsync_locks = self.state.fsync_locks;
+        published.lock_time = published.lock_time.saturating_add(held);
     }
 }

@@ -5,6 +5,7 @@
 
 use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
+use super::releases::Release;
 use super::{LogShare, ProposalPace, Sequenced, Sequencer, State};
 use crate::CommitDeadline;
 use crate::blocking::blocking_if;
@@ -46,6 +47,13 @@ impl State {
     /// Returns true if a catalog change keeps new writers from taking write locks in the collection.
     pub(super) fn is_closed(&self, collection: CollectionId) -> bool {
         self.held.contains(&collection) || self.closed.contains(&collection)
+    }
+
+    pub(super) fn end_transaction(&mut self, id: TransactionId) {
+        blocking_if(self.control.has_many_locks(), || self.control.end_transaction(id));
+        if let Some(over) = self.take_waiters(id) {
+            over.notify();
+        }
     }
 
     /// Takes the signal that wakes a transaction's waiters. Returns `None` while the transaction
@@ -94,7 +102,7 @@ impl Sequencer {
 
     /// Reserves ids for a transaction's new collection and its indexes.
     pub(crate) fn reserve_ids(&self, indexes: u32) -> Result<NextIds, LockRejection> {
-        let mut state = self.lock();
+        let mut state = self.lock_unless_crowded().map_err(LockRejection::Error)?;
         Ok(state.control.reserve_ids(&self.documents.catalog(), indexes)?)
     }
 
@@ -159,16 +167,12 @@ impl Sequencer {
 
     /// Ends a transaction, releases its locks and wakes its waiters.
     pub(crate) fn end_transaction(&self, id: TransactionId) {
-        let awaited = {
-            let mut state = self.lock();
-            blocking_if(state.control.has_many_locks(), || state.control.end_transaction(id));
-            state.take_waiters(id)
-        };
-        awaited.iter().for_each(|over| over.notify());
+        self.release(Release::WriteLocks(id));
     }
 
     /// Waits until a transaction has committed or aborted.
     pub async fn wait_for_transaction(&self, id: TransactionId) {
+        self.wait_for_long_hold().await;
         let over = {
             let mut state = self.lock();
             if !state.control.has_locks(id) {
@@ -182,6 +186,7 @@ impl Sequencer {
     /// Waits until no open transaction has written to the collection.
     pub(super) async fn drain_transactions(&self, collection: CollectionId) {
         loop {
+            self.wait_for_long_hold().await;
             let lock_holder = self.lock().control.lock_holder_in(collection);
             let Some(lock_holder) = lock_holder else { return };
             self.wait_for_transaction(lock_holder).await;
@@ -196,15 +201,7 @@ impl Sequencer {
 
 impl Drop for ClosedCollection<'_> {
     fn drop(&mut self) {
-        {
-            let closed = &mut self.sequencer.lock().closed;
-            // Remove only one occurrence of the collection id. Other catalog changes may also be
-            // blocking transactions on this collection.
-            if let Some(own) = closed.iter().position(|id| *id == self.collection) {
-                closed.swap_remove(own);
-            }
-        }
-        self.sequencer.applied.notify();
+        self.sequencer.release(Release::Closed(self.collection));
     }
 }
 

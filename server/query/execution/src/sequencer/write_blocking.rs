@@ -3,6 +3,7 @@
 //! The fsync lock blocks all writes during a file backup. Writes to one collection are blocked
 //! while it is rebuilt. When the disk is full, writes are rejected.
 
+use super::releases::Release;
 use super::{Sequencer, State};
 use crate::concurrency::{BatchRejection, WriteBatch};
 use quire_documents::CollectionId;
@@ -73,12 +74,13 @@ impl Sequencer {
     }
 
     pub fn fsync_lock_count(&self) -> u32 {
-        self.lock().fsync_locks
+        self.published.lock().fsync_locks
     }
 
     /// Blocks a collection's writers, then waits for its open transactions to end and its pending
     /// writes to be applied.
     pub async fn hold_collection(&self, collection: CollectionId) -> CollectionHold<'_> {
+        self.wait_for_long_hold().await;
         self.lock().held.push(collection);
         let hold = CollectionHold { sequencer: self, collection };
         self.drain_transactions(collection).await;
@@ -89,14 +91,6 @@ impl Sequencer {
 
 impl Drop for CollectionHold<'_> {
     fn drop(&mut self) {
-        {
-            let held = &mut self.sequencer.lock().held;
-            // Remove only one occurrence of the collection from the list, because other callers may
-            // also be blocking writes to it.
-            if let Some(own) = held.iter().position(|id| *id == self.collection) {
-                held.swap_remove(own);
-            }
-        }
-        self.sequencer.applied.notify();
+        self.sequencer.release(Release::Held(self.collection));
     }
 }

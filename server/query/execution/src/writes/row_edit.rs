@@ -276,6 +276,7 @@ async fn attempt(
             | None => {}
         }
         writer.watch.check()?;
+        writer.sequencer.wait_for_long_hold().await;
         (row_key, found) = look_up_again(writer, collection, row_key, &row)?;
         matched = false;
     }
@@ -464,6 +465,7 @@ impl EditAll<'_, '_> {
                 ChangeVerdict::Skipped | ChangeVerdict::Deferred => again.push_back(candidate),
                 ChangeVerdict::Stale => {
                     let Candidate { row_key, row: seen, .. } = candidate;
+                    self.writer.sequencer.wait_for_long_hold().await;
                     let (row_key, found) =
                         look_up_again(self.writer, &self.collection, row_key, &seen)?;
                     if let Some(backlog) = self.writer.backlog {

@@ -173,7 +173,7 @@ fn waiting_writer_fails_if_the_log_cannot_be_applied() {
 }
 
 #[test]
-fn thread_that_waits_long_for_the_lock_passes_on_its_tasks() {
+fn long_wait_for_the_lock_blocks_no_other_task() {
     const WAITER: &str = "waiter";
     static HAS_PASSED_ON: AtomicBool = AtomicBool::new(false);
     set_blocking_hook(|work| {
@@ -182,16 +182,27 @@ fn thread_that_waits_long_for_the_lock_passes_on_its_tasks() {
     });
 
     let node = node();
+    let collection = node.collection("c").id;
+    let mut holds =
+        Vec::from_iter((0..3).map(|_| block_on(node.sequencer.hold_collection(collection))));
     thread::scope(|scope| {
         // A catalog change is planned under the sequencer's lock.
         let hold_lock = node.sequencer.change_catalog(|_| {
-            let waiter = thread::Builder::new().name(WAITER.to_owned());
-            waiter.spawn_scoped(scope, || node.sequencer.proposed_position()).unwrap();
+            let (waiter, hold) = (thread::Builder::new().name(WAITER.to_owned()), holds.pop());
+            waiter.spawn_scoped(scope, move || drop(hold)).unwrap();
 
             let has_passed_on = || HAS_PASSED_ON.load(Ordering::SeqCst);
             block_on_unless(has_passed_on, std::future::pending::<()>());
+
+            // Later writers wait without a thread. Releases and monitoring do not wait at all.
+            holds.clear();
+            assert!(poll(&mut Box::pin(node.sequencer.wait_for_long_hold())).is_none());
+            assert_eq!(node.sequencer.fsync_lock_count(), 0);
+            assert!(node.sequencer.lock_time() > Duration::ZERO);
+            assert!(node.sequencer.has_passed(node.sequencer.proposed_position()));
             Ok((Vec::new(), ()))
         });
         block_on(hold_lock).unwrap();
     });
+    node.write("c", vec![crate::node::insert(&doc! {"_id": 1})]);
 }

@@ -170,6 +170,7 @@ impl ReplicaSet {
     pub async fn write_noop(&self, note: quire_bson::Document) -> Result<()> {
         let parts = self.parts()?;
         // The no-op entry's timestamp must be later than any cluster time that clients have seen.
+        parts.sequencer.wait_for_long_hold().await;
         parts.sequencer.advance_past(quire_log::Timestamp(self.seen()));
         let note = quire_bson::DocBuf::from(&note);
         parts.sequencer.append(vec![quire_documents::Effect::Noop { note }]).await

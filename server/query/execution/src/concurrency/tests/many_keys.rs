@@ -222,6 +222,25 @@ fn transaction_moves_many_keys_between_its_rows() {
 }
 
 #[test]
+fn transaction_adds_limited_keys_to_an_unfinished_unique_index() {
+    let mut primary = Primary::new();
+    let (collection, id) =
+        (primary.collection("a").id, primary.documents.catalog().next_ids().index);
+    let spec = DocBuf::from(&doc! { "v": 2, "name": "u", "key": { "u": 1 }, "unique": true });
+    primary.plan(vec![Effect::CreateIndex { collection, id, spec }]);
+    primary.apply();
+
+    let (mut transaction, collection) = (primary.begin(), primary.collection("a"));
+    let mut write = |id: i32| {
+        let values = Vec::from_iter(id * 70_000..(id + 1) * 70_000);
+        transaction.write(&collection, vec![insert(doc! { "_id": id, "u": values })])
+    };
+    assert_eq!(names(&write(0).unwrap()), ["accepted"]);
+    assert_eq!(names(&write(1).unwrap()), ["accepted"]);
+    assert_eq!(write(2).unwrap_err().code(), Code::TransactionTooLargeForCache);
+}
+
+#[test]
 fn document_above_the_limit_releases_its_keys_without_listing_them() {
     let mut primary = multikey_primary();
     let (collection, index) =
