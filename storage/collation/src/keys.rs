@@ -6,8 +6,6 @@
 
 use crate::Collation;
 use crate::collation::stream_safe;
-use crate::long_runs::{Run, shorten_runs};
-use crate::settings::Alternate;
 use icu_collator::CollationKeySink;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{
@@ -24,7 +22,7 @@ const CHECKPOINT_BYTES: usize = 4 << 10;
 /// Ends the weights of the base letters in a key.
 const LEVEL_SEPARATOR: u8 = 1;
 
-/// Precedes the text itself in the key of a [shortened text](crate::long_runs). It sorts before every byte of a key.
+/// Precedes the text itself in the key of a [truncated text](crate::long_runs). It sorts before every byte of a key.
 const TIEBREAKER_SEPARATOR: u8 = 0;
 
 /// A value whose strings are replaced by collation keys.
@@ -142,39 +140,18 @@ impl Collation {
         }
 
         let safe_text = stream_safe(text);
-        let shortened =
-            shorten_runs(&safe_text, |window| self.run_in(window), |window| self.stand_in(window));
+        let shortened = self.shorten_runs(&safe_text);
         self.collator.write_sort_key_to(&shortened.remaining, sink)?;
 
-        if !shortened.removed.iter().all(|window| self.ignores(window)) {
+        if shortened.is_truncated {
             sink.write(&mut (), &[TIEBREAKER_SEPARATOR])?;
             sink.write(&mut (), text.as_bytes())?;
         }
         Ok(())
     }
 
-    fn run_in(&self, window: &str) -> Option<Run> {
-        if self.settings().numeric_ordering && window.chars().all(char::is_numeric) {
-            return Some(Run::Digits);
-        }
-        (!self.has_base_letter(window)).then_some(Run::Ignorable)
-    }
-
-    /// With `alternate: "shifted"`, accents are ignored after a space or punctuation, even across control
-    /// characters. Returns a space if the window has that effect.
-    fn stand_in(&self, window: &str) -> &'static str {
-        let hides_accent = self.settings().alternate == Alternate::Shifted
-            && self.ignores(&format!("{window}\u{301}"));
-        if hides_accent { " " } else { "" }
-    }
-
-    fn ignores(&self, window: &str) -> bool {
-        call_checkpoint_hook();
-        self.collator.compare(window, "").is_eq()
-    }
-
     /// Returns whether a stream-safe text has a primary weight. Reads only up to the first one.
-    fn has_base_letter(&self, text: &str) -> bool {
+    pub(crate) fn has_base_letter(&self, text: &str) -> bool {
         let mut first_write = KeyText::new(text, 0);
         let (Ok(()) | Err(KeyTooLarge)) = self.collator.write_sort_key_to(text, &mut first_write);
         first_write.key.bytes().next().is_some_and(|byte| byte != LEVEL_SEPARATOR)

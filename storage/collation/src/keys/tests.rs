@@ -1,4 +1,4 @@
-use crate::long_runs::WINDOW_BYTES;
+use crate::long_runs::{PIECE_BYTES, RUN_BYTES_MAX};
 use crate::{Collation, CollationSettings};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, RawValue, compare, doc, set_checkpoint_hook, set_long_step_hook};
@@ -112,7 +112,7 @@ fn long_keys_can_be_interrupted() {
     assert!(calls_for(vec![1].into()) > 0);
 
     // These write little or nothing to the key.
-    assert!(calls_for("\0".repeat(20 * WINDOW_BYTES).into()) >= 20);
+    assert!(calls_for("\0".repeat(20 * RUN_BYTES_MAX).into()) >= 20);
     assert!(calls_for(format!("a{}", "\0".repeat(1000)).repeat(1000).into()) >= 1000);
 }
 
@@ -187,11 +187,11 @@ fn unsplit_key(collation: &Collation, text: &str) -> String {
 
 #[test]
 fn long_text_has_the_collators_key() {
-    let prefix = "x".repeat(WINDOW_BYTES - 1);
+    let prefix = "x".repeat(RUN_BYTES_MAX - 1);
     let czech = collation("cs", 3, ("numericOrdering", true.into()));
     let shifted = collation("fr_CA", 4, ("alternate", "shifted".into()));
 
-    // The end of the first window splits each of these.
+    // The end of a piece splits each of these.
     for middle in ["e\u{301}", "ch", "1005", "a\0\0b", "  \u{301}b"] {
         let text = format!("{prefix}{middle}{prefix}\u{c9}");
         for collation in [&czech, &shifted] {
@@ -210,7 +210,7 @@ fn long_runs_of_ignored_characters_have_the_collators_key() {
     ];
 
     for (collation, ignored) in cases {
-        let run = ignored.repeat(3 * WINDOW_BYTES / ignored.len());
+        let run = ignored.repeat(3 * RUN_BYTES_MAX / ignored.len());
         let texts =
             [format!("c{run}h"), format!("1{run}2"), format!("{run}5"), format!("\u{c9}{run}")];
         for text in texts {
@@ -220,19 +220,66 @@ fn long_runs_of_ignored_characters_have_the_collators_key() {
 }
 
 #[test]
-fn punctuation_in_any_window_of_a_run_hides_the_next_accent() {
-    for strength in 1..=3 {
+fn punctuation_anywhere_in_a_run_hides_the_next_accent() {
+    for strength in [2, 4] {
         let collation = collation("en", strength, ("alternate", "shifted".into()));
-        for hidden in ["", " ", "-", "-\u{301}"] {
-            for window in 0..5 {
-                let before = "\0".repeat(window * WINDOW_BYTES + 7);
-                let after = "\0".repeat((5 - window) * WINDOW_BYTES);
-                let text = format!("a{before}{hidden}{after}\u{301}b");
+        for hidden in ["", " ", "-\u{301}"] {
+            for offset in [0, PIECE_BYTES, RUN_BYTES_MAX + 7] {
+                let before = "\0".repeat(offset);
+                let after = "\0".repeat(2 * RUN_BYTES_MAX - 1);
+                let text = format!("a{before}{hidden}{after}\u{301}");
 
                 let is_exact = collation.text_key(&text) == unsplit_key(&collation, &text);
-                assert!(is_exact, "{hidden:?} in window {window}, strength {strength}");
+                assert!(is_exact, "{hidden:?} at {offset}, strength {strength}");
             }
         }
+    }
+}
+
+/// A run of control characters, followed by characters whose weights depend on their neighbours.
+#[derive(Clone, Debug)]
+struct Segment {
+    control: String,
+    /// The run ends `gap` bytes before the end of this many pieces.
+    pieces: usize,
+    gap: usize,
+    characters: String,
+}
+
+fn segment() -> impl Strategy<Value = Segment> {
+    let pieces = prop_oneof![4 => 1..4_usize, 1 => Just(RUN_BYTES_MAX / PIECE_BYTES + 2)];
+    let characters = "[ch01a \\-\u{301}\u{323}\u{30a}\u{e40}\u{e01}カー\u{f71}\u{f72}]{0,3}";
+    ("[\0\u{1}]", pieces, 0..4_usize, characters)
+        .prop_map(|(control, pieces, gap, characters)| Segment { control, pieces, gap, characters })
+}
+
+fn long_text_of(segments: &[Segment]) -> String {
+    let mut text = "x".repeat(RUN_BYTES_MAX);
+    for segment in segments {
+        let run_end = (text.len() / PIECE_BYTES + segment.pieces) * PIECE_BYTES - segment.gap;
+        text += &segment.control.repeat(run_end.saturating_sub(text.len()));
+        text += &segment.characters;
+    }
+    text
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
+
+    #[test]
+    fn mostly_ignored_runs_have_the_collators_key(
+        segments in proptest::collection::vec(segment(), 1..6),
+        locale in prop::sample::select(vec!["en", "cs", "sv", "th", "ja", "fr_CA"]),
+        strength in 1..=4,
+        option in prop_oneof![
+            3 => Just(("alternate", Bson::from("shifted"))),
+            1 => Just(("numericOrdering", Bson::from(true))),
+            1 => Just(("caseLevel", Bson::from(true))),
+        ],
+    ) {
+        let collation = collation(locale, strength, option);
+        let text = long_text_of(&segments);
+        prop_assert!(collation.text_key(&text) == unsplit_key(&collation, &text));
     }
 }
 
@@ -241,8 +288,8 @@ fn different_strings_with_long_runs_stay_different() {
     let collation = collation("en", 2, ("numericOrdering", true.into()));
 
     for (character, other) in [("7", "0"), ("\u{301}", "\u{300}")] {
-        let run = character.repeat(WINDOW_BYTES / character.len());
-        let letters = "x".repeat(WINDOW_BYTES);
+        let run = character.repeat(RUN_BYTES_MAX / character.len());
+        let letters = "x".repeat(RUN_BYTES_MAX);
         let texts = [
             format!("{run}{character}"),
             format!("{run}{other}{character}"),
@@ -259,7 +306,7 @@ fn different_strings_with_long_runs_stay_different() {
 #[test]
 fn letters_after_a_long_run_decide_the_order() {
     let collation = collation("en", 3, ("strength", 3.into()));
-    let text = |accent: &str, last: char| format!("a{}{last}", accent.repeat(2 * WINDOW_BYTES));
+    let text = |accent: &str, last: char| format!("a{}{last}", accent.repeat(2 * RUN_BYTES_MAX));
 
     assert!(collation.compare_text(&text("\u{301}", 'b'), &text("\u{300}", 'C')).is_lt());
     assert!(collation.compare_text(&text("\u{300}", 'b'), &text("\u{301}", 'C')).is_lt());
@@ -267,7 +314,7 @@ fn letters_after_a_long_run_decide_the_order() {
 
 #[test]
 fn long_strings_compare_like_their_keys() {
-    let filled = |character: &str| character.repeat(2 * WINDOW_BYTES);
+    let filled = |character: &str| character.repeat(2 * RUN_BYTES_MAX);
     let texts = [
         "ez".to_owned(),
         format!("e{}z", filled("\0")),
