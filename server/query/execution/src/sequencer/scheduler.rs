@@ -5,8 +5,8 @@
 //! is first and the [`LogWindow`] has room. It then takes a [`LogTurn`], which pays for its next entry and
 //! is worth at least a quantum, or the whole window if that is smaller.
 //!
-//! A turn is held only while an entry is validated and proposed, never while waiting for a commit or a
-//! transaction. The queue therefore advances whenever the log does.
+//! A turn is held only while its writer waits for the sequencer's lock, and validates and proposes an entry. It
+//! is never held while waiting for a commit or a transaction. The queue therefore advances whenever the log does.
 
 use super::Sequencer;
 use super::log_window::{LogObservation, LogWindow};

@@ -107,6 +107,7 @@ impl OwnWrites {
 impl EntryOverlay {
     fn over(snapshot: &ReadView, budget: &Arc<MemoryBudget>) -> Result<EntryOverlay> {
         let state = UncommittedState::over(snapshot).map_err(local_failure)?;
+        let state = state.yielding(|| _ = checkpoint());
         let (catalog, through) = (snapshot.catalog().clone(), state.read_at());
         let memory = MemoryCharge::new(budget, MemoryUser::Transactions);
         Ok(EntryOverlay { state, catalog, through, memory })

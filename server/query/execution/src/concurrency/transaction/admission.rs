@@ -20,18 +20,23 @@ impl Transaction {
     /// Completes the conflict check of changes with very many unique values, which are locked before they
     /// are looked up. Call it without the sequencer's lock. `live` must show the current data.
     pub fn look_up_locked_values(&mut self, live: &ReadView) -> Result<()> {
+        if self.unchecked.is_empty() {
+            return Ok(());
+        }
+
+        let mut own_rows = HashSet::new();
+        for own in &self.changes {
+            checkpoint()?;
+            own_rows.extend(own.change.row_key.as_deref().map(|key| (own.collection.id, key)));
+        }
+
         for position in &self.unchecked {
             let UncommittedChange { collection, change, .. } = &self.changes[*position];
-            let of_collection =
-                self.changes.iter().filter(|own| own.collection.id == collection.id);
-            let own_rows: HashSet<&[u8]> =
-                of_collection.filter_map(|own| own.change.row_key.as_deref()).collect();
-
             for (index, value) in change.new_values() {
                 checkpoint()?;
                 let Some(index) = collection.index(*index) else { continue };
                 let holder = live.find_row_with_key(index, value, None).map_err(local_failure)?;
-                if holder.is_some_and(|holder| !own_rows.contains(holder.as_slice())) {
+                if holder.is_some_and(|holder| !own_rows.contains(&(collection.id, &holder))) {
                     return Err(conflict());
                 }
             }
