@@ -64,6 +64,10 @@ use step::{EntryOrigin, Step, StepOutcome};
 /// it, because a small diff rewrites a whole document.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
+/// Readers wait while a batch with a catalog change is written, if it has at most this many operations and bytes.
+const BLOCKING_OPERATIONS_MAX: usize = 1000;
+const BLOCKING_BYTES_MAX: usize = 1 << 20;
+
 /// The key spaces that applying a log entry depends on. They must stay on the local disk.
 pub const RESIDENT_SPACES: &[Space] = &[space(KeySpace::Meta), space(KeySpace::Sessions)];
 
@@ -180,10 +184,24 @@ impl Documents {
 
     /// Returns a view that reads the latest data on each call, with the current catalog. It is
     /// cheaper than a snapshot for a single lookup, such as a unique constraint check, but two
-    /// reads may see different states.
+    /// reads may see different states. The data can also be newer than the catalog, so that a replaced
+    /// collection looks empty. [`Documents::read_latest`] prevents that.
     pub fn live(&self) -> ReadView {
         let visible = self.visible.read();
         ReadView::new(self.logical_reader(self.live_keys(), &visible), Arc::clone(&visible.catalog))
+    }
+
+    /// Runs a single lookup in a [live view](Documents::live). If the catalog changes meanwhile, runs it again
+    /// in a snapshot, so the result is always based on a catalog and rows from the same log position.
+    pub fn read_latest<T>(&self, read: impl Fn(&ReadView) -> T) -> T {
+        let live = self.live();
+        let result = read(&live);
+        if self.is_catalog_current(&live) { result } else { read(&self.view()) }
+    }
+
+    fn is_catalog_current(&self, live: &ReadView) -> bool {
+        let visible = self.visible.read();
+        visible.before.is_none() && Arc::ptr_eq(&visible.catalog, live.catalog())
     }
 
     fn live_keys(&self) -> StoredKeys {
@@ -382,12 +400,14 @@ impl Documents {
             self.journals.append(rows);
             *self.store_state.write() = after;
         };
+        let is_large = outcome.batch.len() > BLOCKING_OPERATIONS_MAX
+            || outcome.batch.bytes() > BLOCKING_BYTES_MAX;
         match outcome.catalog {
             None => {
                 self.write(&outcome.batch, outcome.sessions)?;
                 advance();
             }
-            Some(changed) if outcome.batch.bytes() > BATCH_BYTES_MAX => {
+            Some(changed) if is_large => {
                 let before = self.engine.snapshot();
                 self.visible.write().before = Some(before);
                 self.write(&outcome.batch, outcome.sessions)?;

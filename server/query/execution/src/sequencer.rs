@@ -193,7 +193,7 @@ impl Sequencer {
             }
             state.control.progress().applied
         };
-        Lookup::applied(&self.documents.live(), read_at, collection.id, row_key)
+        self.documents.read_latest(|view| Lookup::applied(view, read_at, collection.id, row_key))
     }
 
     /// Like [`Sequencer::current`], but finds the document by `_id` and also returns its row key.
@@ -215,7 +215,7 @@ impl Sequencer {
         {
             return Ok(pending);
         }
-        IdLocation::applied(&self.documents.live(), collection, id_key)
+        self.documents.read_latest(|view| IdLocation::applied(view, collection, id_key))
     }
 
     /// Validates changes to one collection and proposes the accepted ones as one log entry. If

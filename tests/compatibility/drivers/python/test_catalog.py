@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -10,7 +11,7 @@ from assertions import rejected
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.database import Database
-from pymongo.errors import CollectionInvalid, WriteError
+from pymongo.errors import CollectionInvalid, OperationFailure, WriteError
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -232,3 +233,33 @@ def test_statistics_match_contents(database: Base) -> None:
     usage = {entry["name"]: entry for entry in database.things.aggregate([{"$indexStats": {}}])}
     assert usage["a_1"]["key"] == {"a": 1}
     assert database.validate_collection("things")["valid"] is True
+
+
+def test_replaced_collection_never_looks_empty(database: Base) -> None:
+    """These commands look up a document or a count without taking a snapshot first."""
+    things, by_id, change = database.things, {"_id": 1}, {"$inc": {"n": 1}}
+    database.source.insert_one(by_id)
+    things.insert_one(by_id)
+    counters = {
+        "find": lambda: len(list(things.find(by_id))),
+        "count": things.estimated_document_count,
+        "$collStats": lambda: next(things.aggregate([{"$collStats": {"count": {}}}]))["count"],
+        "update": lambda: things.update_one(by_id, change).matched_count,
+        "findAndModify": lambda: int(things.find_one_and_update(by_id, change) is not None),
+    }
+
+    def replace() -> None:
+        for _ in range(500):
+            database.source.aggregate([{"$out": "things"}])
+
+    def count_repeatedly(name: str) -> None:
+        while not replacing.done():
+            try:
+                assert counters[name]() == 1, name
+            except OperationFailure as error:
+                assert error.code == 175, error  # QueryPlanKilled
+
+    with ThreadPoolExecutor(len(counters) + 1) as pool:
+        replacing = pool.submit(replace)
+        list(pool.map(count_repeatedly, counters))
+        replacing.result()

@@ -11,6 +11,7 @@ use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Res
 use quire_request::reply::Reply;
 use quire_server_state::views::DescribedNamespace;
 use quire_server_state::{Command, Context, Handler, Server};
+use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "collStats",
@@ -174,5 +175,9 @@ fn sizes_of(
         )
         .context(&format!("Unable to retrieve {section} in $collStats stage")));
     };
-    Sizes::of(context.server, &context.group().documents.view(), collection)
+
+    // `$out` or a rename may have replaced the collection since its name was resolved.
+    let view = context.group().documents.view();
+    let current = view.catalog().find(&collection.namespace).map_or(collection, Arc::as_ref);
+    Sizes::of(context.server, &view, current)
 }

@@ -137,12 +137,11 @@ fn answer(count: u64) -> Reply {
 fn document_count(context: &Context<'_>, collection: Option<&Collection>) -> Result<u64> {
     let Some(collection) = collection else { return Ok(0) };
     let reads_now = context.concerns.snapshot().is_none() && context.transaction.is_none();
-    let counts = match reads_now {
-        false => context.view()?.counts(collection.id),
-        true => context.group().documents.live().counts(collection.id),
-    };
-    let counts = counts.map_err(local_failure)?;
-    Ok(counts.documents)
+    let view = if reads_now { context.group().documents.view() } else { context.view()? };
+
+    // `$out` or a rename may have replaced the collection since its name was resolved.
+    let Some(current) = view.catalog().find(&collection.namespace) else { return Ok(0) };
+    Ok(view.counts(current.id).map_err(local_failure)?.documents)
 }
 
 pub fn is_empty(context: &Context<'_>, collection: Option<&Collection>) -> Result<bool> {

@@ -130,11 +130,20 @@ async fn edit_by_key(
     writer.watch.planned(EXPRESS.into());
     collection.id_index().iter().for_each(|index| writer.watch.uses(index));
     let located = writer.locate(collection, id_key)?;
-    let Some(row_key) = located.row_key else { return Ok(Attempt::Unmatched(located.depends_on)) };
+    let Some(row_key) = located.row_key else {
+        return Ok(missing(writer, collection, located.depends_on));
+    };
     let (row_key, found) = look_up_document(writer, collection, id_key, row_key)?;
     let examined = u64::from(found.row.is_some());
     writer.watch.examined(examined, examined);
     attempt(writer, collection, row_key, found, false, editor).await
+}
+
+/// Returns the outcome for a document that was not found. If `$out` or a rename has replaced the collection,
+/// the new one may have the document.
+fn missing(writer: &WriteContext<'_>, collection: &Collection, depends_on: Timestamp) -> Attempt {
+    let is_dropped = writer.catalog().collection(collection.id).is_none();
+    if is_dropped { Attempt::Replan } else { Attempt::Unmatched(depends_on) }
 }
 
 /// Looks up a document that was last seen at `row_key`, and returns its current row key. The key
@@ -234,7 +243,7 @@ async fn attempt(
     let rules = rules_of(collection)?;
     loop {
         let depends_on = found.depends_on;
-        let Some(row) = found.row else { return Ok(Attempt::Unmatched(depends_on)) };
+        let Some(row) = found.row else { return Ok(missing(writer, collection, depends_on)) };
         let edit = editor.edit(collection, &rules, &row, matched)?;
         let (change, after) = match edit {
             Edit::Unmatched => return Ok(Attempt::Unmatched(depends_on)),

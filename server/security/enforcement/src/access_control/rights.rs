@@ -153,7 +153,7 @@ fn look_up<T>(
     id: &str,
     read: fn(quire_bson::RawDoc<'_>) -> Result<T>,
 ) -> Result<Option<T>> {
-    let view = documents.live();
+    let view = documents.view();
     let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
         return Ok(None);
     };
@@ -165,7 +165,7 @@ fn look_up<T>(
 }
 
 pub(super) fn any_exist(documents: &Documents) -> Result<bool> {
-    let view = documents.live();
+    let view = documents.view();
     for name in [USERS, ROLES] {
         if let Some(collection) = view.catalog().find_by_name(DATABASE, name)
             && view.counts(collection.id).map_err(local_failure)?.documents > 0

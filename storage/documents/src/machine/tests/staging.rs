@@ -1,12 +1,14 @@
 //! Tests that multi-entry transactions apply atomically across restarts, snapshots and failures,
 //! and that a large batch does not block readers.
 
-use super::super::BATCH_BYTES_MAX;
+use super::super::{BLOCKING_BYTES_MAX, BLOCKING_OPERATIONS_MAX};
 use super::{
     COLLECTION, Done, applied, assert_valid, create, create_index, delete, dump, entry, insert,
     memory, ready, replace, rows,
 };
-use crate::{CollectionId, Documents, Effect, Layout, SessionKey, Statements, TransactionPart};
+use crate::{
+    CollectionId, Documents, Effect, Layout, ReadView, SessionKey, Statements, TransactionPart,
+};
 use parking_lot::Mutex;
 use quire_bson::{Document, doc};
 use quire_engine::{
@@ -15,7 +17,7 @@ use quire_engine::{
 };
 use quire_keys::KeySpace;
 use quire_log::{Bytes, Entry, EntryKind, StateMachine, Timestamp};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
@@ -234,10 +236,13 @@ impl Engine for ReadDuringWrite {
     fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()> {
         self.inner.write(batch, durability)?;
         if let Some(documents) = &*self.reader.lock() {
-            let view = documents.view();
-            // This read stands in for a client on another thread.
-            let visible_rows = quire_engine::allow_remote_reads(|| rows(&view));
-            let seen = (view.catalog().collections().count(), visible_rows.len());
+            let observe = |view: &ReadView| {
+                // This read stands in for a client on another thread.
+                let visible_rows = quire_engine::allow_remote_reads(|| rows(view));
+                (view.catalog().collections().count(), visible_rows.len())
+            };
+            let seen = observe(&documents.view());
+            assert_eq!(documents.read_latest(observe), seen);
             self.seen.lock().push(seen);
         }
         Ok(())
@@ -270,18 +275,43 @@ impl Engine for ReadDuringWrite {
 
 #[test]
 fn reader_sees_old_state_during_large_batch() {
-    let engine = Arc::new(ReadDuringWrite {
-        inner: MemoryEngine::new(KeySpace::ALL.len()),
-        reader: Mutex::default(),
-        seen: Mutex::default(),
-    });
-    let documents = Arc::new(Documents::open(Arc::clone(&engine) as _).unwrap());
+    let many_bytes = vec![insert(200, doc! { "_id": 0, "text": "x".repeat(BLOCKING_BYTES_MAX) })];
+    let many_rows = (0..BLOCKING_OPERATIONS_MAX).map(|id| insert(200, doc! { "_id": id as i64 }));
+
+    for mut effects in [many_bytes, many_rows.collect()] {
+        let engine = Arc::new(ReadDuringWrite {
+            inner: MemoryEngine::new(KeySpace::ALL.len()),
+            reader: Mutex::default(),
+            seen: Mutex::default(),
+        });
+        let documents = Arc::new(Documents::open(Arc::clone(&engine) as _).unwrap());
+        documents.apply(&[entry(1, vec![create(COLLECTION, "c", Layout::ById)])]).unwrap();
+        let inserted = effects.len();
+        effects.push(create(CollectionId(2), "d", Layout::ById));
+
+        *engine.reader.lock() = Some(Arc::clone(&documents));
+        documents.apply(&[entry(2, effects)]).unwrap();
+        *engine.reader.lock() = None;
+
+        assert_eq!(*engine.seen.lock(), [(1, 0)]);
+        let view = documents.view();
+        assert_eq!((view.catalog().collections().count(), rows(&view).len()), (2, inserted));
+    }
+}
+
+#[test]
+fn lookup_is_repeated_if_the_catalog_changes() {
+    let documents = Documents::open(Arc::new(MemoryEngine::new(KeySpace::ALL.len()))).unwrap();
     documents.apply(&[entry(1, vec![create(COLLECTION, "c", Layout::ById)])]).unwrap();
-    *engine.reader.lock() = Some(Arc::clone(&documents));
-    let large = insert(200, doc! { "_id": 1, "text": "x".repeat(BATCH_BYTES_MAX) });
-    documents.apply(&[entry(2, vec![large, create(CollectionId(2), "d", Layout::ById)])]).unwrap();
-    *engine.reader.lock() = None;
-    assert_eq!(*engine.seen.lock(), [(1, 0)]);
-    let view = documents.view();
-    assert_eq!((view.catalog().collections().count(), rows(&view).len()), (2, 1));
+
+    let concurrent = Once::new();
+    let seen = documents.read_latest(|view| {
+        concurrent.call_once(|| {
+            let other = create(CollectionId(2), "d", Layout::ById);
+            documents.apply(&[entry(2, vec![other, insert(200, doc! { "_id": 1 })])]).unwrap();
+        });
+        (view.catalog().collections().count(), rows(view).len())
+    });
+
+    assert_eq!(seen, (2, 1));
 }

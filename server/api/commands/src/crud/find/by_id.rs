@@ -4,6 +4,7 @@
 //! `_id` and copies the document into the reply.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_documents::ReadView;
 use quire_errors::Result;
 use quire_execution::{EXPRESS, Watch, local_failure};
 use quire_query::filter::is_operator_document;
@@ -24,7 +25,25 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
     }
     let id = wanted_id(context.body())?;
     let RawValue::String(name) = context.target() else { return None };
-    let view = context.group().documents.live();
+    let result = context.group().documents.read_latest(|view| look_up(context, view, name, id))?;
+    Some(result.and_then(|Found { reply, has_document }| {
+        record_metrics(context, has_document);
+        context.operation.check().map(|()| reply)
+    }))
+}
+
+struct Found {
+    reply: Reply,
+    has_document: bool,
+}
+
+/// Returns `None` if `name` is not a collection with an `_id` index.
+fn look_up(
+    context: &Context<'_>,
+    view: &ReadView,
+    name: &str,
+    id: RawValue<'_>,
+) -> Option<Result<Found>> {
     let collection = view.catalog().find_by_name(context.database(), name)?;
     let index = collection.id_index()?;
     if let Err(refused) = context.require_on(&collection.namespace, &[PrivilegeAction::Find]) {
@@ -43,11 +62,7 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
             cursor.append_i64("id", 0).append_str("ns", &context.operation.namespace);
         });
     });
-    match found {
-        Ok(found) => record_metrics(context, found),
-        Err(error) => return Some(Err(local_failure(error))),
-    }
-    Some(context.operation.check().map(|()| reply))
+    Some(found.map(|has_document| Found { reply, has_document }).map_err(local_failure))
 }
 
 fn record_metrics(context: &Context<'_>, found: bool) {
