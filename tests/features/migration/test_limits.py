@@ -22,6 +22,11 @@ def shop(migration: Migration) -> Database:
     return migration.source.replica_set(mongod("7.0.34"), 1).client.shop
 
 
+def assert_within_limit(migration: Migration) -> None:
+    status = Path(f"/proc/{migration.target.primary().pid}/status").read_text()
+    assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) < LIMIT_KIB * 1.1
+
+
 def test_buckets_with_large_metadata_are_unpacked_in_small_batches(migration: Migration, shop: Database) -> None:
     series = shop.create_collection("series", timeseries={"timeField": "time", "metaField": "meta"})
     series.drop_indexes()
@@ -31,8 +36,28 @@ def test_buckets_with_large_metadata_are_unpacked_in_small_batches(migration: Mi
 
     migration.start()
     assert migration.target.client.shop.series.count_documents({}) == 24_000
-    status = Path(f"/proc/{migration.target.primary().pid}/status").read_text()
-    assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) < LIMIT_KIB * 1.1
+    assert_within_limit(migration)
+
+
+def test_reply_that_is_too_large_to_decode_is_reported(migration: Migration, shop: Database) -> None:
+    shop.orders.insert_one({})
+    migration.start()
+    shop.command("create", "view", viewOn="orders", pipeline=[{"$set": {"a": {"$literal": [{"b": None}] * 900_000}}}])
+
+    eventually(lambda: "memory limit" in str(migration.status()), "the error")
+    assert_within_limit(migration)
+
+
+def test_large_documents_are_copied_and_followed(migration: Migration, shop: Database) -> None:
+    def insert() -> None:
+        for _ in range(20):
+            shop.orders.insert_one({"text": "x" * 15_000_000})
+
+    insert()
+    migration.start()
+    insert()
+    eventually(lambda: migration.target.client.shop.orders.estimated_document_count() == 40, "all documents")
+    assert_within_limit(migration)
 
 
 def test_long_index_key_is_reported(migration: Migration, shop: Database) -> None:

@@ -10,7 +10,7 @@ const TRANSIENT_CODES: &[i32] = &[
     64, 74, 91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436, // elections and restarts
     43, 136, 175, 211, 237, 11601, // lost cursors, sessions and operations
     63, 150, 234, 249, 13388, // stale routing information
-    146, 462, 14031, // overload or a full disk
+    146, 365, 462, 14031, // overload or a full disk
 ];
 
 /// Returns whether retrying the failed operation may succeed without an operator's help.

@@ -39,6 +39,7 @@ use crate::state::{
 use crate::{check, cutover, time_series, verify};
 use quire_bson::doc;
 use quire_errors::{CommandError, Result};
+use quire_query::background_job;
 use quire_security::secrets::SealedSecret;
 use quire_server_state::{Server, write_block};
 use std::sync::Arc;
@@ -59,10 +60,12 @@ pub(crate) async fn run(server: &Arc<Server>, execute: Executor) -> Result<()> {
         local.sequencer().caught_up().await;
         let Some(state) = MigrationState::read(server)? else { break };
 
+        // The job decodes MongoDB's replies, so it needs the memory limits of a request.
+        let job = background_job::run_job(Box::pin(runner.run_job(state.clone())));
         let outcome = tokio::select! {
             biased;
             () = wait_until_superseded(&local, state.version) => Ok(()),
-            outcome = Box::pin(runner.run_job(state.clone())) => outcome,
+            outcome = job => outcome,
         };
 
         if let Err(error) = outcome

@@ -85,6 +85,20 @@ impl Remote {
         })
     }
 
+    /// Runs a command without decoding its reply, and returns the reply's `operationTime`.
+    pub(crate) async fn run_for_time(
+        &self,
+        database: &str,
+        command: Document,
+    ) -> Result<Timestamp> {
+        let command = DocBuf::from(&command);
+        let reply = self.pool.check_out().await?.run(database, command.as_raw()).await?;
+        match reply.body().get("operationTime") {
+            Some(RawValue::Timestamp { time, increment }) => Ok(Timestamp { time, increment }),
+            _ => Err(transient("MongoDB reported no cluster time")),
+        }
+    }
+
     /// Runs the `hello` command under its old name, `isMaster`, which all MongoDB versions accept.
     pub(crate) async fn hello(&self) -> Result<Document> {
         self.run("admin", doc! { "isMaster": 1 }).await
@@ -92,8 +106,7 @@ impl Remote {
 
     /// Returns an oplog timestamp at or after every write that this client's reads have seen.
     pub(crate) async fn cluster_time(&self) -> Result<Timestamp> {
-        let reply = self.run("admin", doc! { "ping": 1 }).await?;
-        operation_time(&reply)
+        self.run_for_time("admin", doc! { "ping": 1 }).await
     }
 
     /// Writes a no-op to the oplog, on every shard if the deployment is sharded. Returns a
@@ -101,8 +114,7 @@ impl Remote {
     pub(crate) async fn append_oplog_note(&self) -> Result<Timestamp> {
         let command =
             doc! { "appendOplogNote": 1, "data": { "msg": APP_NAME }, "writeConcern": { "w": 1 } };
-        let reply = self.run("admin", command).await?;
-        operation_time(&reply)
+        self.run_for_time("admin", command).await
     }
 
     /// Returns the connected user and its privileges (`connectionStatus.authInfo`), or `None` if
@@ -115,10 +127,6 @@ impl Remote {
         let is_authenticated = documents_in(info, "authenticatedUsers").next().is_some();
         Ok(is_authenticated.then(|| info.clone()))
     }
-}
-
-fn operation_time(reply: &Document) -> Result<Timestamp> {
-    reply.get_timestamp("operationTime").map_err(|_| transient("MongoDB reported no cluster time"))
 }
 
 /// Fails if a reply contains a command error, a write error or a write concern error.

@@ -60,7 +60,8 @@ pub(super) async fn advance_idle_shards(source: Remote) {
             // `appendOplogNote` does not reach the config server. A read with a newer
             // `afterClusterTime` makes that server write a no-op too.
             let concern = doc! { "level": "majority", "afterClusterTime": time };
-            let _ = source.run("config", doc! { "find": "version", "readConcern": concern }).await;
+            let find = doc! { "find": "version", "readConcern": concern };
+            let _ = source.run_for_time("config", find).await;
         }
 
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;

@@ -9,6 +9,8 @@ use tokio::task::JoinHandle;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A request to MongoDB that runs in its own task. Dropping the handle cancels the task.
+///
+/// The task is outside the job's memory limit, so it must return replies without decoding them.
 pub(crate) struct BackgroundRequest<T> {
     task: JoinHandle<T>,
 }
