@@ -77,6 +77,8 @@ pub struct Operation {
     is_executed: AtomicBool,
     /// Set when the operation leaves the registry.
     is_finished: AtomicBool,
+    /// Set when the pool has no thread for the current computation, until that computation ends.
+    is_refused_thread: AtomicBool,
     pool: Arc<dyn ComputePool>,
     pub tenant: Tenant,
     /// The memory that the operation has allocated.
@@ -144,6 +146,7 @@ impl Operation {
             survives_step_down: AtomicBool::new(false),
             is_executed: AtomicBool::new(false),
             is_finished: AtomicBool::new(false),
+            is_refused_thread: AtomicBool::new(false),
             pool,
             tenant: Tenant::ANONYMOUS,
             account: MemoryAccount::default(),
@@ -330,15 +333,19 @@ impl Supervisor for Operation {
             self.on_disconnect();
         }
         self.check()?;
-        match self.pool.on_tick(&|| self.check())? {
-            true => Ok(()),
-            false => Err(CommandError::overloaded(
+
+        // A refusal must persist, even if a thread becomes free.
+        if self.is_refused_thread.load(Ordering::Relaxed) || !self.pool.on_tick(&|| self.check())? {
+            self.is_refused_thread.store(true, Ordering::Relaxed);
+            return Err(CommandError::overloaded(
                 "too many CPU-intensive operations are running; retry later",
-            )),
+            ));
         }
+        Ok(())
     }
 
     fn on_end(&self) {
+        self.is_refused_thread.store(false, Ordering::Relaxed);
         self.pool.on_end();
     }
 
@@ -513,10 +520,14 @@ mod tests {
     use super::{Operation, Operations, Running};
     use crate::client::Client;
     use crate::command::{Audit, Authorization, CommandProperties, DataUse};
-    use crate::compute_pool::InlineComputePool;
+    use crate::compute_pool::{ComputePermit, ComputePool, InlineComputePool};
     use quire_bson::DocBuf;
+    use quire_errors::Result;
+    use quire_execution::wait::BoxedFuture;
+    use quire_query::interruption::Supervisor;
     use std::pin::pin;
     use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
     use std::task::{Context, Waker};
     use std::time::Duration;
 
@@ -535,6 +546,41 @@ mod tests {
         let mut cx = Context::from_waker(Waker::noop());
         let is_cut_off = pin!(operation.stopped()).as_mut().poll(&mut cx).is_ready();
         (is_cut_off, operation.check().err().map(|error| error.code().number()))
+    }
+
+    /// A pool that has no thread at the first request for one.
+    #[derive(Default)]
+    struct BrieflyFullPool {
+        has_refused: AtomicBool,
+    }
+
+    impl ComputePool for BrieflyFullPool {
+        fn on_start(&self) {}
+
+        fn on_tick(&self, _: &dyn Fn() -> Result<()>) -> Result<bool> {
+            Ok(self.has_refused.swap(true, Ordering::Relaxed))
+        }
+
+        fn on_end(&self) {}
+
+        fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
+            InlineComputePool.permit()
+        }
+
+        fn run(&self, _: ComputePermit, compute: &mut dyn FnMut()) {
+            compute();
+        }
+    }
+
+    #[test]
+    fn refusal_of_a_thread_lasts_until_the_computation_ends() {
+        let pool = Arc::new(BrieflyFullPool::default());
+        let operation = Operation::new(pool, Arc::new(Client::new(1, None)), &ANY, DocBuf::new());
+        let tick = || operation.on_tick().err().map(|error| error.code().number());
+
+        assert_eq!([tick(), tick()], [Some(462), Some(462)]);
+        operation.on_end();
+        assert_eq!(tick(), None);
     }
 
     #[test]

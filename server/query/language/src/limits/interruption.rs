@@ -26,7 +26,8 @@ pub trait Supervisor: Send + Sync {
     fn on_start(&self) -> Result<()>;
 
     /// Called at the first interruption check after each timer tick. Fails if the computation must
-    /// stop, and may block until it is allowed to continue.
+    /// stop, and may block until it is allowed to continue. A failure must persist until
+    /// [`Supervisor::on_end`]: code that stops early relies on a later check to report the error.
     fn on_tick(&self) -> Result<()>;
 
     /// Called when the computation finishes or is suspended and releases the thread.
