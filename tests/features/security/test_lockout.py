@@ -13,6 +13,7 @@ from collections.abc import Iterator
 import bson
 import pytest
 from pymongo import MongoClient
+from pymongo.errors import OperationFailure
 
 from harness.programs import reserve_port
 from harness.server import Server
@@ -118,3 +119,15 @@ def test_open_connections_do_not_fail_the_health_check(server: ServerWithHttp, s
                 connection.sendall(sent.encode())
         assert server.get("/healthz") == 200
         assert server.get("/readyz") == 200
+
+
+def test_cached_credentials_follow_a_password_change(server: ServerWithHttp) -> None:
+    assert server.get("/metrics", Authorization=basic("right")) == 200
+    with MongoClient(server.address, directConnection=True, username="root", password="right") as client:
+        client.admin.command("updateUser", "root", pwd="other")
+
+    with MongoClient(server.address, directConnection=True, username="root", password="other") as client:
+        client.admin.command("listDatabases")
+    with MongoClient(server.address, directConnection=True, username="root", password="right") as client:
+        with pytest.raises(OperationFailure, match="Authentication failed"):
+            client.admin.command("listDatabases")

@@ -64,7 +64,7 @@ pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> T
     if !security.access.is_enforced() {
         return Tenant::of_database(database);
     }
-    let Some(user) = client.login.current() else { return Tenant::ANONYMOUS };
+    let Some(user) = client.login.current() else { return client.anonymous_tenant() };
 
     let (_, rights) = &*user.rights.lock();
     if rights.privileges.covers_any_in(database) {

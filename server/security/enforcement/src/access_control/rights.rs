@@ -13,7 +13,9 @@ use quire_privileges::{
     AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
 };
 use quire_query::interruption::current_budget;
+use quire_sasl::ScramCredentials;
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::{Arc, Weak};
 
 const DATABASE: &str = "admin";
@@ -26,12 +28,44 @@ const CACHED_USERS_MAX: usize = 1000;
 /// Larger rights count against the memory share of the database that defines the user.
 const UNRESERVED_BYTES_MAX: usize = 128 << 10;
 
-type RightsByName = HashMap<UserName, Option<Arc<AccessRights>>>;
+/// Values by user name, which are valid for one version of the user and role data.
+struct UserCache<V>(Mutex<(u64, HashMap<UserName, V>)>);
 
-/// A cache of users' resolved privileges, valid until any user or role changes.
+impl<V> Default for UserCache<V> {
+    fn default() -> UserCache<V> {
+        UserCache(Mutex::default())
+    }
+}
+
+impl<V> fmt::Debug for UserCache<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("UserCache").finish_non_exhaustive()
+    }
+}
+
+impl<V: Clone> UserCache<V> {
+    fn get(&self, version: u64, name: &UserName) -> Option<V> {
+        let mut cache = self.0.lock();
+        if cache.0 != version || cache.1.len() >= CACHED_USERS_MAX {
+            *cache = (version, HashMap::new());
+        }
+        cache.1.get(name).cloned()
+    }
+
+    /// `version` must have been read before the data on which `value` is based.
+    fn insert(&self, version: u64, name: &UserName, value: V) {
+        let mut cache = self.0.lock();
+        if cache.0 == version {
+            cache.1.insert(name.clone(), value);
+        }
+    }
+}
+
+/// A cache of users' resolved privileges and credentials, valid until any user or role changes.
 #[derive(Debug, Default)]
 pub(super) struct RightsCache {
-    cache: Mutex<(u64, RightsByName)>,
+    rights: UserCache<Option<Arc<AccessRights>>>,
+    credentials: UserCache<Arc<[ScramCredentials]>>,
     reservations: Mutex<Vec<ReservedRights>>,
 }
 
@@ -64,22 +98,32 @@ impl RightsCache {
             };
             return Ok((version, Some(self.resolve(documents, user)?)));
         }
-        {
-            let mut cache = self.cache.lock();
-            if cache.0 != version || cache.1.len() >= CACHED_USERS_MAX {
-                *cache = (version, HashMap::new());
-            }
-            if let Some(known) = cache.1.get(name) {
-                return Ok((version, known.clone()));
-            }
+        if let Some(known) = self.rights.get(version, name) {
+            return Ok((version, known));
         }
+
         let found =
             read_user(documents, name)?.map(|user| self.resolve(documents, user)).transpose()?;
-        let mut cache = self.cache.lock();
-        if cache.0 == version {
-            cache.1.insert(name.clone(), found.clone());
-        }
+        self.rights.insert(version, name, found.clone());
         Ok((version, found))
+    }
+
+    /// Returns a stored user's credentials. They are cached because any client can request them before it
+    /// authenticates, and the user's document can be large. Unknown names are not cached, so they evict nothing.
+    pub(super) fn credentials(
+        &self,
+        documents: &Documents,
+        name: &UserName,
+    ) -> Result<Option<Arc<[ScramCredentials]>>> {
+        let version = documents.server_data_version();
+        if let Some(known) = self.credentials.get(version, name) {
+            return Ok(Some(known));
+        }
+
+        let Some(user) = read_user(documents, name)? else { return Ok(None) };
+        let credentials: Arc<[ScramCredentials]> = user.credentials.into();
+        self.credentials.insert(version, name, credentials.clone());
+        Ok(Some(credentials))
     }
 
     /// Resolves a user's roles. Each user gets a copy of them, so this fails if memory is short.

@@ -7,7 +7,6 @@
 use super::first_user::expected_record;
 use super::login_attempt::{LoginAttempt, reject_login};
 use super::oidc;
-use super::rights::read_user;
 use crate::SecurityState;
 use crate::audit::AuditEvent;
 use base64::Engine;
@@ -59,9 +58,9 @@ pub fn mechanisms_of(security: &SecurityState, name: &UserName) -> Result<Vec<&'
     if name.database == EXTERNAL {
         return Ok(Vec::new());
     }
-    let user = read_user(&security.groups.metadata().documents, name)?;
+    let stored = security.access.rights.credentials(&security.groups.metadata().documents, name)?;
     let has = |mechanism: &ScramMechanism| {
-        user.as_ref().is_none_or(|user| user.credentials_for(*mechanism).is_some())
+        stored.as_ref().is_none_or(|all| all.iter().any(|own| own.mechanism() == *mechanism))
     };
     let all = ScramMechanism::ALL.into_iter().filter(has).map(ScramMechanism::name);
     Ok(all.filter(|name| security.parameters.offers_mechanism(name)).collect())
@@ -173,10 +172,12 @@ pub(super) fn credentials(
         return security.access.members.credentials(mechanism, &salt(security, mechanism));
     }
     let known = match expected_record(security, user)? {
-        Some(expected) => Some(expected),
-        None => read_user(&security.groups.metadata().documents, user)?,
+        Some(expected) => Some(expected.credentials.into()),
+        None => security.access.rights.credentials(&security.groups.metadata().documents, user)?,
     };
-    if let Some(own) = known.as_ref().and_then(|known| known.credentials_for(mechanism)) {
+    if let Some(own) =
+        known.iter().flat_map(|all| all.iter()).find(|own| own.mechanism() == mechanism)
+    {
         return Ok(vec![own.clone()]);
     }
     let iterations = security.parameters.scram_iterations(mechanism);
