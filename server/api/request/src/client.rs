@@ -96,17 +96,10 @@ impl Client {
         *self.last_tenant.lock() = tenant;
     }
 
-    /// Records a message that is larger than an ordinary handshake, before it is decoded.
-    pub fn note_large_message(&self) {
-        if self.last_tenant() == Tenant::ANONYMOUS && self.login.current().is_none() {
-            self.note_tenant(Tenant::ANONYMOUS_LARGE);
-        }
-    }
-
     /// Returns the client's tenant until it authenticates.
     pub fn anonymous_tenant(&self) -> Tenant {
         match self.last_tenant() {
-            Tenant::ANONYMOUS_LARGE => Tenant::ANONYMOUS_LARGE,
+            Tenant::ANONYMOUS_EXPENSIVE => Tenant::ANONYMOUS_EXPENSIVE,
             _ => Tenant::ANONYMOUS,
         }
     }
@@ -331,17 +324,6 @@ fn missing(path: &str) -> CommandError {
 mod tests {
     use super::Client;
     use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
-    use quire_memory::Tenant;
-
-    #[test]
-    fn large_message_separates_an_unauthenticated_client() {
-        let client = Client::new(1, None);
-        assert_eq!(client.anonymous_tenant(), Tenant::ANONYMOUS);
-
-        client.note_large_message();
-        client.note_tenant(client.anonymous_tenant());
-        assert_eq!(client.anonymous_tenant(), Tenant::ANONYMOUS_LARGE);
-    }
 
     fn describe(client: &Client, metadata: Document) -> Result<bool, i32> {
         let buf = DocBuf::from(&metadata);

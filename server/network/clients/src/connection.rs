@@ -302,9 +302,6 @@ impl<S: Socket> ServedConnection<S> {
             Ok(message) => message,
             Err(rejection) => return Ok(Err(Rejected::WithReply(rejection))),
         };
-        if message.len() > URGENT_BYTES {
-            self.client.note_large_message();
-        }
         if let Some(turn) = self.server.compute_pool().worker_turn(self.client.last_tenant()) {
             turn.await;
         }

@@ -18,9 +18,8 @@ impl Tenant {
     /// The users in `admin` that have no privilege on any database.
     pub const WITHOUT_DATABASE: Tenant = Tenant(1);
 
-    /// Unauthenticated clients that have sent a message larger than an ordinary handshake. They are a
-    /// separate tenant, so that other clients' logins do not wait behind them.
-    pub const ANONYMOUS_LARGE: Tenant = Tenant(2);
+    /// Unauthenticated clients that have sent a larger or more complex request than a login needs.
+    pub const ANONYMOUS_EXPENSIVE: Tenant = Tenant(2);
 
     pub fn of_database(name: &str) -> Tenant {
         Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
