@@ -60,6 +60,18 @@ def test_large_documents_are_copied_and_followed(migration: Migration, shop: Dat
     assert_within_limit(migration)
 
 
+def test_transaction_on_large_documents_is_replicated_back(migration: Migration, shop: Database) -> None:
+    shop.orders.insert_many({"text": "x" * 16_700_000} for _ in range(2))
+    migration.start()
+    migration.run("cutover", "--force")
+
+    client = migration.target.client
+    with client.start_session() as session, session.start_transaction():
+        client.shop.orders.update_many({}, {"$inc": {"n": 1}}, session=session)
+    eventually(lambda: shop.orders.count_documents({"n": 1}) == 2, "the transaction in MongoDB")
+    assert client.admin.command("serverStatus")["isolation"]["operationsCancelled"] == 0
+
+
 def test_long_index_key_is_reported(migration: Migration, shop: Database) -> None:
     shop.orders.create_index("text")
     migration.start()

@@ -1,11 +1,22 @@
 //! Helpers for reading, patching and quoting BSON documents.
 
 use crate::error::{fatal, malformed};
-use quire_bson::{Bson, DocBuf, Document, RawDoc, RawValue, difference, shell_text};
+use quire_bson::{Bson, DocBuf, DocBuilder, Document, RawDoc, RawValue, difference, shell_text};
 use quire_documents::id_document;
 use quire_errors::Result;
 
 const EXCERPT_BYTES_MAX: usize = 500;
+
+/// Room for the generic arguments of a command, so that appending them does not double its buffer.
+const ARGUMENTS_BYTES: usize = 1 << 10;
+
+/// Returns a builder that continues `command`. Frees the original, which can hold 16 MB of documents.
+pub(crate) fn reopen(command: DocBuf) -> DocBuilder {
+    let buffer = Vec::with_capacity(command.as_bytes().len() + ARGUMENTS_BYTES);
+    let mut builder = DocBuilder::in_buffer(buffer);
+    builder.append_rest(&command.as_raw().iter());
+    builder
+}
 
 /// Returns the value of a document's `_id`, or an error if it has none.
 pub(crate) fn id_of(doc: RawDoc<'_>) -> Result<RawValue<'_>> {

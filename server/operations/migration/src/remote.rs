@@ -78,8 +78,8 @@ impl Remote {
     ) -> BoxedFuture<'a, Result<Document>> {
         Box::pin(async move {
             let reply = match transaction {
-                Some(transaction) => transaction.run(database, command.as_raw()).await?,
-                None => self.pool.check_out().await?.run(database, command.as_raw()).await?,
+                Some(transaction) => transaction.run(database, command).await?,
+                None => self.pool.check_out().await?.run(database, command).await?,
             };
             Ok(reply.body().to_document())
         })
@@ -92,7 +92,7 @@ impl Remote {
         command: Document,
     ) -> Result<Timestamp> {
         let command = DocBuf::from(&command);
-        let reply = self.pool.check_out().await?.run(database, command.as_raw()).await?;
+        let reply = self.pool.check_out().await?.run(database, command).await?;
         match reply.body().get("operationTime") {
             Some(RawValue::Timestamp { time, increment }) => Ok(Timestamp { time, increment }),
             _ => Err(transient("MongoDB reported no cluster time")),

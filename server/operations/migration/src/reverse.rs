@@ -286,8 +286,7 @@ impl<'a> ReverseReplicator<'a> {
             "u": { "$set": { "at": encode(&self.batch_position)? } },
         };
         let update = DocBuf::from(&doc! { "update": "position", "updates": [statement] });
-        let reply =
-            self.writer.run_raw(POSITION_DATABASE, update.as_raw(), Some(transaction)).await?;
+        let reply = self.writer.run_raw(POSITION_DATABASE, update, Some(transaction)).await?;
 
         if !reply.get_i32("n").is_ok_and(|matched| matched == 1) {
             return Err(transient("the position in MongoDB changed concurrently"));

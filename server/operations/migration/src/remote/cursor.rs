@@ -24,7 +24,7 @@ impl Remote {
         Box::pin(async move {
             let command = command.as_raw();
             let mut connection = self.pool.check_out().await?;
-            let first = CursorBatch::parse(connection.run(database, command).await?)?;
+            let first = CursorBatch::parse(connection.run(database, command.into()).await?)?;
 
             let namespace = first.cursor_field("ns").and_then(RawValue::as_str);
             let (database, collection) = namespace
@@ -101,7 +101,7 @@ impl RemoteCursor {
         if self.awaits_data {
             command.insert("maxTimeMS", AWAIT_MILLIS);
         }
-        let reply = self.connection.run(&self.database, DocBuf::from(&command).as_raw()).await?;
+        let reply = self.connection.run(&self.database, DocBuf::from(&command)).await?;
         let batch = CursorBatch::parse(reply)?;
 
         // Callers that collect batches rely on each one making progress.

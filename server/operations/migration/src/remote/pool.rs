@@ -5,9 +5,10 @@
 
 use super::check_reply;
 use super::discovery::{Discovery, ServerLink};
+use crate::document::reopen;
 use crate::error::transient;
 use parking_lot::Mutex;
-use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, RawValue, Timestamp};
+use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp};
 use quire_errors::Result;
 use quire_protocol::ClientReply;
 use std::sync::Arc;
@@ -45,9 +46,8 @@ impl ConnectionPool {
         Ok(PooledConnection { pool: self.clone(), link: Some(link) })
     }
 
-    fn build_request(&self, database: &str, command: RawDoc<'_>) -> DocBuf {
-        let mut request = DocBuilder::new();
-        request.append_rest(&command.iter());
+    fn build_request(&self, database: &str, command: DocBuf) -> DocBuf {
+        let mut request = reopen(command);
         request.append_str("$db", database);
         if let Some(cluster_time) = &*self.cluster_time.lock() {
             request.append_doc("$clusterTime", cluster_time.as_raw());
@@ -77,7 +77,7 @@ pub(super) struct PooledConnection {
 
 impl PooledConnection {
     /// Runs a command. Errors in the reply are returned as `Err`.
-    pub(super) async fn run(&mut self, database: &str, command: RawDoc<'_>) -> Result<ClientReply> {
+    pub(super) async fn run(&mut self, database: &str, command: DocBuf) -> Result<ClientReply> {
         let link = self.link.as_mut().ok_or_else(|| transient("the connection was released"))?;
         let request = self.pool.build_request(database, command);
 
@@ -101,7 +101,7 @@ impl PooledConnection {
         let Ok(runtime) = Handle::try_current() else { return };
         let pool = self.pool.clone();
         runtime.spawn(timeout(CLEANUP_TIMEOUT, async move {
-            pool.check_out().await?.run(&database, DocBuf::from(&command).as_raw()).await
+            pool.check_out().await?.run(&database, DocBuf::from(&command)).await
         }));
     }
 

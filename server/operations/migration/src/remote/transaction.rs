@@ -2,9 +2,10 @@
 
 use super::Remote;
 use super::pool::PooledConnection;
+use crate::document::reopen;
 use mongodb::bson::Uuid;
 use parking_lot::Mutex;
-use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, doc};
+use quire_bson::{DocBuf, Document, doc};
 use quire_errors::Result;
 use quire_protocol::ClientReply;
 use std::sync::Arc;
@@ -40,9 +41,8 @@ pub(crate) struct RemoteTransaction {
 }
 
 impl RemoteTransaction {
-    pub(super) async fn run(&mut self, database: &str, command: RawDoc<'_>) -> Result<ClientReply> {
-        let mut statement = DocBuilder::new();
-        statement.append_rest(&command.iter());
+    pub(super) async fn run(&mut self, database: &str, command: DocBuf) -> Result<ClientReply> {
+        let mut statement = reopen(command);
         for (name, value) in &self.arguments() {
             statement.append_bson(name, value);
         }
@@ -51,14 +51,14 @@ impl RemoteTransaction {
             self.is_open = true;
         }
 
-        self.connection.run(database, statement.finish().as_raw()).await
+        self.connection.run(database, statement.finish()).await
     }
 
     /// Commits with majority write concern. After an error, the outcome is unknown.
     pub(crate) async fn commit(mut self) -> Result<()> {
         if self.is_open {
             let command = doc! { "commitTransaction": 1, "writeConcern": { "w": "majority" } };
-            self.run("admin", DocBuf::from(&command).as_raw()).await?;
+            self.run("admin", DocBuf::from(&command)).await?;
             self.is_open = false;
         }
 

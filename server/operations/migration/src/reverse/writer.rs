@@ -1,9 +1,9 @@
 //! Sends reverse replication's write commands to MongoDB.
 
-use crate::document::id_document_of;
+use crate::document::{id_document_of, reopen};
 use crate::local_primary::LocalPrimary;
 use crate::remote::{APP_NAME, Remote, RemoteTransaction};
-use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, RawValue, doc};
+use quire_bson::{DocBuf, DocBuilder, Document, RawValue, doc};
 use quire_documents::Namespace;
 use quire_errors::Result;
 
@@ -65,20 +65,19 @@ impl<'a> TargetWriter<'a> {
 
     /// Runs a command on MongoDB outside any transaction, with majority write concern.
     pub(super) async fn run(&self, database: &str, command: Document) -> Result<Document> {
-        self.run_raw(database, DocBuf::from(&command).as_raw(), None).await
+        self.run_raw(database, DocBuf::from(&command), None).await
     }
 
     /// Runs an encoded command on MongoDB, either in `transaction` or with majority write concern.
     pub(super) async fn run_raw(
         &self,
         database: &str,
-        command: RawDoc<'_>,
+        command: DocBuf,
         transaction: Option<&mut RemoteTransaction>,
     ) -> Result<Document> {
         self.local.check_primary()?;
 
-        let mut request = DocBuilder::new();
-        request.append_rest(&command.iter());
+        let mut request = reopen(command);
         if self.requests_bypass {
             request.append_bool("mayBypassWriteBlocking", true);
         }
@@ -137,7 +136,7 @@ impl<'a> TargetWriter<'a> {
     ) -> Result<()> {
         for chunk in split_by_size(statements) {
             let request = command.build(collection.name, chunk);
-            self.run_raw(collection.database, request.as_raw(), transaction.as_deref_mut()).await?;
+            self.run_raw(collection.database, request, transaction.as_deref_mut()).await?;
         }
         Ok(())
     }
