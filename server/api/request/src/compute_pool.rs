@@ -156,7 +156,8 @@ pub struct ComputeFuture<'a, T> {
     supervisor: Option<Arc<dyn Supervisor>>,
     tenant: Tenant,
     used_up: u32,
-    last_pause: PauseReason,
+    /// `None` before the first step.
+    last_pause: Option<PauseReason>,
     /// Set while the request waits for a compute pool permit.
     permit: Option<BoxedFuture<'static, ComputePermit>>,
     /// Set while the request waits for its turn on a thread that serves connections.
@@ -176,15 +177,16 @@ impl<'a, T> ComputeFuture<'a, T> {
             supervisor: Some(supervisor),
             tenant,
             used_up: 0,
-            last_pause: PauseReason::Other,
+            last_pause: None,
             permit: None,
             turn: None,
         }
     }
 
     fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let has_priority = self.last_pause == PauseReason::SharedQueue;
-        if self.turn.is_none() && self.permit.is_none() && !has_priority {
+        // The first step continues the one in which the connection was admitted.
+        let is_exempt = matches!(self.last_pause, None | Some(PauseReason::SharedQueue));
+        if self.turn.is_none() && self.permit.is_none() && !is_exempt {
             self.turn = self.pool.worker_turn(self.tenant);
         }
         if let Some(turn) = &mut self.turn {
@@ -205,11 +207,12 @@ impl<'a, T> ComputeFuture<'a, T> {
         *permit = None;
         let mut outcome = Poll::Pending;
         let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
-        *last_pause = match acquired {
+        let pause = match acquired {
             None => run_in_slices(SliceLength::Short, compute),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
         };
-        if *last_pause == PauseReason::SliceUsedUp && outcome.is_pending() {
+        *last_pause = Some(pause);
+        if pause == PauseReason::SliceUsedUp && outcome.is_pending() {
             *used_up = used_up.saturating_add(1);
             if *used_up >= SHORT_SLICES {
                 *permit = Some(pool.permit());
@@ -327,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn request_in_a_shared_queue_skips_admission() {
+    fn first_step_and_steps_after_a_shared_queue_skip_admission() {
         let turns_in_three_polls = |work: BoxedFuture<'static, ()>| {
             let pool = Arc::new(Counting::default());
             let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "db"));
@@ -338,8 +341,8 @@ mod tests {
             pool.turns.load(Ordering::Relaxed)
         };
 
-        assert_eq!(turns_in_three_polls(Box::pin(pending())), 3);
-        assert_eq!(turns_in_three_polls(Box::pin(in_shared_queue(pending()))), 1);
+        assert_eq!(turns_in_three_polls(Box::pin(pending())), 2);
+        assert_eq!(turns_in_three_polls(Box::pin(in_shared_queue(pending()))), 0);
     }
 
     #[test]

@@ -13,8 +13,9 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Shorter steps are ignored. Compared with this, admission costs little.
-const LONG_STEP: Duration = Duration::from_micros(500);
+/// Shorter steps, such as point reads, are ignored, because admission would be much of their cost. Each
+/// connection that repeats them can delay other tenants by this long.
+const LONG_STEP: Duration = Duration::from_micros(100);
 
 /// Leaky bucket: a long step adds this multiple of its CPU time to a debt that drains in real time. The debt
 /// therefore grows if such steps use more than a quarter of a CPU.
@@ -125,6 +126,7 @@ mod tests {
     use quire_memory::Tenant;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::time::Duration;
 
     const HOSTILE: Tenant = Tenant::ANONYMOUS;
 
@@ -143,6 +145,23 @@ mod tests {
         admission.measure(|| HOSTILE, compute);
         assert!(admission.turn(HOSTILE).is_some());
         assert!(admission.turn(Tenant::WITHOUT_DATABASE).is_none());
+    }
+
+    #[test]
+    fn many_steps_of_a_fraction_of_a_millisecond_add_debt() {
+        let admission = WorkerAdmission::new(1);
+        let mut charged = 0;
+        for _ in 0..100 {
+            let tenant = || {
+                charged += 1;
+                HOSTILE
+            };
+            admission.measure(tenant, || {
+                let end = thread_cpu_time() + Duration::from_micros(300);
+                while thread_cpu_time() < end {}
+            });
+        }
+        assert_eq!(charged, 100);
     }
 
     #[tokio::test]
