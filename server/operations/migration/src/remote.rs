@@ -23,7 +23,7 @@ use crate::error::{malformed, transient};
 use discovery::Discovery;
 use options::RemoteOptions;
 use parking_lot::Mutex;
-use pool::ConnectionPool;
+use pool::{ConnectionPool, timestamp_in};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, Timestamp, as_exact_i64, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
@@ -93,10 +93,8 @@ impl Remote {
     ) -> Result<Timestamp> {
         let command = DocBuf::from(&command);
         let reply = self.pool.check_out().await?.run(database, command).await?;
-        match reply.body().get("operationTime") {
-            Some(RawValue::Timestamp { time, increment }) => Ok(Timestamp { time, increment }),
-            _ => Err(transient("MongoDB reported no cluster time")),
-        }
+        timestamp_in(reply.body(), "operationTime")
+            .ok_or_else(|| transient("MongoDB reported no cluster time"))
     }
 
     /// Runs the `hello` command under its old name, `isMaster`, which all MongoDB versions accept.
