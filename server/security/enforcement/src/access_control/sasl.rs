@@ -175,9 +175,8 @@ pub(super) fn credentials(
         Some(expected) => Some(expected.credentials.into()),
         None => security.access.rights.credentials(&security.groups.metadata().documents, user)?,
     };
-    if let Some(own) =
-        known.iter().flat_map(|all| all.iter()).find(|own| own.mechanism() == mechanism)
-    {
+    let all_mechanisms = known.as_deref().unwrap_or_default();
+    if let Some(own) = all_mechanisms.iter().find(|own| own.mechanism() == mechanism) {
         return Ok(vec![own.clone()]);
     }
     let iterations = security.parameters.scram_iterations(mechanism);
