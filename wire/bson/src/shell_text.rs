@@ -1,65 +1,81 @@
 //! Formats BSON in mongo shell syntax, for duplicate key errors, log lines and explain output.
-//! Callers truncate long values.
+//!
+//! The text is truncated, because formatting cannot be interrupted and can expand a value 30 times.
 
 use crate::{RawDoc, RawValue};
-use std::fmt::Write;
+use std::fmt::{self, Write};
+
+const TEXT_BYTES_MAX: usize = 64 << 10;
 
 /// Formats a document as `{ a: 1, b: "x" }`.
 pub fn shell_text(doc: RawDoc<'_>) -> String {
-    let mut out = String::new();
-    write_doc(&mut out, doc);
-    out
+    shell_value(RawValue::Document(doc))
 }
 
+/// Formats a value. Beyond 64 KiB, the text ends with `...`.
 pub fn shell_value(value: RawValue<'_>) -> String {
-    let mut out = String::new();
-    write_value(&mut out, value);
-    out
+    let mut out = BoundedText(String::new());
+    if write_value(&mut out, value).is_err() {
+        out.0.push_str("...");
+    }
+    out.0
 }
 
-fn write_doc(out: &mut String, doc: RawDoc<'_>) {
+/// A writer that fails once it is full.
+struct BoundedText(String);
+
+impl Write for BoundedText {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        let kept = prefix(text, TEXT_BYTES_MAX.saturating_sub(self.0.len()));
+        self.0.push_str(kept);
+        if kept.len() == text.len() { Ok(()) } else { Err(fmt::Error) }
+    }
+}
+
+fn prefix(text: &str, bytes_max: usize) -> &str {
+    text.split_at(text.floor_char_boundary(bytes_max)).0
+}
+
+fn write_doc(out: &mut BoundedText, doc: RawDoc<'_>) -> fmt::Result {
     if doc.is_empty() {
-        out.push_str("{}");
-        return;
+        return out.write_str("{}");
     }
     for (n, element) in doc.iter().enumerate() {
-        out.push_str(if n == 0 { "{ " } else { ", " });
-        let _ = write!(out, "{}: ", element.key());
-        write_value(out, element.value());
+        out.write_str(if n == 0 { "{ " } else { ", " })?;
+        write!(out, "{}: ", element.key())?;
+        write_value(out, element.value())?;
     }
-    out.push_str(" }");
+    out.write_str(" }")
 }
 
-fn write_array(out: &mut String, items: RawDoc<'_>) {
+fn write_array(out: &mut BoundedText, items: RawDoc<'_>) -> fmt::Result {
     if items.is_empty() {
-        out.push_str("[]");
-        return;
+        return out.write_str("[]");
     }
     for (n, element) in items.iter().enumerate() {
-        out.push_str(if n == 0 { "[ " } else { ", " });
-        write_value(out, element.value());
+        out.write_str(if n == 0 { "[ " } else { ", " })?;
+        write_value(out, element.value())?;
     }
-    out.push_str(" ]");
+    out.write_str(" ]")
 }
 
-fn write_value(out: &mut String, value: RawValue<'_>) {
-    let _ = match value {
+fn write_value(out: &mut BoundedText, value: RawValue<'_>) -> fmt::Result {
+    match value {
         RawValue::Double(x) if x.fract() == 0.0 && x.abs() < 1e15 => write!(out, "{x:.1}"),
         RawValue::Double(x) => write!(out, "{x}"),
-        RawValue::String(text) => write!(out, "{text:?}"),
-        RawValue::Document(doc) => {
-            write_doc(out, doc);
-            Ok(())
+        RawValue::String(text) | RawValue::Symbol(text) => {
+            // Escaping can examine the whole string before its first write.
+            write!(out, "{:?}", prefix(text, 2 * TEXT_BYTES_MAX))
         }
-        RawValue::Array(items) => {
-            write_array(out, items);
-            Ok(())
-        }
+        RawValue::Document(doc) => write_doc(out, doc),
+        RawValue::Array(items) => write_array(out, items),
         RawValue::Binary { subtype: 4, bytes } if bytes.len() == 16 => {
             write!(out, "UUID(\"{}\")", uuid_text(bytes))
         }
         RawValue::Binary { subtype, bytes } => {
-            write!(out, "BinData({subtype}, {})", hex_text(bytes).to_ascii_uppercase())
+            write!(out, "BinData({subtype}, ")?;
+            bytes.iter().try_for_each(|byte| write!(out, "{byte:02X}"))?;
+            write!(out, ")")
         }
         RawValue::Undefined => write!(out, "undefined"),
         RawValue::ObjectId(id) => write!(out, "ObjectId('{id}')"),
@@ -69,10 +85,9 @@ fn write_value(out: &mut String, value: RawValue<'_>) {
         RawValue::Regex { pattern, options } => write!(out, "/{pattern}/{options}"),
         RawValue::DbPointer { namespace, id } => write!(out, "DBRef('{namespace}', {id})"),
         RawValue::Code(code) => write!(out, "{code}"),
-        RawValue::Symbol(text) => write!(out, "{text:?}"),
         RawValue::CodeWithScope { code, scope } => {
-            let _ = write!(out, "CodeWScope( {code}, ");
-            write_doc(out, scope);
+            write!(out, "CodeWScope( {code}, ")?;
+            write_doc(out, scope)?;
             write!(out, ")")
         }
         RawValue::Int32(n) => write!(out, "{n}"),
@@ -83,7 +98,7 @@ fn write_value(out: &mut String, value: RawValue<'_>) {
         }
         RawValue::MinKey => write!(out, "MinKey"),
         RawValue::MaxKey => write!(out, "MaxKey"),
-    };
+    }
 }
 
 pub fn uuid_text(bytes: &[u8]) -> String {
@@ -102,8 +117,22 @@ pub fn hex_text(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::shell_text;
-    use crate::{DocBuf, doc};
+    use super::{TEXT_BYTES_MAX, shell_text, shell_value};
+    use crate::{DocBuf, RawValue, doc};
+
+    #[test]
+    fn long_text_is_truncated() {
+        let doubles = DocBuf::from(&doc! { "a": vec![1e300; 1000] });
+        for value in [
+            RawValue::Document(doubles.as_raw()),
+            RawValue::String(&"\u{fdfa}".repeat(100_000)),
+            RawValue::Binary { subtype: 0, bytes: &vec![1; 100_000] },
+        ] {
+            let text = shell_value(value);
+            assert!(text.len().abs_diff(TEXT_BYTES_MAX) <= 3, "{} bytes", text.len());
+            assert!(text.ends_with("..."));
+        }
+    }
 
     #[test]
     fn values_use_shell_syntax() {
@@ -112,7 +141,7 @@ mod tests {
             shell_text(doc.as_raw()),
             r#"{ a: 1, b: "x\"y", c: [ 1.5, null, {} ], d: 2.0 }"#
         );
-        let uuid = crate::RawValue::Binary { subtype: 4, bytes: &[0xab; 16] };
-        assert_eq!(super::shell_value(uuid), r#"UUID("abababab-abab-abab-abab-abababababab")"#);
+        let uuid = RawValue::Binary { subtype: 4, bytes: &[0xab; 16] };
+        assert_eq!(shell_value(uuid), r#"UUID("abababab-abab-abab-abab-abababababab")"#);
     }
 }
