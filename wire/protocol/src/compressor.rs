@@ -1,8 +1,16 @@
 //! Wire protocol compressors: ids, names and codecs.
 //!
-//! Decompression succeeds only if the output has exactly the declared length.
+//! Decompression succeeds only if the output has exactly the declared length. A codec cannot be
+//! interrupted, so its time per byte must be small for any input.
 
-use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
+mod zstd_frames;
+
+use miniz_oxide::deflate::compress_to_vec_zlib;
+use miniz_oxide::inflate::TINFLStatus;
+use miniz_oxide::inflate::core::{DecompressorOxide, decompress, inflate_flags};
+
+/// The fastest level. The default one can take five seconds for one reply.
+const ZLIB_LEVEL: u8 = 1;
 
 /// A wire protocol compressor. The discriminant is its id in OP_COMPRESSED.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,7 +88,7 @@ impl Compressor {
         match self {
             Compressor::Noop => Some(input.to_vec()),
             Compressor::Snappy => snap::raw::Encoder::new().compress_vec(input).ok(),
-            Compressor::Zlib => compress_zlib(input),
+            Compressor::Zlib => Some(compress_to_vec_zlib(input, ZLIB_LEVEL)),
             Compressor::Zstd => zstd::bulk::compress(input, zstd::DEFAULT_COMPRESSION_LEVEL).ok(),
         }
     }
@@ -109,23 +117,42 @@ fn decompress_snappy(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<(
     (written == length).then_some(())
 }
 
-fn decompress_zlib(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()> {
-    out.reserve_exact(length.checked_add(1)?);
-    let mut codec = Decompress::new(true);
-    let status = codec.decompress_vec(input, out, FlushDecompress::Finish).ok()?;
-    let all_read = usize::try_from(codec.total_in()).ok()? == input.len();
-    (status == Status::StreamEnd && all_read).then_some(())
+/// Returns how many blocks may produce `length` bytes. A block of a few bytes can make the decoder spend
+/// microseconds on its code tables. Real encoders put tens of kilobytes into each.
+fn blocks_max(length: usize) -> usize {
+    16 + length / 512
 }
 
-fn compress_zlib(input: &[u8]) -> Option<Vec<u8>> {
-    // Deflate's worst-case overhead is five bytes per stored block of at least 16 KiB.
-    let mut out = Vec::with_capacity(input.len() + input.len() / 1_000 + 64);
-    let mut codec = Compress::new(Compression::default(), true);
-    let status = codec.compress_vec(input, &mut out, FlushCompress::Finish).ok()?;
-    (status == Status::StreamEnd).then_some(out)
+fn decompress_zlib(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()> {
+    const FLAGS: u32 = inflate_flags::TINFL_FLAG_PARSE_ZLIB_HEADER
+        | inflate_flags::TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF
+        | inflate_flags::TINFL_FLAG_STOP_ON_BLOCK_BOUNDARY;
+
+    let start = out.len();
+    out.resize(start.checked_add(length)?, 0);
+    let output = out.get_mut(start..)?;
+
+    let mut codec = DecompressorOxide::new();
+    let mut unread = input;
+    let mut position = 0;
+    for _ in 0..blocks_max(length) {
+        let (status, read, written) = decompress(&mut codec, unread, output, position, FLAGS);
+        unread = unread.get(read..)?;
+        position += written;
+        match status {
+            TINFLStatus::BlockBoundary => {}
+            TINFLStatus::Done if unread.is_empty() && position == length => return Some(()),
+            _ => return None,
+        }
+    }
+    None
 }
 
 fn decompress_zstd(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()> {
+    if zstd_frames::count_blocks(input)? > blocks_max(length) {
+        return None;
+    }
+
     let start = out.len();
     out.reserve_exact(length);
     let mut writer = std::io::Cursor::new(out);

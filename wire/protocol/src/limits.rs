@@ -17,6 +17,17 @@ pub struct DecodeLimits {
     pub legacy_op_codes: bool,
 }
 
+impl DecodeLimits {
+    /// Returns limits without compression, which would let a short message cause much work.
+    pub fn unauthenticated(message_bytes_max: usize) -> DecodeLimits {
+        DecodeLimits {
+            message_bytes_max,
+            compressors: Compressors::NONE,
+            ..DecodeLimits::default()
+        }
+    }
+}
+
 impl Default for DecodeLimits {
     fn default() -> DecodeLimits {
         DecodeLimits {

@@ -70,7 +70,7 @@ impl MessageRejection {
 
     /// Builds a command error reply. `reply_to` is `None` if the client expects no reply.
     pub fn command(reply_to: Option<ReplyTo>, error: CommandError) -> MessageRejection {
-        MessageRejection { reply_to, error, shape: ErrorReplyFormat::Command }
+        MessageRejection { reply_to, error: shortened(error), shape: ErrorReplyFormat::Command }
     }
 
     /// Builds the "no longer supported" reply for the legacy op code named `op`.
@@ -89,7 +89,7 @@ impl MessageRejection {
     pub(crate) fn failed_query(reply_to: ReplyTo, error: CommandError) -> MessageRejection {
         MessageRejection {
             reply_to: Some(reply_to.with_query_failure()),
-            error,
+            error: shortened(error),
             shape: ErrorReplyFormat::QueryFailure,
         }
     }
@@ -139,6 +139,16 @@ impl MessageRejection {
     }
 }
 
+/// Truncates the error's message. It can quote the request, and no memory is reserved for a rejection.
+fn shortened(error: CommandError) -> CommandError {
+    const TEXT_BYTES_MAX: usize = 2 << 10;
+
+    let text = error.message();
+    let (kept, _) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX));
+    let kept = kept.to_owned();
+    error.with_message(kept)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,6 +158,20 @@ mod tests {
         let text = std::str::from_utf8(HTTP_RESPONSE).unwrap();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{}", body.len());
+    }
+
+    #[test]
+    fn rejection_quotes_little_of_its_request() {
+        let reply_to = ReplyTo::query(1, None);
+        let error = CommandError::bad_value("€".repeat(100_000));
+        for rejection in [
+            MessageRejection::command(Some(reply_to), error.clone()),
+            MessageRejection::failed_query(reply_to, error),
+        ] {
+            let mut out = Vec::new();
+            rejection.write(&mut out, 1).unwrap();
+            assert!(out.len() < 4096);
+        }
     }
 
     #[test]

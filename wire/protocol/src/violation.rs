@@ -27,7 +27,9 @@ pub enum Violation {
     Compressor(u8),
     #[error("Decompressed message would be larger than maximum message size: {0}")]
     DecompressedLength(i32),
-    #[error("compressed data is corrupt or does not match its declared size of {claimed} bytes")]
+    #[error(
+        "compressed data is corrupt, has too many blocks, or does not match its declared size of {claimed} bytes"
+    )]
     Decompression { claimed: usize },
     #[error("nested OP_COMPRESSED messages are not allowed")]
     NestedCompression,

@@ -2,6 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use std::io::Write;
 
 #[test]
 fn ids_and_names_match_protocol() {
@@ -43,7 +44,56 @@ fn impossible_ratio_is_rejected() {
     assert!(!Compressor::Zlib.can_expand_to(10, 10_321));
 }
 
+#[test]
+fn many_empty_blocks_are_rejected() {
+    let cases: [(Compressor, usize, &[u8]); 2] =
+        [(Compressor::Zlib, 2, &[0, 0, 0, 0xFF, 0xFF]), (Compressor::Zstd, 6, &[0, 0, 0])];
+
+    for (compressor, header_bytes, empty_block) in cases {
+        let is_accepted = |blocks: usize| {
+            let mut packed = compressor.compress(b"ping").unwrap();
+            packed.splice(header_bytes..header_bytes, empty_block.repeat(blocks));
+            compressor.decompress(&packed, &mut Vec::new(), 4).is_some()
+        };
+        assert!(is_accepted(10), "{compressor:?}");
+        assert!(!is_accepted(1000), "{compressor:?}");
+    }
+}
+
+#[test]
+fn large_message_round_trips() {
+    let data: Vec<u8> = (0..300_000_u64).flat_map(|n| (n * n % 99_991).to_le_bytes()).collect();
+    for compressor in Compressor::ALL {
+        let mut out = Vec::new();
+        compressor.decompress(&compressor.compress(&data).unwrap(), &mut out, data.len()).unwrap();
+        assert!(out == data, "{compressor:?}");
+    }
+}
+
 proptest! {
+    #[test]
+    fn zstd_blocks_are_counted_in_any_frame(
+        blocks in proptest::collection::vec((1..3_u8, 1..30_000_usize), 1..6),
+        has_checksum: bool,
+        has_size: bool,
+        frames in 1..3_usize,
+    ) {
+        let size = blocks.iter().map(|&(_, length)| length as u64).sum();
+        let mut encoder = zstd::Encoder::new(Vec::new(), 1).unwrap();
+        encoder.include_checksum(has_checksum).unwrap();
+        encoder.set_pledged_src_size(has_size.then_some(size)).unwrap();
+        for &(distinct_bytes, length) in &blocks {
+            let content: Vec<u8> = (0..distinct_bytes).cycle().take(length).collect();
+            encoder.write_all(&content).unwrap();
+            encoder.flush().unwrap();
+        }
+        let packed = encoder.finish().unwrap().repeat(frames);
+
+        // Each flush ends a block, and an empty one ends the frame.
+        prop_assert_eq!(zstd_frames::count_blocks(&packed), Some((blocks.len() + 1) * frames));
+        prop_assert_eq!(zstd_frames::count_blocks(&packed[..packed.len() - 1]), None);
+    }
+
     #[test]
     fn compression_round_trips(
         data in prop_oneof![
