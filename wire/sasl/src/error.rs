@@ -18,4 +18,6 @@ pub enum ScramError {
     Iterations(u32),
     #[error("password is empty or contains characters prohibited by SASLprep")]
     InvalidPassword,
+    #[error("password is longer than {bytes_max} bytes")]
+    PasswordTooLong { bytes_max: usize },
 }

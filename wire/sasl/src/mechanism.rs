@@ -8,6 +8,9 @@ use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use zeroize::Zeroizing;
 
+/// SASLprep cannot be interrupted, and can expand its input eleven times.
+const PASSWORD_BYTES_MAX: usize = 16 << 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ScramMechanism {
     Sha1,
@@ -89,6 +92,9 @@ impl ScramMechanism {
                     text.push(hex(byte & 15));
                 }
                 Ok(text)
+            }
+            ScramMechanism::Sha256 if password.len() > PASSWORD_BYTES_MAX => {
+                Err(ScramError::PasswordTooLong { bytes_max: PASSWORD_BYTES_MAX })
             }
             ScramMechanism::Sha256 => match stringprep::saslprep(password) {
                 Ok(prepared) if prepared.is_empty() => Err(ScramError::InvalidPassword),

@@ -40,6 +40,13 @@ impl UserRecord {
         })
     }
 
+    /// Parses only the name and the credentials of a user document, whose other fields can be large.
+    pub fn read_credentials(doc: RawDoc<'_>) -> Result<(UserName, Vec<ScramCredentials>)> {
+        let mut fields = FieldReader::new("user", doc)?;
+        let name = UserName::new(fields.str("user")?, fields.str("db")?);
+        Ok((name, read_credentials(fields.doc("credentials")?)))
+    }
+
     pub fn credentials_for(&self, mechanism: ScramMechanism) -> Option<&ScramCredentials> {
         self.credentials.iter().find(|known| known.mechanism() == mechanism)
     }

@@ -120,8 +120,16 @@ impl RightsCache {
             return Ok(Some(known));
         }
 
-        let Some(user) = read_user(documents, name)? else { return Ok(None) };
-        let credentials: Arc<[ScramCredentials]> = user.credentials.into();
+        // Such a name would read another user's document (see `read_user`), and would never be cached.
+        if name.database.contains('.') {
+            return Ok(None);
+        }
+
+        let stored = look_up(documents, USERS, &name.id(), UserRecord::read_credentials)?;
+        let Some((_, credentials)) = stored.filter(|(owner, _)| owner == name) else {
+            return Ok(None);
+        };
+        let credentials: Arc<[ScramCredentials]> = credentials.into();
         self.credentials.insert(version, name, credentials.clone());
         Ok(Some(credentials))
     }
