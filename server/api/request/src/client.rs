@@ -6,12 +6,20 @@ use crate::tls::ClientTls;
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::Tenant;
+use quire_memory::{FairQuota, QuotaClaim, Tenant};
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{LazyLock, OnceLock};
+use std::time::Duration;
+
+/// How often a connection checks for a disconnect while it does not read its socket.
+pub const HANG_UP_POLL: Duration = Duration::from_millis(500);
+
+/// Limits the closed connections that continue, as they may still hold unacknowledged writes. They count towards the
+/// connection limit, but no proxy or firewall can see them.
+static LINGERING_CONNECTIONS: LazyLock<FairQuota> = LazyLock::new(|| FairQuota::new(500));
 
 /// Maximum size of the handshake's client metadata document.
 const METADATA_BYTES_MAX: usize = 512;
@@ -44,6 +52,8 @@ pub struct Client {
     closed: AtomicBool,
     last_tenant: Mutex<Tenant>,
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
+    /// Set once the client has left, if its connection may continue.
+    lingering: Mutex<Option<QuotaClaim>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
     /// For each declared Stable API version (none, 1, 2), the last time that this client's use of
@@ -74,6 +84,7 @@ impl Client {
             closed: AtomicBool::new(false),
             last_tenant: Mutex::new(Tenant::ANONYMOUS),
             remote_end: OnceLock::new(),
+            lingering: Mutex::new(None),
             tls: OnceLock::new(),
             declared: Default::default(),
             internal: AtomicBool::new(false),
@@ -141,6 +152,25 @@ impl Client {
 
     pub fn has_hung_up(&self) -> bool {
         self.remote_end.get().is_some_and(|end| end.has_hung_up())
+    }
+
+    /// Asks for the connection to continue without its client. Returns whether the tenant's quota allows that.
+    pub fn try_linger(&self) -> bool {
+        let mut claim = self.lingering.lock();
+        if claim.is_none() {
+            *claim = self.last_tenant().enter(|| LINGERING_CONNECTIONS.try_claim_one());
+        }
+        claim.is_some()
+    }
+
+    /// Returns the connection's part of that quota. Others may keep the `Client` after its connection has ended.
+    pub fn stop_lingering(&self) {
+        *self.lingering.lock() = None;
+    }
+
+    /// Returns whether the client has left and [`Client::try_linger`] fails, so that the connection must close.
+    pub fn is_abandoned(&self) -> bool {
+        self.has_hung_up() && !self.try_linger()
     }
 
     /// Returns the peer's address as `ip:port`, in MongoDB's format.

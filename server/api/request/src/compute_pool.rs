@@ -11,9 +11,8 @@
 //! Permits are held only while computing: a request releases its permit to wait for a commit or a
 //! cursor.
 
-use crate::client::Client;
 use quire_errors::Result;
-use quire_execution::wait::BoxedFuture;
+use quire_execution::wait::{BoxedFuture, in_shared_queue};
 use quire_execution::{PauseReason, SliceLength, run_in_slices};
 use quire_memory::{MemoryBudget, Tenant};
 use quire_query::abort::catch_abort;
@@ -51,16 +50,6 @@ pub trait ComputePool: Send + Sync {
     /// the computation has moved to the pool.
     fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
         None
-    }
-
-    /// Returns a future to await before the next step outside the pool, if the tenant must let others go first.
-    fn worker_turn(&self, _: Tenant) -> Option<BoxedFuture<'static, ()>> {
-        None
-    }
-
-    /// Runs `compute` on a thread that serves connections, and charges its CPU time to the client's tenant.
-    fn run_on_worker(&self, _: &Client, compute: &mut dyn FnMut()) {
-        compute();
     }
 
     /// Waits asynchronously for a permit to run on the compute pool.
@@ -156,12 +145,8 @@ pub struct ComputeFuture<'a, T> {
     supervisor: Option<Arc<dyn Supervisor>>,
     tenant: Tenant,
     used_up: u32,
-    /// `None` before the first step.
-    last_pause: Option<PauseReason>,
     /// Set while the request waits for a compute pool permit.
-    permit: Option<BoxedFuture<'static, ComputePermit>>,
-    /// Set while the request waits for its turn on a thread that serves connections.
-    turn: Option<BoxedFuture<'static, ()>>,
+    permit: Option<BoxedFuture<'a, ComputePermit>>,
 }
 
 impl<'a, T> ComputeFuture<'a, T> {
@@ -171,35 +156,11 @@ impl<'a, T> ComputeFuture<'a, T> {
         pool: &'a dyn ComputePool,
     ) -> ComputeFuture<'a, T> {
         let tenant = supervisor.tenant();
-        ComputeFuture {
-            work,
-            pool,
-            supervisor: Some(supervisor),
-            tenant,
-            used_up: 0,
-            last_pause: None,
-            permit: None,
-            turn: None,
-        }
-    }
-
-    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        // The first step continues the one in which the connection was admitted.
-        let is_exempt = matches!(self.last_pause, None | Some(PauseReason::SharedQueue));
-        if self.turn.is_none() && self.permit.is_none() && !is_exempt {
-            self.turn = self.pool.worker_turn(self.tenant);
-        }
-        if let Some(turn) = &mut self.turn {
-            ready!(turn.as_mut().poll(cx));
-            self.turn = None;
-        }
-        Poll::Ready(())
+        ComputeFuture { work, pool, supervisor: Some(supervisor), tenant, used_up: 0, permit: None }
     }
 
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        ready!(self.poll_turn(cx));
-
-        let ComputeFuture { work, pool, supervisor, used_up, last_pause, permit, .. } = self;
+        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
@@ -211,11 +172,12 @@ impl<'a, T> ComputeFuture<'a, T> {
             None => run_in_slices(SliceLength::Short, compute),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
         };
-        *last_pause = Some(pause);
         if pause == PauseReason::SliceUsedUp && outcome.is_pending() {
             *used_up = used_up.saturating_add(1);
             if *used_up >= SHORT_SLICES {
-                *permit = Some(pool.permit());
+                // Queue in the next step, so that no CPU is held while this one waits for admission.
+                let pool = *pool;
+                *permit = Some(Box::pin(async move { in_shared_queue(pool.permit()).await }));
             }
         }
         outcome
@@ -241,9 +203,7 @@ mod tests {
     use super::{BackgroundSupervisor, ComputeFuture, ComputePermit, ComputePool, SHORT_SLICES};
     use quire_errors::Result;
     use quire_execution::TimeSlice;
-    use quire_execution::wait::{BoxedFuture, in_shared_queue, yield_now};
-    use quire_memory::Tenant;
-    use std::future::pending;
+    use quire_execution::wait::{BoxedFuture, yield_now};
     use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
@@ -253,7 +213,6 @@ mod tests {
     struct Counting {
         granted: AtomicU32,
         used: AtomicU32,
-        turns: AtomicU32,
     }
 
     impl ComputePool for Counting {
@@ -264,11 +223,6 @@ mod tests {
         }
 
         fn on_end(&self) {}
-
-        fn worker_turn(&self, _: Tenant) -> Option<BoxedFuture<'static, ()>> {
-            self.turns.fetch_add(1, Ordering::Relaxed);
-            None
-        }
 
         fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
             self.granted.fetch_add(1, Ordering::Relaxed);
@@ -327,22 +281,6 @@ mod tests {
             assert!(request.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         }
         assert_eq!(pool.granted.load(Ordering::Relaxed), 0);
-    }
-
-    #[test]
-    fn first_step_and_steps_after_a_shared_queue_skip_admission() {
-        let turns_in_three_polls = |work: BoxedFuture<'static, ()>| {
-            let pool = Arc::new(Counting::default());
-            let supervisor = Arc::new(BackgroundSupervisor::new(pool.clone(), "db"));
-            let mut request = pin!(ComputeFuture::new(work, supervisor, pool.as_ref()));
-            for _ in 0..3 {
-                let _ = request.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-            }
-            pool.turns.load(Ordering::Relaxed)
-        };
-
-        assert_eq!(turns_in_three_polls(Box::pin(pending())), 2);
-        assert_eq!(turns_in_three_polls(Box::pin(in_shared_queue(pending()))), 0);
     }
 
     #[test]

@@ -11,16 +11,17 @@ use crate::reply_pace::{self, ReplyPace};
 use crate::script_threads::ScriptThreads;
 use crate::traffic::Traffic;
 use bytes::{Buf, BufMut};
+use quire_bson::DocBuf;
 use quire_compat::emulated_version::Behaviour;
 use quire_dispatch::Response;
 use quire_failpoints::{ClientMessage, TrafficDirection};
-use quire_memory::{FairQuota, MemoryExhausted, QuotaClaim};
+use quire_memory::{MemoryExhausted, Tenant};
 use quire_peers::PeerLinks;
 use quire_protocol::{
     Compression, DecodeLimits, FrameBuffer, HTTP_RESPONSE, MESSAGE_BYTES_MAX, MessageRejection,
     OpenReply, Rejected, ReplyTo, ReplyTooLarge, Request, Violation, decode, uncompressed_size,
 };
-use quire_request::client::Client;
+use quire_request::client::{Client, HANG_UP_POLL};
 use quire_request::command::Admission;
 use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
@@ -28,15 +29,15 @@ use quire_request::reply::FinishedReply;
 use quire_sasl::Zeroize;
 use quire_security::access_control::{pre_auth_limits, tenant_of};
 use quire_server_state::Server;
-use quire_threads::compute_threads::work_on;
+use quire_threads::large_messages::{run_codec, work_on};
+use quire_threads::worker_admission::{Abandoned, WORKERS};
 use quire_transport::socket::Socket;
 use quire_transport::tls::{FirstBytes, TlsAcceptError};
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, LazyLock};
-use std::task::Poll;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
@@ -44,9 +45,6 @@ use tokio::time::{Instant, Sleep};
 /// How often connections are checked for idleness. Buffers are released after one to two idle
 /// intervals.
 const IDLE: Duration = Duration::from_secs(1);
-
-/// How often a running command checks for a disconnect, once pipelined data hides it from reads.
-const HANG_UP_POLL: Duration = Duration::from_millis(500);
 
 /// Maximum size of a read without a reservation. It suffices to recognise a large message.
 const SHORT_READ_BYTES: usize = SHORT_BYTES + 1;
@@ -74,10 +72,6 @@ pub(crate) const MEMBER_DETECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of the first message on a connection from another replica set member.
 const FIRST_BYTES_MAX: usize = 64 << 10;
 
-/// Limits the closed connections that still execute unacknowledged writes. They count towards the
-/// connection limit, but no proxy or firewall can see them.
-static LINGERING_CONNECTIONS: LazyLock<FairQuota> = LazyLock::new(|| FairQuota::new(500));
-
 #[derive(Debug)]
 pub(crate) enum CloseReason {
     PeerLeft,
@@ -96,6 +90,12 @@ pub(crate) enum CloseReason {
 impl From<io::Error> for CloseReason {
     fn from(error: io::Error) -> CloseReason {
         CloseReason::Failed(error)
+    }
+}
+
+impl From<Abandoned> for CloseReason {
+    fn from(_: Abandoned) -> CloseReason {
+        CloseReason::PeerLeft
     }
 }
 
@@ -121,8 +121,6 @@ pub(crate) struct ServedConnection<S> {
     held: Option<Request>,
     /// The rate at which to send the next reply, if a test has throttled it.
     pace: Option<Box<ReplyPace>>,
-    /// Set once the client has left, if its unacknowledged writes may continue.
-    lingering: Option<QuotaClaim>,
 }
 
 impl<S: Socket> ServedConnection<S> {
@@ -134,6 +132,11 @@ impl<S: Socket> ServedConnection<S> {
         links: Option<Arc<PeerLinks>>,
         script_threads: Arc<ScriptThreads>,
     ) -> ServedConnection<S> {
+        // A tunnel is never a member, and its frames can cost much before the first request arrives.
+        let tenant =
+            if client.is_tunnelled { Tenant::ANONYMOUS_EXPENSIVE } else { Tenant::CONNECTING };
+        client.note_tenant(tenant);
+
         let frames = FrameBuffer::new();
         let intake = Intake::new(&server.workspace().memory);
         ServedConnection {
@@ -150,7 +153,6 @@ impl<S: Socket> ServedConnection<S> {
             idle_timer: None,
             held: None,
             pace: None,
-            lingering: None,
         }
     }
 
@@ -171,9 +173,8 @@ impl<S: Socket> ServedConnection<S> {
     /// Serves requests until one opens a link between members. The CPU time of each poll, including decoding and
     /// encryption, counts for the client's tenant.
     async fn serve_requests(&mut self) -> Result<MemberOpening, CloseReason> {
-        let pool = self.server.compute_pool().clone();
         let client = self.client.clone();
-        let mut requests = pin!(async {
+        let requests = pin!(async {
             loop {
                 if let Some(opening) = self.serve_one().await? {
                     return Ok(opening);
@@ -181,12 +182,13 @@ impl<S: Socket> ServedConnection<S> {
             }
         });
 
-        poll_fn(|cx| {
-            let mut outcome = Poll::Pending;
-            pool.run_on_worker(&client, &mut || outcome = requests.as_mut().poll(cx));
-            outcome
-        })
-        .await
+        WORKERS.run(&client, requests).await?
+    }
+
+    /// Returns the tenant of a message whose database is not known yet: its user's database, or `admin` if the
+    /// user has privileges there.
+    fn default_tenant(&self) -> Tenant {
+        tenant_of(self.server.security(), &self.client, "admin")
     }
 
     /// Serves a rate-limited connection after its delay. Connections from other members are not
@@ -197,7 +199,9 @@ impl<S: Socket> ServedConnection<S> {
         begins: Instant,
     ) -> CloseReason {
         if let Some(links) = self.links.clone() {
-            match tokio::time::timeout_at(begins, self.next_request()).await {
+            let client = self.client.clone();
+            let reading = async { WORKERS.run(&client, pin!(self.next_request())).await? };
+            match tokio::time::timeout_at(begins, reading).await {
                 Ok(Ok(Ok(request))) if quire_peers::opens_link(&request) => {
                     drop(queue_slot);
                     return self.hand_over(&links, &request).await;
@@ -216,8 +220,9 @@ impl<S: Socket> ServedConnection<S> {
     /// Serves the connection and returns true if the peer is a replica set member.
     pub(crate) async fn serve_member(mut self, undecided: Undecided) -> bool {
         let Some(links) = self.links.clone() else { return false };
-        let first =
-            tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, self.read_member_opening()).await;
+        let client = self.client.clone();
+        let reading = async { WORKERS.run(&client, pin!(self.read_member_opening())).await.ok()? };
+        let first = tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, reading).await;
         drop(undecided);
         let Ok(Some(first)) = first else { return false };
         self.hand_over(&links, &first).await;
@@ -233,7 +238,7 @@ impl<S: Socket> ServedConnection<S> {
             }
             self.read().await.ok()?;
         };
-        let request = decode(message, DecodeLimits::default()).ok()?;
+        let request = decode(message, DecodeLimits::unauthenticated(FIRST_BYTES_MAX)).ok()?;
         quire_peers::opens_link(&request).then_some(request)
     }
 
@@ -270,21 +275,34 @@ impl<S: Socket> ServedConnection<S> {
             }
             Err(Rejected::WithReply(rejection)) => {
                 self.intake.release();
+                WORKERS.continue_for(&self.client, self.client.last_tenant()).await;
+
                 let id = self.response_id();
                 match rejection.write(&mut self.out, id) {
                     Ok(compression) => self.traffic.wrote(self.out.len(), compression),
                     Err(_) => self.out.clear(),
                 }
+                self.check_hang_up()?;
                 self.send(&[]).await.map(|()| None)
             }
             Err(Rejected::Closed(violation)) => Err(CloseReason::ProtocolBroken(violation)),
         }
     }
 
+    /// Fails if the connection is abandoned. Messages without a reply would otherwise hide the disconnect until
+    /// the last of them is read.
+    fn check_hang_up(&self) -> Result<(), CloseReason> {
+        if self.client.is_abandoned() { Err(CloseReason::PeerLeft) } else { Ok(()) }
+    }
+
     async fn next_request(&mut self) -> Result<Result<Request, Rejected>, CloseReason> {
         let was_answered = self.next_response > 1;
         let Some(bounds) = pre_auth_limits(self.server.security(), &self.client, was_answered)
         else {
+            // A client that has just logged in leaves the queue of the other logins.
+            if self.client.last_tenant().is_anonymous() {
+                WORKERS.continue_for(&self.client, self.default_tenant()).await;
+            }
             return self.request_within(self.limits()).await;
         };
         // The future is boxed, so that it does not enlarge the tasks of authenticated connections.
@@ -302,9 +320,6 @@ impl<S: Socket> ServedConnection<S> {
             Ok(message) => message,
             Err(rejection) => return Ok(Err(Rejected::WithReply(rejection))),
         };
-        if let Some(turn) = self.server.compute_pool().worker_turn(self.client.last_tenant()) {
-            turn.await;
-        }
 
         let bytes = message.len();
         let plain_bytes = uncompressed_size(&message).min(limits.message_bytes_max);
@@ -315,7 +330,8 @@ impl<S: Socket> ServedConnection<S> {
             return Ok(Err(Rejected::WithReply(rejection.ok_or(CloseReason::HungUp)?)));
         }
 
-        let decoded = work_on(plain_bytes, || decode(message, limits));
+        let tenant = self.client.last_tenant();
+        let decoded = run_codec(tenant, bytes.max(plain_bytes), || decode(message, limits)).await;
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
         if let Err(error) = self.reserve_for_work(&request).await {
@@ -356,7 +372,7 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Hands a connection from another member over to the replication layer.
     async fn hand_over(self, links: &PeerLinks, first: &Request) -> CloseReason {
-        let ServedConnection { stream, frames, client, out, .. } = self;
+        let ServedConnection { mut stream, mut frames, client, out, .. } = self;
         drop(out);
         if !links.admits(client.certificate.get()) {
             tracing::warn!(
@@ -368,8 +384,17 @@ impl<S: Socket> ServedConnection<S> {
             return CloseReason::PeerLeft;
         }
         client.note_internal();
-        let caller = client.remote.map(|remote| remote.ip());
-        links.accept(stream, frames, first, (&client.remote_text(), caller)).await;
+
+        // Any client can start the handshake, so only the link itself is exempt from admission control.
+        client.note_tenant(Tenant::CONNECTING);
+        let remote = client.remote_text();
+        let accepted = WORKERS
+            .run(&client, pin!(links.accept(&mut stream, &mut frames, first, &remote)))
+            .await;
+        if let Ok(Some(link)) = accepted {
+            let caller = client.remote.map(|remote| remote.ip());
+            links.serve(link, stream, frames, (&remote, caller)).await;
+        }
         CloseReason::PeerLeft
     }
 
@@ -397,11 +422,9 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Waits for memory for a message whose database is not known yet. It counts for its user's
-    /// database, or for `admin` if the user has privileges there.
+    /// Waits for memory for a message whose database is not known yet.
     async fn reserve_undecoded(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
-        let tenant = tenant_of(self.server.security(), &self.client, "admin");
-        self.intake.reserve(tenant, bytes).await
+        self.intake.reserve(self.default_tenant(), bytes).await
     }
 
     /// Reserves memory for the next part of a large message and reads it.
@@ -510,40 +533,62 @@ impl<S: Socket> ServedConnection<S> {
         request: &Request,
         shared: Option<&Arc<Request>>,
     ) -> Result<Option<Box<Request>>, CloseReason> {
+        let tenant = tenant_of(self.server.security(), &self.client, request.database());
         let mut reply_to = request.reply_to();
         loop {
+            WORKERS.continue_for(&self.client, tenant).await;
             let response = self.run_once(request, shared).await?;
             let answer = match response {
                 Response::Answer(answer) => answer,
                 Response::HangUp => return Err(CloseReason::HungUp),
             };
             if request.more_to_come() {
+                self.check_hang_up()?;
                 return Ok(None);
             }
-            if !answer.memory.is_reserved() {
-                self.intake.hold_short_reply(answer.body.as_bytes().len());
-            }
+
             let id = self.response_id();
-            let bytes = if reply_to.is_compressed() { answer.body.as_bytes().len() } else { 0 };
-            let body = work_on(bytes, || self.write(reply_to, id, &answer));
-            let kept =
-                apply_bytes_fail_point(self.ends(), TrafficDirection::Out, self.out.len(), request)
-                    .await;
-            if let Some(kept) = kept {
-                self.out.truncate(kept);
-            }
-            if self.replies_in_burst(request) {
-                tokio::task::yield_now().await;
-            }
-            self.send(body.filter(|_| kept.is_none()).unwrap_or_default()).await?;
-            if kept.is_some() {
-                return Err(CloseReason::HungUp);
-            }
-            if !answer.more {
-                return Ok(request.next_exhaust_request(answer.body.as_raw(), id).map(Box::new));
+            let has_more = answer.more;
+            let follow_up = request.next_exhaust_request(answer.body.as_raw(), id).map(Box::new);
+            self.reply(request, reply_to, id, answer).await?;
+            if !has_more {
+                return Ok(follow_up);
             }
             reply_to = reply_to.next_in_stream(id);
         }
+    }
+
+    /// Encodes and sends one reply to `request`.
+    async fn reply(
+        &mut self,
+        request: &Request,
+        reply_to: ReplyTo,
+        id: i32,
+        answer: FinishedReply,
+    ) -> Result<(), CloseReason> {
+        let body_bytes = answer.body.as_bytes().len();
+        if !answer.memory.is_reserved() {
+            self.intake.hold_short_reply(body_bytes);
+        }
+
+        let tenant = self.client.last_tenant();
+        let bytes_to_compress = if reply_to.is_compressed() { body_bytes } else { 0 };
+        let encode = || self.write(reply_to, id, answer.body, answer.more);
+        let separate_body = run_codec(tenant, bytes_to_compress, encode).await;
+
+        let kept =
+            apply_bytes_fail_point(self.ends(), TrafficDirection::Out, self.out.len(), request)
+                .await;
+        if let Some(kept) = kept {
+            self.out.truncate(kept);
+            self.send(&[]).await?;
+            return Err(CloseReason::HungUp);
+        }
+
+        if self.replies_in_burst(request) {
+            tokio::task::yield_now().await;
+        }
+        self.send(separate_body.as_ref().map_or(&[], DocBuf::as_bytes)).await
     }
 
     /// Returns whether to run this worker's other ready requests before sending the reply. A reply
@@ -574,31 +619,18 @@ impl<S: Socket> ServedConnection<S> {
         // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
-        let is_unacknowledged = quire_dispatch::is_unacknowledged_write(server, request);
-        let disconnected = async {
-            // Each of many pipelined writes can end before `disconnect` looks at the socket.
-            if is_unacknowledged && client.has_hung_up() {
-                return CloseReason::PeerLeft;
-            }
-            disconnect(&mut self.stream, &mut self.frames, client).await
-        };
+        let watches = server.info().emulated_version.has(Behaviour::InterruptOnDisconnect);
         let reason = tokio::select! {
             biased;
             response = &mut work => return Ok(response),
-            reason = disconnected, if watches => reason,
+            reason = disconnect(&mut self.stream, &mut self.frames, client), if watches => reason,
         };
 
-        if !is_unacknowledged {
-            return Err(reason);
+        // The client of an unacknowledged write had no reason to wait.
+        if quire_dispatch::is_unacknowledged_write(server, request) && client.try_linger() {
+            return Ok(work.await);
         }
-
-        // The client had no reason to wait, so its write continues if the tenant's quota allows.
-        if self.lingering.is_none() {
-            let tenant = tenant_of(server.security(), client, request.database());
-            self.lingering = tenant.enter(|| LINGERING_CONNECTIONS.try_claim_one());
-        }
-        if self.lingering.is_some() { Ok(work.await) } else { Err(reason) }
+        Err(reason)
     }
 
     /// Returns the largest buffer size to retain for the next request.
@@ -617,15 +649,16 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Serialises a reply into the output buffer. For a large body, writes only the header and
-    /// returns the body, to be sent after it.
-    fn write<'a>(
+    /// returns the body, to be sent after it. A copied body is freed, because a reply reserves memory for one copy.
+    fn write(
         &mut self,
         reply_to: ReplyTo,
         id: i32,
-        answer: &'a FinishedReply,
-    ) -> Option<&'a [u8]> {
-        let open = OpenReply::begin(&mut self.out, reply_to, id, answer.more);
-        let body = answer.body.as_bytes();
+        document: DocBuf,
+        more_to_come: bool,
+    ) -> Option<DocBuf> {
+        let open = OpenReply::begin(&mut self.out, reply_to, id, more_to_come);
+        let body = document.as_bytes();
         let follows = body.len() > BODY_BYTES_COPIED_MAX
             && open.is_body_verbatim()
             && !self.server.failpoints().quire_client_bytes.is_on();
@@ -638,15 +671,15 @@ impl<S: Socket> ServedConnection<S> {
                 open.finish(&mut self.out, MESSAGE_BYTES_MAX)
             }
         };
-        let body = body.get(..).filter(|_| follows && finished.is_ok());
+        let is_separate = follows && finished.is_ok();
         match finished.or_else(|too_large| self.write_too_large(reply_to, id, &too_large)) {
             Ok(compression) => {
-                let bytes = self.out.len().saturating_add(body.map_or(0, <[u8]>::len));
+                let bytes = self.out.len().saturating_add(if is_separate { body.len() } else { 0 });
                 self.traffic.wrote(bytes, compression);
             }
             Err(_) => self.out.clear(),
         }
-        body
+        is_separate.then_some(document)
     }
 
     /// Writes an error in place of a reply that exceeds the maximum message size.

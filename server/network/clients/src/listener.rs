@@ -458,6 +458,7 @@ impl Acceptor {
             () = listed.ended() => CloseReason::HungUp,
         };
         drop(listed);
+        client.stop_lingering();
 
         if !may_log_connection(self.server.security(), &client) {
             return;

@@ -142,7 +142,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OpenerConnection<'_, S> {
         self.stream.write_all(&out).await?;
         self.stream.flush().await?;
         let message = next_message(self.stream, &mut self.frames).await?;
-        ClientReply::decode(message, DecodeLimits::default()).map_err(invalid)
+        ClientReply::decode(message, DecodeLimits::unauthenticated(MESSAGE_BYTES_MAX))
+            .map_err(invalid)
     }
 }
 
@@ -188,7 +189,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AcceptorConnection<'_, S> {
         let challenge = Challenge { node: identity.node, nonce, keyed, proves };
         self.answer(first.reply_to(), |doc| challenge.append(doc)).await?;
         let message = next_message(self.stream, self.frames).await?;
-        let second = match decode(message, DecodeLimits::default()) {
+        let second = match decode(message, DecodeLimits::unauthenticated(MESSAGE_BYTES_MAX)) {
             Ok(second) => second,
             Err(Rejected::WithReply(refusal)) => return Err(invalid(format!("{refusal:?}")).into()),
             Err(Rejected::Closed(violation)) => return Err(invalid(violation).into()),

@@ -58,42 +58,34 @@ impl fmt::Display for LinkEndReason {
     }
 }
 
+/// A link whose opener has completed the handshake.
+pub struct AcceptedLink(Opening);
+
 impl PeerLinks {
-    /// Serves a connection from another member until it should be closed. `first` is the request
-    /// that opened the handshake, and `frames` holds the bytes read after it. `remote` names the
-    /// peer in logs.
+    /// Performs the handshake with a client that claims to be a member. `first` is its opening request, and
+    /// `frames` holds the bytes read after it. `remote` names it in logs. Returns `None` after a probe or a failure.
     pub async fn accept<S: Socket>(
         &self,
-        mut stream: S,
-        mut frames: FrameBuffer,
+        stream: &mut S,
+        frames: &mut FrameBuffer,
         first: &Request,
-        (remote, caller): (&str, Option<IpAddr>),
-    ) {
+        remote: &str,
+    ) -> Option<AcceptedLink> {
         let shared = &self.shared;
         if let Ok(opening) = Opening::parse(first.body()) {
             let peer = shared.registry.get(opening.node);
             let host = peer.as_ref().map_or(&opening.host, |peer| &peer.host);
             if shared.faults.cut(TrafficDirection::In, host) {
-                return;
+                return None;
             }
         }
 
         let us = (&shared.identity, shared.status());
         let attest = |opening: &Opening| shared.attest(opening);
         let timing = &shared.timing;
-        match handshake::respond(&mut stream, &mut frames, first, us, attest, timing).await {
+        match handshake::respond(stream, frames, first, us, attest, timing).await {
             Ok(opening) if opening.purpose != Purpose::Probe => {
-                let frames = Frames::starting_with(std::mem::take(frames.read_buffer()));
-                match shared.verify_opener(&opening, caller).await {
-                    Some(trust) if opening.purpose == Purpose::Heartbeats => {
-                        shared.serve_heartbeat_link(stream, frames, (opening, trust)).await;
-                    }
-                    Some(trust) => {
-                        let from = (opening.node, &opening.host[..], trust);
-                        shared.serve_link(&mut stream, frames, from).await;
-                    }
-                    None => shared.log_impostor(&opening, remote),
-                }
+                return Some(AcceptedLink(opening));
             }
             Ok(_) => {}
             Err(AcceptHandshakeError::Rejected(reason, error)) => {
@@ -115,6 +107,29 @@ impl PeerLinks {
                 error = %error,
                 "Connection lost during a replica set member handshake"
             ),
+        }
+        None
+    }
+
+    /// Serves an accepted link until it should be closed.
+    pub async fn serve<S: Socket>(
+        &self,
+        AcceptedLink(opening): AcceptedLink,
+        mut stream: S,
+        mut frames: FrameBuffer,
+        (remote, caller): (&str, Option<IpAddr>),
+    ) {
+        let shared = &self.shared;
+        let frames = Frames::starting_with(std::mem::take(frames.read_buffer()));
+        match shared.verify_opener(&opening, caller).await {
+            Some(trust) if opening.purpose == Purpose::Heartbeats => {
+                shared.serve_heartbeat_link(stream, frames, (opening, trust)).await;
+            }
+            Some(trust) => {
+                let from = (opening.node, &opening.host[..], trust);
+                shared.serve_link(&mut stream, frames, from).await;
+            }
+            None => shared.log_impostor(&opening, remote),
         }
     }
 }

@@ -26,6 +26,7 @@ mod registry;
 mod tests;
 
 pub use hello::{ConfigurationVersion, PeerStatus, opens_link};
+pub use incoming::AcceptedLink;
 pub use links::{LocalMember, PeerLinks};
 pub use proof::Keys;
 

@@ -10,6 +10,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop;
 use tokio_websockets::{Limits, Message, ServerBuilder, WebSocketStream};
 
 /// Maximum payload of a WebSocket message, in either direction.
@@ -40,6 +41,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for WebSocketTunnel<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         while self.unread.is_empty() {
+            // One read of the socket can hold thousands of messages without data.
+            ready!(coop::poll_proceed(cx)).made_progress();
             // Backpressure: each ping queues a pong, which the client might never read.
             ready!(self.messages.poll_ready_unpin(cx)).map_err(io::Error::other)?;
             let Some(message) = ready!(self.messages.poll_next_unpin(cx)) else { break };

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::net::IpAddr;
 
 thread_local! {
     static CURRENT: Cell<Option<Tenant>> = const { Cell::new(None) };
@@ -18,11 +19,30 @@ impl Tenant {
     /// The users in `admin` that have no privilege on any database.
     pub const WITHOUT_DATABASE: Tenant = Tenant(1);
 
-    /// Unauthenticated clients that have sent a larger or more complex request than a login needs.
+    /// Unauthenticated clients that have caused more work than a login needs.
     pub const ANONYMOUS_EXPENSIVE: Tenant = Tenant(2);
+
+    /// Connections before their first request, and during the handshake between members. A member that reconnects
+    /// therefore does not wait behind the requests of unauthenticated clients.
+    pub const CONNECTING: Tenant = Tenant(3);
 
     pub fn of_database(name: &str) -> Tenant {
         Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
+    }
+
+    /// Returns the part of this tenant that serves a network address. Addresses are hashed into a fixed number of
+    /// parts (stochastic fairness queueing), so a client with many addresses has a bounded number of shares.
+    #[must_use]
+    pub fn at_address(self, address: IpAddr) -> Tenant {
+        const PARTS: u64 = 64;
+
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        let part = hasher.hash_one(address.to_canonical()) % PARTS;
+        Tenant(hasher.hash_one((self, part)))
+    }
+
+    pub fn is_anonymous(self) -> bool {
+        matches!(self, Tenant::ANONYMOUS | Tenant::ANONYMOUS_EXPENSIVE | Tenant::CONNECTING)
     }
 
     /// Returns the tenant's position in a hash table of this size.

@@ -10,12 +10,11 @@
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
-use crate::worker_admission::{WorkerAdmission, exclude_from_step};
+use crate::worker_admission::exclude_from_step;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_query::interruption::{CpuLease, advance_epoch, expects_long_step};
-use quire_request::client::Client;
 use quire_request::compute_pool::{ComputePermit, ComputePool};
 use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
 use std::cell::RefCell;
@@ -52,13 +51,9 @@ const TICKS_IDLE: u32 = 100;
 /// The Tokio runtime allows more blocking threads than this.
 const HELD_MAX: usize = 256;
 
-/// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
-const BYTES_SERVING_MAX: usize = 512 << 10;
-
 pub struct ComputeThreads {
     cpu_permits: FairSemaphore,
     thread_slots: FairSemaphore,
-    workers: WorkerAdmission,
     ticker: Ticker,
 }
 
@@ -93,11 +88,9 @@ impl ComputeThreads {
     pub fn start() -> io::Result<ComputeThreads> {
         quire_execution::set_blocking_hook(run_blocking);
 
-        let cpus = thread::available_parallelism().map_or(1, usize::from);
         Ok(ComputeThreads {
-            cpu_permits: FairSemaphore::new(cpus, PermitDuration::TimeSlice),
+            cpu_permits: FairSemaphore::new(cpu_count(), PermitDuration::TimeSlice),
             thread_slots: FairSemaphore::new(HELD_MAX, PermitDuration::Unbounded),
-            workers: WorkerAdmission::new(cpus),
             ticker: Ticker::start()?,
         })
     }
@@ -230,14 +223,6 @@ impl ComputePool for ComputeThreads {
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
     }
 
-    fn worker_turn(&self, tenant: Tenant) -> Option<BoxedFuture<'static, ()>> {
-        self.workers.turn(tenant)
-    }
-
-    fn run_on_worker(&self, client: &Client, compute: &mut dyn FnMut()) {
-        self.workers.measure(|| client.last_tenant(), compute);
-    }
-
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
         let cpu_permit = self.cpu_permits.acquire(current_tenant());
         Box::pin(async move { Box::new(cpu_permit.await) as ComputePermit })
@@ -266,6 +251,10 @@ impl Drop for EndOnDrop<'_> {
 /// The caller must limit the number of such computations.
 pub(crate) fn exempt_from_thread_limit() {
     COMPUTATION.with_borrow_mut(|own| own.is_exempt = true);
+}
+
+pub(crate) fn cpu_count() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }
 
 pub(crate) fn current_tenant() -> Tenant {
@@ -300,12 +289,6 @@ pub(crate) fn without_cpu(wait: impl FnOnce()) {
     // The wait does not count as computing, so a short request needs no permit after it.
     let ticks = started.elapsed().div_duration_f32(TICK).round() as u32;
     COMPUTATION.with_borrow_mut(|own| own.waited = own.waited.saturating_add(ticks));
-}
-
-/// Runs the closure, under `block_in_place` if its input is large, so that it does not delay other
-/// connections.
-pub fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
 }
 
 /// A thread that periodically increments a tick counter, which long computations use as a cheap

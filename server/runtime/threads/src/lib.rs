@@ -2,14 +2,15 @@
 //!
 //! Tokio's workers serve all connections, so no request may occupy one for long.
 //! [`compute_threads`] and [`disk_waits`] free the worker during a long computation or a slow read,
-//! and [`client_probe`] detects blocked workers. Requests that run JavaScript get their threads
-//! from `quire-clients`.
+//! as does [`large_messages`]. [`worker_admission`] shares the workers between tenants, and [`client_probe`]
+//! detects blocked ones. Requests that run JavaScript get their threads from `quire-clients`.
 
 pub mod background_tasks;
 pub mod blocking_work;
 pub mod client_probe;
 pub mod compute_threads;
 pub mod disk_waits;
+pub mod large_messages;
 pub mod resource_monitor;
 mod search_tasks;
-mod worker_admission;
+pub mod worker_admission;

@@ -5,17 +5,31 @@
 //! measured, and a tenant whose long steps use much CPU time is *congested*: its requests wait here, and
 //! only one for each worker enters Tokio's queue. Other tenants then wait for about one step, whatever
 //! code it runs. A congested tenant still gets all the CPU time that the others leave.
+//!
+//! A step is one poll of a connection's task, so [`WorkerAdmission::run`] covers whatever wakes it. A connection
+//! may also continue without waiting for anything, as with pipelined requests or an exhaust cursor. It therefore
+//! calls [`WorkerAdmission::continue_for`] before each piece of work, which ends the step if necessary.
 
-use quire_execution::thread_cpu_time;
-use quire_execution::wait::BoxedFuture;
+use crate::compute_threads::cpu_count;
+use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
 use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_request::client::{Client, HANG_UP_POLL};
 use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
+use tokio::task::yield_now;
+use tokio::time::timeout;
 
 /// Shorter steps, such as point reads, are ignored, because admission would be much of their cost. Each
 /// connection that repeats them can delay other tenants by this long.
 const LONG_STEP: Duration = Duration::from_micros(100);
+
+/// No step of an ordinary login takes this long.
+const EXPENSIVE_ANONYMOUS_STEP: Duration = Duration::from_millis(2);
 
 /// Leaky bucket: a long step adds this multiple of its CPU time to a debt that drains in real time. The debt
 /// therefore grows if such steps use more than a quarter of a CPU.
@@ -26,7 +40,10 @@ const DEBT_MAX: Duration = Duration::from_secs(1);
 /// Tenants that share a slot are congested together, and then take turns.
 const SLOTS: usize = 256;
 
-pub(crate) struct WorkerAdmission {
+/// Admission to the workers that serve clients.
+pub static WORKERS: LazyLock<WorkerAdmission> = LazyLock::new(|| WorkerAdmission::new(cpu_count()));
+
+pub struct WorkerAdmission {
     turns: FairSemaphore,
     created: Instant,
     /// When each debt will have drained, in microseconds since `created`.
@@ -40,7 +57,21 @@ struct ClockReading {
     cpu: Duration,
 }
 
+/// The client left while its connection waited for a turn; see [`Client::is_abandoned`].
+#[derive(Debug)]
+pub struct Abandoned;
+
+/// The step that a worker is running.
+#[derive(Clone, Copy)]
+struct Step {
+    started: Instant,
+    /// The congested tenant that was given a turn in this step.
+    admitted: Option<Tenant>,
+}
+
 thread_local! {
+    static STEP: Cell<Option<Step>> = const { Cell::new(None) };
+
     /// A reading from shortly before this thread's current step. Reusing it saves a system call for most steps.
     static LAST_READING: Cell<Option<ClockReading>> = const { Cell::new(None) };
 }
@@ -57,17 +88,28 @@ fn cpu_time_since(started: Instant) -> Duration {
     thread_cpu_time().saturating_sub(reading.cpu + (started - reading.wall))
 }
 
-/// Runs `work`, which has a CPU of the compute pool, without counting it for the current step.
-pub(crate) fn exclude_from_step(work: impl FnOnce()) {
+/// Runs `work`, which has left the worker and is scheduled fairly, without counting it for the current step.
+pub(crate) fn exclude_from_step<T>(work: impl FnOnce() -> T) -> T {
     let before = thread_cpu_time();
-    work();
+    let outcome = work();
     let excluded = thread_cpu_time().saturating_sub(before);
     LAST_READING
         .set(LAST_READING.get().map(|last| ClockReading { cpu: last.cpu + excluded, ..last }));
+    outcome
+}
+
+/// Returns the queue in which a client waits. Before authentication, only the address distinguishes a member or an
+/// application from an attacker.
+fn queue_of(client: &Client) -> Tenant {
+    let tenant = client.last_tenant();
+    match client.remote {
+        Some(remote) if tenant.is_anonymous() => tenant.at_address(remote.ip()),
+        _ => tenant,
+    }
 }
 
 impl WorkerAdmission {
-    pub(crate) fn new(workers: usize) -> WorkerAdmission {
+    fn new(workers: usize) -> WorkerAdmission {
         WorkerAdmission {
             turns: FairSemaphore::new(workers, PermitDuration::TimeSlice),
             created: Instant::now(),
@@ -75,38 +117,91 @@ impl WorkerAdmission {
         }
     }
 
-    /// Returns a future to await before the tenant's next step, if it is congested.
-    pub(crate) fn turn(&self, tenant: Tenant) -> Option<BoxedFuture<'static, ()>> {
-        if self.debt(tenant) < CONGESTED_DEBT {
-            return None;
-        }
+    /// Runs a connection's task. Each step is admitted for the client's tenant, and charged to it.
+    pub async fn run<F: Future>(
+        &self,
+        client: &Client,
+        mut task: Pin<&mut F>,
+    ) -> Result<F::Output, Abandoned> {
+        let mut pause = PauseReason::Other;
+        let mut turn = None;
 
-        // The permit ends before the step, which may wait for the disk or leave the worker.
-        let permit = self.turns.acquire(tenant);
-        Some(Box::pin(async move {
-            let _permit = permit.await;
-            // The worker polls its sockets and runs its other tasks first.
-            tokio::task::yield_now().await;
-        }))
+        poll_fn(|cx| {
+            let tenant = client.last_tenant();
+            if turn.is_none() && pause != PauseReason::SharedQueue && self.is_congested(tenant) {
+                turn = Some(Box::pin(self.wait_for_turn(client)));
+            }
+            if let Some(waiting) = &mut turn {
+                ready!(waiting.as_mut().poll(cx))?;
+            }
+            let admitted = turn.take().map(|_| tenant);
+
+            let mut outcome = Poll::Pending;
+            self.measure(client, admitted, || {
+                pause = run_in_slices(SliceLength::Short, || outcome = task.as_mut().poll(cx));
+            });
+            outcome.map(Ok)
+        })
+        .await
     }
 
-    /// Runs `step`, and adds to the tenant's debt if it is long.
-    pub(crate) fn measure(&self, tenant: impl FnOnce() -> Tenant, step: impl FnOnce()) {
+    /// Makes `tenant` the client's tenant, and waits until a task in [`WorkerAdmission::run`] may do more work for it.
+    pub async fn continue_for(&self, client: &Client, tenant: Tenant) {
+        // A step is charged when it ends, so it must end before the tenant changes.
+        if STEP.get().is_some_and(|step| step.started.elapsed() >= LONG_STEP) {
+            yield_now().await;
+        }
+
+        client.note_tenant(tenant);
+        let lacks_turn = || STEP.get().is_some_and(|step| step.admitted != Some(tenant));
+        while lacks_turn() && self.is_congested(tenant) {
+            yield_now().await;
+        }
+    }
+
+    /// The permit ends before the step, which may wait for the disk or leave the worker.
+    async fn wait_for_turn(&self, client: &Client) -> Result<(), Abandoned> {
+        let mut queued = self.turns.acquire(queue_of(client));
+        let _permit = loop {
+            match timeout(HANG_UP_POLL, &mut queued).await {
+                Ok(permit) => break permit,
+                Err(_) if client.is_abandoned() => return Err(Abandoned),
+                Err(_) => {}
+            }
+        };
+
+        // The worker polls its sockets and runs its other tasks first.
+        yield_now().await;
+        Ok(())
+    }
+
+    /// Runs `step`, and adds to the debt of the client's tenant if it is long.
+    fn measure(&self, client: &Client, admitted: Option<Tenant>, step: impl FnOnce()) {
         let started = Instant::now();
         refresh_reading(started);
+        STEP.set(Some(Step { started, admitted }));
         step();
+        STEP.set(None);
         if started.elapsed() < LONG_STEP {
             return;
         }
 
         let cpu_time = cpu_time_since(started);
         if cpu_time >= LONG_STEP {
-            let tenant = tenant();
+            let tenant = client.last_tenant();
             // Concurrent updates may lose a step, which does no harm.
             let debt = (self.debt(tenant) + cpu_time * DEBT_FACTOR).min(DEBT_MAX);
             let drained_at = self.created.elapsed() + debt;
             self.slot(tenant).store(drained_at.as_micros() as u64, Ordering::Relaxed);
+
+            if tenant.is_anonymous() && cpu_time >= EXPENSIVE_ANONYMOUS_STEP {
+                client.note_tenant(Tenant::ANONYMOUS_EXPENSIVE);
+            }
         }
+    }
+
+    fn is_congested(&self, tenant: Tenant) -> bool {
+        self.debt(tenant) >= CONGESTED_DEBT
     }
 
     fn debt(&self, tenant: Tenant) -> Duration {
@@ -121,62 +216,150 @@ impl WorkerAdmission {
 
 #[cfg(test)]
 mod tests {
-    use super::{CONGESTED_DEBT, DEBT_MAX, WorkerAdmission, exclude_from_step};
+    use super::{
+        CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WorkerAdmission,
+        exclude_from_step, queue_of,
+    };
     use quire_execution::thread_cpu_time;
+    use quire_execution::wait::in_shared_queue;
     use quire_memory::Tenant;
+    use quire_request::client::Client;
+    use std::collections::HashSet;
+    use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::{Context, Waker};
     use std::time::Duration;
+    use tokio::task::yield_now;
 
+    /// The tenant of a new client.
     const HOSTILE: Tenant = Tenant::ANONYMOUS;
+    const OTHER: Tenant = Tenant::WITHOUT_DATABASE;
 
-    fn compute() {
-        let end = thread_cpu_time() + DEBT_MAX / 4;
+    fn compute(duration: Duration) {
+        let end = thread_cpu_time() + duration;
         while thread_cpu_time() < end {}
+    }
+
+    fn congest(admission: &WorkerAdmission, tenant: Tenant) {
+        admission.slot(tenant).store(u64::MAX, Ordering::Relaxed);
+    }
+
+    fn was_charged(admission: &WorkerAdmission, tenant: Tenant) -> bool {
+        admission.slot(tenant).load(Ordering::Relaxed) > 0
+    }
+
+    /// Returns whether a connection's task finishes although no turn is ever granted.
+    fn finishes_without_turn(task: impl AsyncFnOnce(&WorkerAdmission, &Client)) -> bool {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let _timers = runtime.enter();
+
+        let admission = WorkerAdmission::new(0);
+        let client = Client::new(1, None);
+        let task = pin!(task(&admission, &client));
+        let mut admitted = pin!(admission.run(&client, task));
+        (0..10).any(|_| admitted.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready())
     }
 
     #[test]
     fn only_computing_congests_a_tenant() {
         let admission = WorkerAdmission::new(1);
-        admission.measure(|| HOSTILE, || std::thread::sleep(2 * CONGESTED_DEBT));
-        admission.measure(|| HOSTILE, || exclude_from_step(compute));
-        assert!(admission.turn(HOSTILE).is_none());
+        let client = Client::new(1, None);
+        admission.measure(&client, None, || std::thread::sleep(2 * CONGESTED_DEBT));
+        admission.measure(&client, None, || exclude_from_step(|| compute(DEBT_MAX / 4)));
+        assert!(!admission.is_congested(HOSTILE));
 
-        admission.measure(|| HOSTILE, compute);
-        assert!(admission.turn(HOSTILE).is_some());
-        assert!(admission.turn(Tenant::WITHOUT_DATABASE).is_none());
+        admission.measure(&client, None, || compute(DEBT_MAX / 4));
+        assert!(admission.is_congested(HOSTILE));
+        assert!(!admission.is_congested(OTHER));
     }
 
     #[test]
-    fn many_steps_of_a_fraction_of_a_millisecond_add_debt() {
+    fn expensive_step_separates_only_an_anonymous_client() {
         let admission = WorkerAdmission::new(1);
-        let mut charged = 0;
-        for _ in 0..100 {
-            let tenant = || {
-                charged += 1;
-                HOSTILE
-            };
-            admission.measure(tenant, || {
-                let end = thread_cpu_time() + Duration::from_micros(300);
-                while thread_cpu_time() < end {}
-            });
+        for (before, after) in [(Tenant::CONNECTING, Tenant::ANONYMOUS_EXPENSIVE), (OTHER, OTHER)] {
+            let client = Client::new(1, None);
+            client.note_tenant(before);
+            admission.measure(&client, None, || compute(2 * EXPENSIVE_ANONYMOUS_STEP));
+            assert_eq!(client.last_tenant(), after);
         }
-        assert_eq!(charged, 100);
+    }
+
+    #[test]
+    fn only_anonymous_clients_queue_by_address() {
+        let count_queues = |tenant: Tenant| {
+            let queues = (0..5000).map(|host: u32| {
+                let client = Client::new(1, Some((host.to_be_bytes(), 1).into()));
+                client.note_tenant(tenant);
+                queue_of(&client)
+            });
+            queues.collect::<HashSet<_>>().len()
+        };
+
+        assert_eq!(count_queues(Tenant::ANONYMOUS), 64);
+        assert_eq!(count_queues(OTHER), 1);
+    }
+
+    #[test]
+    fn work_is_charged_before_the_tenant_changes() {
+        assert!(finishes_without_turn(async |admission, client| {
+            compute(3 * LONG_STEP);
+            admission.continue_for(client, OTHER).await;
+            assert!(was_charged(admission, HOSTILE));
+            assert!(!was_charged(admission, OTHER));
+        }));
+    }
+
+    #[test]
+    fn change_to_a_congested_tenant_needs_a_turn() {
+        assert!(!finishes_without_turn(async |admission, client| {
+            congest(admission, OTHER);
+            admission.continue_for(client, OTHER).await;
+        }));
+    }
+
+    #[test]
+    fn any_wake_up_needs_a_turn() {
+        assert!(!finishes_without_turn(async |admission, _| {
+            congest(admission, HOSTILE);
+            yield_now().await;
+        }));
+    }
+
+    #[test]
+    fn wake_up_in_a_shared_queue_needs_no_turn() {
+        assert!(finishes_without_turn(async |admission, _| {
+            congest(admission, HOSTILE);
+            in_shared_queue(yield_now()).await;
+        }));
+    }
+
+    #[test]
+    fn shared_queue_does_not_admit_the_next_request() {
+        assert!(!finishes_without_turn(async |admission, client| {
+            congest(admission, HOSTILE);
+            in_shared_queue(yield_now()).await;
+            admission.continue_for(client, HOSTILE).await;
+        }));
     }
 
     #[tokio::test]
     async fn request_overtakes_a_congested_tenant() {
-        let admission = WorkerAdmission::new(1);
-        admission.slot(HOSTILE).store(u64::MAX, Ordering::Relaxed);
+        let admission = Arc::new(WorkerAdmission::new(1));
+        congest(&admission, HOSTILE);
         let steps = Arc::new(AtomicUsize::new(0));
 
         let mut hostile = tokio::task::JoinSet::new();
-        for _ in 0..100 {
-            let turn = admission.turn(HOSTILE).unwrap();
+        for id in 0..100 {
+            let admission = admission.clone();
             let steps = steps.clone();
             hostile.spawn(async move {
-                turn.await;
-                steps.fetch_add(1, Ordering::Relaxed);
+                let client = Client::new(id, None);
+                let task = pin!(async {
+                    admission.continue_for(&client, HOSTILE).await;
+                    steps.fetch_add(1, Ordering::Relaxed);
+                });
+                admission.run(&client, task).await.unwrap();
             });
         }
 

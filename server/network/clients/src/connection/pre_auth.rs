@@ -36,10 +36,6 @@ impl<S: Socket> ServedConnection<S> {
         let next = self.limited_request(bounds).await?;
         if !next.as_ref().is_ok_and(is_ordinary) {
             self.client.note_tenant(Tenant::ANONYMOUS_EXPENSIVE);
-            if let Some(turn) = self.server.compute_pool().worker_turn(Tenant::ANONYMOUS_EXPENSIVE)
-            {
-                turn.await;
-            }
         }
         Ok(next)
     }

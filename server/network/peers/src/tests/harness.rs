@@ -154,8 +154,10 @@ async fn serve(stream: TcpStream, links: Arc<PeerLinks>, tls: Option<Arc<TlsCont
         }
     };
     let Ok(request) = decode(message, DecodeLimits::default()) else { return };
-    if opens_link(&request) {
-        links.accept(stream, frames, &request, ("test", caller)).await;
+    if opens_link(&request)
+        && let Some(link) = links.accept(&mut stream, &mut frames, &request, "test").await
+    {
+        links.serve(link, stream, frames, ("test", caller)).await;
     }
 }
 

@@ -7,7 +7,9 @@ use crate::hello::{Opening, Purpose, proof_command};
 use crate::{Identity, Keys, frames};
 use quire_bson::{DocBuf, Document, ObjectId};
 use quire_consensus::{MESSAGE_BYTES_MAX, Message};
-use quire_protocol::{ClientReply, DecodeLimits, FrameBuffer, MessageFlags, MsgRequest};
+use quire_protocol::{
+    ClientReply, Compressor, DecodeLimits, FrameBuffer, MessageFlags, MsgRequest, compress,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -188,6 +190,25 @@ async fn frames_pipelined_after_proof_are_delivered() {
     frames::append(&mut out, &Message::Gossip(b"early".to_vec()).encode());
     stream.write_all(&out).await.expect("sent");
     eventually("the message arrives", || node.gossip_from(7) == ["early"]).await;
+}
+
+#[tokio::test]
+async fn compressed_proof_is_not_decoded() {
+    let node = HarnessNode::start(5).await;
+    let mut stream = TcpStream::connect(&node.host).await.expect("connected");
+    run_command(&mut stream, &opening(7).command()).await.expect("a challenge");
+
+    let proof = proof_command(None);
+    let body = proof.as_raw();
+    let mut out = Vec::new();
+    MsgRequest { request_id: 2, flags: MessageFlags::NONE, body, sequences: &[] }.write(&mut out);
+    compress(&mut out, 0, Compressor::Zstd);
+    stream.write_all(&out).await.expect("sent");
+
+    assert!(
+        stream.read_u8().await.is_err(),
+        "the member must close the connection without a reply"
+    );
 }
 
 #[tokio::test]
