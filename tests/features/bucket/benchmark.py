@@ -9,7 +9,6 @@ import random
 import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from pymongo import MongoClient
 
@@ -36,13 +35,9 @@ def latencies(operation) -> list[float]:
     return found
 
 
-def cpu_seconds(server) -> float:
-    return sum(map(int, Path(f"/proc/{server.pid}/stat").read_text().split()[13:15])) / os.sysconf("SC_CLK_TCK")
-
-
 def wait_for_compactions(server) -> None:
     before = -1
-    while (now := cpu_seconds(server)) > before + 0.1:
+    while (now := server.cpu_seconds()) > before + 0.1:
         before = now
         time.sleep(3)
 
@@ -71,18 +66,18 @@ def test_benchmark(url):
         items, baseline = client.shop.items, local.client().shop.items
         load(baseline, range(COUNT // 10))
         for ids in (range(COUNT // 10), range(COUNT // 10, COUNT)):
-            before = cpu_seconds(server)
+            before = server.cpu_seconds()
             load(items, ids)
-            print(f"\nOn disk after loading: {disk_bytes(server) >> 20} MiB; {(cpu_seconds(server) - before) / len(ids) * 1e6:.0f} µs of CPU per document")
+            print(f"\nOn disk after loading: {disk_bytes(server) >> 20} MiB; {(server.cpu_seconds() - before) / len(ids) * 1e6:.0f} µs of CPU per document")
             settle(client)
             wait_for_compactions(server)
             print(f"On disk after the uploads: {disk_bytes(server) >> 20} MiB; {status(client)}")
             add_reader(tiered, flags)
-        before, misses = cpu_seconds(server), status(client)["misses"]
+        before, misses = server.cpu_seconds(), status(client)["misses"]
         cold = latencies(lambda: list(items.find({"_id": {"$in": random.sample(range(COUNT), 100)}})))
         print(f"$in of 100 cold ids: {statistics.median(cold):.0f} ms")
         misses = status(client)["misses"] - misses
-        print(f"{misses / len(cold) / 100:.2f} downloads per id, {(cpu_seconds(server) - before) / misses * 1e6:.0f} µs of CPU each")
+        print(f"{misses / len(cold) / 100:.2f} downloads per id, {(server.cpu_seconds() - before) / misses * 1e6:.0f} µs of CPU each")
         list(items.find({"_id": {"$lt": HOT}}))
         readers = multiprocessing.Process(target=read_cold, args=(server.address, tiered.login))
         readers.start()
@@ -92,6 +87,6 @@ def test_benchmark(url):
         for name, run in [("reads", lambda it, n: it.find_one(n)), ("writes", lambda it, n: it.update_one({"_id": n}, {"$inc": {"n": 1}}))]:
             rates = []
             for process, collection in [(server, items), (local.primary(), baseline)]:
-                before, count = cpu_seconds(process), len(latencies(lambda: run(collection, random.randrange(HOT))))
-                rates.append((count, count / (cpu_seconds(process) - before)))
+                before, count = process.cpu_seconds(), len(latencies(lambda: run(collection, random.randrange(HOT))))
+                rates.append((count, count / (process.cpu_seconds() - before)))
             print(f"Hot {name}, bucket / local: {rates[0][0] / rates[1][0]:.2f} per second, {rates[0][1] / rates[1][1]:.2f} per CPU second")

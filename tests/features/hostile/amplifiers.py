@@ -50,6 +50,8 @@ def distinct_fields(document: dict[str, Any], count: int | None = None, suffix: 
 
 AMPLIFIERS = [
     Amplifier("long", (str,), lambda text: text + "a" * BYTES),
+    # Unicode normalisation turns this character into 18.
+    Amplifier("expanding", (str,), lambda text: text + "\ufdfa" * (BYTES // 3)),
     Amplifier("words", (str,), lambda text: " ".join([text, *map(str, range(BYTES // 7))])),
     Amplifier("dotted", (str,), lambda text: text + ".a" * (BYTES // 2)),
     Amplifier("million", (int, float), lambda _: 2_000_000, reads_large_data=True),

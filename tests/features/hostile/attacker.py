@@ -42,9 +42,9 @@ def prepare(root: Client, members: int) -> None:
             collection.insert_one({"_id": number, **document})
 
 
-def encode(command: Document) -> bytes:
+def encode(command: Document, flags: int = 0) -> bytes:
     defaults = {"$db": DATABASE, "$readPreference": {"mode": "nearest"}}
-    return op_msg(command | {name: value for name, value in defaults.items() if name not in command})
+    return op_msg(command | {name: value for name, value in defaults.items() if name not in command}, flags)
 
 
 def error_of(reply: RawBSONDocument) -> RawBSONDocument | None:

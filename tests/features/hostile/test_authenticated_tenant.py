@@ -18,14 +18,14 @@ from harness.server import Server
 
 class Tenant:
     def __init__(self, server: Server, clients: ExitStack) -> None:
-        self._server = server
+        self.server = server
         self._clients = clients
         clients.enter_context(server.client()).admin.command("createUser", "root", pwd="secret", roles=["root"])
         self.root = clients.enter_context(server.client(username="root", password="secret"))
 
     def new_user(self, name: str, roles: list[str]) -> Database:
         self.root.hostile.command("createUser", name, pwd="secret", roles=roles)
-        client = self._server.client(username=name, password="secret", authSource="hostile", retryReads=False, retryWrites=False)
+        client = self.server.client(username=name, password="secret", authSource="hostile", retryReads=False, retryWrites=False)
         return self._clients.enter_context(client).hostile
 
 
@@ -75,6 +75,26 @@ def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path
     ]:
         with suppress(OperationFailure):
             database.command(command)
+
+
+def test_long_password_is_not_normalised(tenant: Tenant) -> None:
+    database = tenant.new_user("owner", ["dbOwner"])
+    with pytest.raises(OperationFailure, match="password is longer"):
+        database.command("createUser", "new", pwd="\ufdfa" * 5_000_000, roles=[])
+
+
+def test_handshakes_do_not_read_a_large_user_again(tenant: Tenant) -> None:
+    tenant.root.hostile.command("createUser", "a.b", pwd="secret", roles=[], customData={"text": "x" * 15_000_000})
+
+    def cost(database: str, user: str) -> float:
+        before = tenant.server.cpu_seconds()
+        for _ in range(1000):
+            tenant.root.admin.command("hello", saslSupportedMechs={"db": database, "user": user})
+        return tenant.server.cpu_seconds() - before
+
+    tolerated = cost("hostile", "unknown") + 1
+    assert cost("hostile", "a.b") < tolerated
+    assert cost("hostile.a", "b") < tolerated
 
 
 def test_document_with_too_many_unique_keys_is_rejected(tenant: Tenant) -> None:

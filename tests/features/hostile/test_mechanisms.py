@@ -7,7 +7,6 @@ import os
 import resource
 import socket
 import struct
-import zlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
@@ -25,10 +24,8 @@ from harness.fail_points import fail_point
 from harness.replica_set import ReplicaSet
 from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
-from harness.wire import OP_MSG
+from harness.wire import MORE_TO_COME, op_compressed
 
-OP_COMPRESSED = 2012
-ZLIB = 2
 WRITE_CONCERN_FAILED = 64
 RESUMED_BUILD_FAILED = 7100020
 OLD_READERS_ENDED = 7148003
@@ -338,12 +335,11 @@ def test_largest_message_leaves_room_for_cursors_and_other_databases(client: Cli
 
 
 def test_compressed_messages_count_with_their_full_size(server: Server) -> None:
-    body = encode({"find": "items", "comment": "x" * 15_000_000})[16:]
-    payload = struct.pack("<iiB", OP_MSG, len(body), ZLIB) + zlib.compress(body)
+    message = op_compressed(encode({"find": "items", "comment": "x" * 15_000_000}))
     with ExitStack() as sockets:
         connections = [sockets.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(80)]
         for connection in connections:
-            connection.sendall(struct.pack("<iiii", 16 + len(payload), 1, 0, OP_COMPRESSED) + payload)
+            connection.sendall(message)
         assert all(connection.recv(1) for connection in connections)
 
 
@@ -632,9 +628,7 @@ def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Clie
 
 
 def test_unacknowledged_writes_of_closed_connections_are_limited(server: Server, client: Client) -> None:
-    more_to_come = 2
-    message = bytearray(encode({"update": "items", "updates": [{"q": {}, "u": {"n": 2}}], "writeConcern": {"w": 0}}))
-    struct.pack_into("<I", message, 16, more_to_come)
+    message = encode({"update": "items", "updates": [{"q": {}, "u": {"n": 2}}], "writeConcern": {"w": 0}}, MORE_TO_COME)
 
     client.hostile.items.insert_one({})
     with client.start_session() as session, session.start_transaction():

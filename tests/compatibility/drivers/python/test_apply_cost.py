@@ -35,11 +35,6 @@ def peak_memory(server: Server) -> int:
     return next(int(line.split()[1]) << 10 for line in lines if line.startswith("VmHWM"))
 
 
-def cpu_seconds(server: Server) -> float:
-    fields = Path(f"/proc/{server.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 @pytest.fixture
 def own() -> Iterator[Server]:
     flags = ("--wiredTigerCacheSizeGB", "0.25", "--setParameter", "ttlMonitorSleepSecs=1")
@@ -257,7 +252,7 @@ def test_key_generation_is_not_quadratic(own: Server, things: Things, case: str)
     things.create_index(key, **options)
 
     def cost(document: dict[str, Any]) -> float:
-        before = cpu_seconds(own)
+        before = own.cpu_seconds()
         try:
             things.insert_one(document)
         except OperationFailure as error:
@@ -265,7 +260,7 @@ def test_key_generation_is_not_quadratic(own: Server, things: Things, case: str)
         things.update_many({}, {"$set": {"changed": True}})
         assert things.database.command("validate", "things")["valid"]
         things.delete_many({})
-        return cpu_seconds(own) - before
+        return own.cpu_seconds() - before
 
     small, large = cost(make(10_000)), cost(make(80_000))
     # Linear growth is 8 times and quadratic growth 64 times.
@@ -285,10 +280,10 @@ def test_time_series_backfill_is_merged_in_the_background(own: Server, things: T
 
     for sensor in range(sensors):
         things.insert_many(measurement(sensor, 2 * n, 15_000) for n in range(16))
-    loaded = cpu_seconds(own)
+    loaded = own.cpu_seconds()
 
     things.insert_many(measurement(sensor, 15, 0) for sensor in range(sensors))
 
-    assert cpu_seconds(own) - loaded < loaded / 4
+    assert own.cpu_seconds() - loaded < loaded / 4
     assert things.count_documents({"noise": b""}) == sensors
     eventually(lambda: examined() < 4 * sensors, "scans to skip column blocks again")

@@ -73,6 +73,11 @@ class Server:
         assert self._process is not None, "the server is not running"
         return self._process.pid
 
+    def cpu_seconds(self) -> float:
+        """Returns the user and system time of the process."""
+        fields = Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     def client(self, **options: Any) -> Client:
         options.setdefault("serverSelectionTimeoutMS", 10_000)
         return MongoClient(self.uri, **options)

@@ -1,0 +1,134 @@
+"""Work that never reaches the compute pool: short requests, however a connection delivers them, and wire compression.
+
+Each attack queues many seconds of work. A delay is measured in the server's CPU time, which a busy machine does not inflate.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import socket
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+
+import pytest
+from attacker import encode
+from observers import LIMIT, TOLERATED_MIB, memory_mib
+from operands import Document
+from test_mechanisms import send_without_reading, spare_connections
+
+from harness.server import Client, Server
+from harness.waiting import eventually
+from harness.wire import EXHAUST_ALLOWED, MORE_TO_COME, op_compressed, op_msg
+
+DELAY_MAX_CPU_SECONDS = 1.5
+
+SUM = {"$reduce": {"input": {"$range": [0, "$n"]}, "initialValue": 0, "in": {"$add": ["$$value", 1]}}}
+TERMS = 20_000
+# Takes a few milliseconds.
+QUERY = {"find": "items", "filter": {"_id": 0}, "projection": {"sum": SUM}}
+# Unlike a query, this command never yields by itself.
+SYNCHRONOUS = {"listCommands": 1}
+
+
+def connect(server: Server, held: ExitStack, count: int, database: str = "hostile") -> list[socket.socket]:
+    """Returns connections whose last request went to `database`."""
+    connections = [send_without_reading(server, held, {"ping": 1, "$db": database}) for _ in range(count)]
+    assert all(connection.recv(1) for connection in connections)
+    return connections
+
+
+def restrict_to_one_cpu(server: Server) -> None:
+    """Keeps a large machine from finishing the queued work before the test looks at it."""
+    for thread in os.listdir(f"/proc/{server.pid}/task"):
+        with suppress(ProcessLookupError):
+            os.sched_setaffinity(int(thread), [min(os.sched_getaffinity(0))])
+
+
+def send_to_all(connections: list[socket.socket], messages: bytes) -> None:
+    for connection in connections:
+        connection.sendall(messages)
+
+
+def many_connections(server: Server, client: Client, held: ExitStack) -> None:
+    send_to_all(connect(server, held, spare_connections(client)), encode(QUERY))
+
+
+def change_of_database(server: Server, client: Client, held: ExitStack) -> None:
+    send_to_all(connect(server, held, spare_connections(client), "idle"), encode(QUERY))
+
+
+def pipeline_without_replies(server: Server, client: Client, held: ExitStack) -> None:
+    messages = encode(SYNCHRONOUS, MORE_TO_COME) * 50_000
+    for connection in connect(server, held, 64):
+        connection.send(messages, socket.MSG_DONTWAIT)
+
+
+def pipeline_that_ends_in_another_database(server: Server, client: Client, held: ExitStack) -> None:
+    send_to_all(connect(server, held, 800), encode(SYNCHRONOUS, MORE_TO_COME) * 100 + encode({"ping": 1, "$db": "idle"}))
+
+
+def exhaust_cursors(server: Server, client: Client, held: ExitStack) -> None:
+    session = held.enter_context(client.start_session())
+    connections = connect(server, held, 200)
+    replies = [client.hostile.command("find", "items", projection={"sum": SUM}, batchSize=0, session=session) for _ in connections]
+    for connection, reply in zip(connections, replies, strict=True):
+        get_more = {"getMore": reply["cursor"]["id"], "collection": "items", "batchSize": 1, "lsid": session.session_id}
+        connection.sendall(encode(get_more, EXHAUST_ALLOWED))
+
+
+@pytest.mark.parametrize("attack", [many_connections, change_of_database, pipeline_without_replies, pipeline_that_ends_in_another_database, exhaust_cursors])
+def test_reads_overtake_short_requests(attack: Callable[[Server, Client, ExitStack], None]) -> None:
+    with Server(*LIMIT) as server, server.client(retryReads=False) as client, ExitStack() as held:
+        client.hostile.items.insert_many({"_id": number, "n": TERMS} for number in range(1000))
+        client.bystander.items.insert_one({})
+        attack(server, client, held)
+
+        end = server.cpu_seconds() + 1
+        while (before := server.cpu_seconds()) < end:
+            assert client.bystander.items.find_one()
+            assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
+
+
+@pytest.mark.parametrize("database", [{"$db": "hostile"}, {}], ids=["executed", "rejected"])
+def test_closed_connections_with_pipelined_messages_are_limited(database: Document) -> None:
+    message = op_compressed(op_msg({"ping": 1, "comment": [[None] * 10] * 1000} | database, MORE_TO_COME))
+    with Server(*LIMIT) as server, server.client() as client:
+        restrict_to_one_cpu(server)
+        with ExitStack() as held:
+            send_to_all(connect(server, held, min(spare_connections(client), 1500)), message * 20)
+
+        eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 520, "the excess connections to close")
+        assert client.admin.command("serverStatus")["network"]["numRequests"] < 1000 * 20
+
+
+def test_closed_connections_leave_the_queue() -> None:
+    with Server(*LIMIT) as server, server.client() as client:
+        client.hostile.items.insert_one({"_id": 0, "n": TERMS})
+        restrict_to_one_cpu(server)
+        with ExitStack() as held:
+            send_to_all(connect(server, held, spare_connections(client)), encode(QUERY))
+
+        eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 520, "the excess connections to close")
+        assert client.admin.command("serverStatus")["opcounters"]["query"] < 4000
+
+
+def test_message_of_empty_blocks_is_rejected() -> None:
+    four_empty_blocks = bytes.fromhex("0208208000")
+    with Server(*LIMIT) as server, socket.create_connection(("127.0.0.1", server.port)) as connection:
+        connection.sendall(op_compressed(encode({"ping": 1}), four_empty_blocks * 1_000_000))
+        assert not connection.recv(1)
+
+
+@pytest.mark.parametrize("size", [600_000, 15_000_000])
+def test_compressed_replies_use_few_threads_and_do_not_stall(size: int) -> None:
+    # Deflate is slowest on random text with a small alphabet.
+    text = random.Random(1).randbytes(size).translate(b"acgt" * 64)
+    with Server(*LIMIT) as server, server.client() as client, ExitStack() as held:
+        client.hostile.items.insert_one({"text": text})
+        connections = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(200)]
+        send_to_all(connections, op_compressed(encode({"find": "items"})))
+
+        assert all(connection.recv(1) for connection in connections)
+        assert len(os.listdir(f"/proc/{server.pid}/task")) < 50 + 4 * os.cpu_count()
+        assert memory_mib(server) <= TOLERATED_MIB
