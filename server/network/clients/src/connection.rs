@@ -275,7 +275,7 @@ impl<S: Socket> ServedConnection<S> {
             }
             Err(Rejected::WithReply(rejection)) => {
                 self.intake.release();
-                WORKERS.continue_for(&self.client, self.client.last_tenant()).await;
+                WORKERS.continue_for(&self.client, || self.client.last_tenant()).await;
 
                 let id = self.response_id();
                 match rejection.write(&mut self.out, id) {
@@ -301,7 +301,8 @@ impl<S: Socket> ServedConnection<S> {
         else {
             // A client that has just logged in leaves the queue of the other logins.
             if self.client.last_tenant().is_anonymous() {
-                WORKERS.continue_for(&self.client, self.default_tenant()).await;
+                let tenant = self.default_tenant();
+                WORKERS.continue_for(&self.client, || tenant).await;
             }
             return self.request_within(self.limits()).await;
         };
@@ -533,9 +534,9 @@ impl<S: Socket> ServedConnection<S> {
         request: &Request,
         shared: Option<&Arc<Request>>,
     ) -> Result<Option<Box<Request>>, CloseReason> {
-        let tenant = tenant_of(self.server.security(), &self.client, request.database());
         let mut reply_to = request.reply_to();
         loop {
+            let tenant = || tenant_of(self.server.security(), &self.client, request.database());
             WORKERS.continue_for(&self.client, tenant).await;
             let response = self.run_once(request, shared).await?;
             let answer = match response {

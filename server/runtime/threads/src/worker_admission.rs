@@ -146,17 +146,20 @@ impl WorkerAdmission {
     }
 
     /// Makes `tenant` the client's tenant, and waits until a task in [`WorkerAdmission::run`] may do more work for it.
-    pub async fn continue_for(&self, client: &Client, tenant: Tenant) {
-        // A step is charged when it ends, so it must end before the tenant changes.
+    pub async fn continue_for(&self, client: &Client, tenant: impl FnOnce() -> Tenant) {
+        // End the step before choosing the tenant, because that charges the client and can classify it as expensive.
         if STEP.get().is_some_and(|step| step.started.elapsed() >= LONG_STEP) {
             yield_now().await;
         }
 
-        client.note_tenant(tenant);
-        let lacks_turn = || STEP.get().is_some_and(|step| step.admitted != Some(tenant));
-        while lacks_turn() && self.is_congested(tenant) {
+        client.note_tenant(tenant());
+        while self.needs_turn(client.last_tenant()) {
             yield_now().await;
         }
+    }
+
+    fn needs_turn(&self, tenant: Tenant) -> bool {
+        STEP.get().is_some_and(|step| step.admitted != Some(tenant)) && self.is_congested(tenant)
     }
 
     /// The permit ends before the step, which may wait for the disk or leave the worker.
@@ -286,6 +289,15 @@ mod tests {
     }
 
     #[test]
+    fn client_stays_expensive_for_its_next_request() {
+        assert!(finishes_without_turn(async |admission, client| {
+            compute(2 * EXPENSIVE_ANONYMOUS_STEP);
+            admission.continue_for(client, || client.anonymous_tenant()).await;
+            assert_eq!(client.last_tenant(), Tenant::ANONYMOUS_EXPENSIVE);
+        }));
+    }
+
+    #[test]
     fn only_anonymous_clients_queue_by_address() {
         let count_queues = |tenant: Tenant| {
             let queues = (0..5000).map(|host: u32| {
@@ -304,7 +316,7 @@ mod tests {
     fn work_is_charged_before_the_tenant_changes() {
         assert!(finishes_without_turn(async |admission, client| {
             compute(3 * LONG_STEP);
-            admission.continue_for(client, OTHER).await;
+            admission.continue_for(client, || OTHER).await;
             assert!(was_charged(admission, HOSTILE));
             assert!(!was_charged(admission, OTHER));
         }));
@@ -314,7 +326,7 @@ mod tests {
     fn change_to_a_congested_tenant_needs_a_turn() {
         assert!(!finishes_without_turn(async |admission, client| {
             congest(admission, OTHER);
-            admission.continue_for(client, OTHER).await;
+            admission.continue_for(client, || OTHER).await;
         }));
     }
 
@@ -339,7 +351,7 @@ mod tests {
         assert!(!finishes_without_turn(async |admission, client| {
             congest(admission, HOSTILE);
             in_shared_queue(yield_now()).await;
-            admission.continue_for(client, HOSTILE).await;
+            admission.continue_for(client, || HOSTILE).await;
         }));
     }
 
@@ -356,7 +368,7 @@ mod tests {
             hostile.spawn(async move {
                 let client = Client::new(id, None);
                 let task = pin!(async {
-                    admission.continue_for(&client, HOSTILE).await;
+                    admission.continue_for(&client, || HOSTILE).await;
                     steps.fetch_add(1, Ordering::Relaxed);
                 });
                 admission.run(&client, task).await.unwrap();
