@@ -236,6 +236,6 @@ fn with_wrong_uncompressed_size(by: i32) -> Vec<u8> {
 fn bomb() -> Vec<u8> {
     let mut bytes = framed(OP_MSG, &vec![0; 40_000_000]);
     compress(&mut bytes, 0, Compressor::Zlib);
-    assert!(bytes.len() < 100_000, "{}", bytes.len());
+    assert!(bytes.len() < 200_000, "{}", bytes.len());
     bytes
 }

@@ -384,7 +384,7 @@ fn oversized_results_use_cursor() {
     let rig = Rig::new();
     let index = doc! {"key": {"a": 1}, "name": "a_1", "unique": true};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
-    let long = "x".repeat(1 << 20);
+    let long = "x".repeat(2 << 20);
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 0, "a": long.as_str()}]});
     let operation = |id: i32| doc! {"insert": 0, "document": {"_id": id, "a": long.as_str()}};
     let operations: Vec<Document> = (1..12).map(operation).collect();
