@@ -3,13 +3,13 @@
 use quire_bson::{DocBuf, FieldReader};
 use quire_errors::Result;
 use quire_execution::Query;
-use quire_memory::{MemoryCharge, MemoryUser};
 use quire_privileges::RequiredPrivileges;
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::owner;
 use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
+use quire_transactions::cursor_memory::CursorMemory;
 use quire_transactions::cursors::{Cursor, CursorUse};
 use std::sync::Arc;
 
@@ -70,8 +70,7 @@ pub fn cursor_reply(
                 held_back: None,
                 left: None,
                 scripts: None,
-                memory: MemoryCharge::new(budget, MemoryUser::Cursors),
-                accounts: Vec::new(),
+                memory: CursorMemory::new(budget),
                 claim: context.server.cursors().claim()?,
             },
             context.server.host().random(),

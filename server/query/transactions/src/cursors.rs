@@ -3,19 +3,20 @@
 //! A cursor in use is checked out of the registry; killing it interrupts the operation that holds
 //! it.
 
+use crate::cursor_memory::CursorMemory;
 use parking_lot::Mutex;
 use quire_bson::DocBuf;
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
-use quire_memory::{FairQuota, MemoryAccount, MemoryCharge, QuotaClaim};
+use quire_memory::{FairQuota, QuotaClaim};
 use quire_privileges::RequiredPrivileges;
 use quire_query::scripts::Scripts;
 use quire_request::lsid::{format_session, session_key};
 use quire_request::operations::{Operation, Stop};
 use quire_telemetry::query_stats::QueryRecord;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -56,9 +57,7 @@ pub struct Cursor {
     pub scripts: Option<Arc<dyn Scripts>>,
     /// The memory that the cursor has reserved from the server's budget, excluding its pipeline
     /// stages.
-    pub memory: MemoryCharge,
-    /// The accounts of the operations that allocated the query's state.
-    pub accounts: Vec<MemoryAccount>,
+    pub memory: CursorMemory,
     /// See [`Cursors::claim`].
     pub claim: QuotaClaim,
 }
@@ -95,9 +94,6 @@ pub struct CursorOwner {
 /// Approximate memory used by a cursor whose query has no state.
 const OWN_BYTES: usize = 4 << 10;
 
-/// The size from which a measurement is more accurate than the estimate.
-const MEASURED_BYTES_MIN: usize = 128 << 10;
-
 impl Cursor {
     /// Suspends an idle cursor and reserves its memory from the server's budget. Fails if the
     /// memory limit is exceeded.
@@ -106,22 +102,7 @@ impl Cursor {
         let held_back = self.held_back.as_ref().map_or(0, |doc| doc.as_bytes().len());
         let parts = [self.originating.as_bytes().len(), held_back, self.query.bytes()];
         let bytes = parts.into_iter().fold(OWN_BYTES, usize::saturating_add);
-        let measured = self.measure();
-        Ok(self.memory.hold(bytes.max(measured))?)
-    }
-
-    /// Returns the memory of a large query, such as its parse trees, apart from what its stages have
-    /// reserved. Returns zero for a small one, for which sampling is too coarse.
-    fn measure(&mut self) -> usize {
-        self.accounts.extend(MemoryAccount::current());
-        self.accounts.retain(|account| account.bytes() > 0);
-
-        let bytes: usize = self.accounts.iter().map(MemoryAccount::bytes).sum();
-        if bytes < MEASURED_BYTES_MIN {
-            0
-        } else {
-            bytes.saturating_sub(self.query.release_memory())
-        }
+        Ok(self.memory.reserve(bytes, self.query.release_memory())?)
     }
 }
 
@@ -184,6 +165,8 @@ pub struct CursorCounts {
 pub struct Cursors {
     quota: FairQuota,
     slots: Mutex<BTreeMap<i64, Slot>>,
+    /// The id of the cursor that last became idle.
+    last_suspended: AtomicI64,
     timed_out: AtomicU64,
     opened: AtomicU64,
 }
@@ -193,6 +176,7 @@ impl Default for Cursors {
         Cursors {
             quota: FairQuota::new(OPEN_MAX),
             slots: Mutex::default(),
+            last_suspended: AtomicI64::new(0),
             timed_out: AtomicU64::new(0),
             opened: AtomicU64::new(0),
         }
@@ -218,7 +202,7 @@ impl Cursors {
             id = id.checked_add(1).unwrap_or(1);
         }
         cursor.id = id;
-        slots.insert(id, Slot::Idle { cursor: Box::new(cursor), since: Instant::now() });
+        self.insert_idle(&mut slots, Box::new(cursor));
         self.opened.fetch_add(1, Ordering::Relaxed);
         Ok(id)
     }
@@ -260,6 +244,8 @@ impl Cursors {
         check_owner(cursor, operation)?;
         check_session(cursor, lsid)?;
         check_transaction(cursor, transaction)?;
+        cursor.memory.settle();
+
         let busy = Slot::Busy {
             namespace: cursor.namespace.clone(),
             lsid: cursor.lsid.clone(),
@@ -280,13 +266,20 @@ impl Cursors {
         let mut slots = self.slots.lock();
         let id = cursor.id;
         match slots.get(&id) {
-            Some(Slot::Busy { killed: false, .. }) => {
-                slots.insert(id, Slot::Idle { cursor, since: Instant::now() });
-            }
+            Some(Slot::Busy { killed: false, .. }) => self.insert_idle(&mut slots, cursor),
             _ => {
                 slots.remove(&id);
             }
         }
+    }
+
+    /// Stores a suspended cursor, and settles the previous one, whose operation has usually ended by now.
+    fn insert_idle(&self, slots: &mut BTreeMap<i64, Slot>, cursor: Box<Cursor>) {
+        let previous_id = self.last_suspended.swap(cursor.id, Ordering::Relaxed);
+        if let Some(Slot::Idle { cursor: previous, .. }) = slots.get_mut(&previous_id) {
+            previous.memory.settle();
+        }
+        slots.insert(cursor.id, Slot::Idle { cursor, since: Instant::now() });
     }
 
     fn close(&self, id: i64) {

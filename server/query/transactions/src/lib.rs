@@ -3,6 +3,7 @@
 
 pub mod checkouts;
 pub mod concerns;
+pub mod cursor_memory;
 pub mod cursors;
 pub mod error_labels;
 pub mod retryable_writes;

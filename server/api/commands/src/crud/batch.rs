@@ -6,7 +6,7 @@ use super::idle_spill::spill_if_needed;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser, unattributed};
+use quire_memory::{MemoryBudget, unattributed};
 use quire_query::PipelineRow;
 use quire_query::pipeline::{Flow, Stopped};
 use quire_request::reply::Reply;
@@ -14,6 +14,7 @@ use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::owner;
 use quire_server_state::Context;
 use quire_transactions::checkouts::TransactionStatement;
+use quire_transactions::cursor_memory::CursorMemory;
 use quire_transactions::cursors::{Cursor, CursorUse};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -237,7 +238,6 @@ pub async fn open_cursor(
     let mut id = 0;
     if !ended {
         spill_if_needed(context, &mut query).await?;
-        let memory = MemoryCharge::new(&context.server.workspace().memory, MemoryUser::Cursors);
         let cursor = Cursor {
             id: 0,
             namespace: namespace.clone(),
@@ -259,8 +259,7 @@ pub async fn open_cursor(
             left,
             snapshot: context.concerns.snapshot().cloned(),
             scripts: context.scripts_used(),
-            memory,
-            accounts: Vec::new(),
+            memory: CursorMemory::new(&context.server.workspace().memory),
             claim: context.server.cursors().claim()?,
         };
         id = context.server.cursors().open(cursor, context.server.host().random())?;
