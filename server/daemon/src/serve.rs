@@ -215,6 +215,7 @@ async fn run(
         connections,
         shutdown: shutdown.clone(),
         connections_max,
+        lingering: Acceptor::lingering_quota(connections_max),
         quiet: settings.log.quiet,
         links: replication.as_ref().map(|replication| replication.links.clone()),
         script_threads: Arc::new(ScriptThreads::default()),

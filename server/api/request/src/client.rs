@@ -10,16 +10,12 @@ use quire_memory::{FairQuota, QuotaClaim, Tenant};
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
 /// How often a connection checks for a disconnect while it does not read its socket.
 pub const HANG_UP_POLL: Duration = Duration::from_millis(500);
-
-/// Limits the closed connections that continue, as they may still hold unacknowledged writes. They count towards the
-/// connection limit, but no proxy or firewall can see them.
-static LINGERING_CONNECTIONS: LazyLock<FairQuota> = LazyLock::new(|| FairQuota::new(500));
 
 /// Maximum size of the handshake's client metadata document.
 const METADATA_BYTES_MAX: usize = 512;
@@ -45,6 +41,8 @@ pub struct Client {
     pub is_migration: bool,
     /// Whether the client is connected through the WebSocket tunnel of the HTTP port.
     pub is_tunnelled: bool,
+    /// Limits the closed connections that continue, as they may still hold unacknowledged writes.
+    pub lingering_quota: Option<FairQuota>,
     metadata: OnceLock<DocBuf>,
     compressors: Mutex<Vec<&'static str>>,
     /// The topology version last sent by a streaming `hello` on this connection.
@@ -78,6 +76,7 @@ impl Client {
             local_address: None,
             is_migration: false,
             is_tunnelled: false,
+            lingering_quota: None,
             metadata: OnceLock::new(),
             compressors: Mutex::new(Vec::new()),
             streamed: Mutex::new(None),
@@ -156,9 +155,11 @@ impl Client {
 
     /// Asks for the connection to continue without its client. Returns whether the tenant's quota allows that.
     pub fn try_linger(&self) -> bool {
+        let Some(quota) = &self.lingering_quota else { return true };
+
         let mut claim = self.lingering.lock();
         if claim.is_none() {
-            *claim = self.last_tenant().enter(|| LINGERING_CONNECTIONS.try_claim_one());
+            *claim = self.last_tenant().enter(|| quota.try_claim_one());
         }
         claim.is_some()
     }
@@ -168,9 +169,9 @@ impl Client {
         *self.lingering.lock() = None;
     }
 
-    /// Returns whether the client has left and [`Client::try_linger`] fails, so that the connection must close.
-    pub fn is_abandoned(&self) -> bool {
-        self.has_hung_up() && !self.try_linger()
+    /// Asks for the connection to continue. If the client has left, that depends on [`Client::try_linger`].
+    pub fn try_continue(&self) -> bool {
+        !self.has_hung_up() || self.try_linger()
     }
 
     /// Returns the peer's address as `ip:port`, in MongoDB's format.

@@ -292,7 +292,7 @@ impl<S: Socket> ServedConnection<S> {
     /// Fails if the connection is abandoned. Messages without a reply would otherwise hide the disconnect until
     /// the last of them is read.
     fn check_hang_up(&self) -> Result<(), CloseReason> {
-        if self.client.is_abandoned() { Err(CloseReason::PeerLeft) } else { Ok(()) }
+        if self.client.try_continue() { Ok(()) } else { Err(CloseReason::PeerLeft) }
     }
 
     async fn next_request(&mut self) -> Result<Result<Request, Rejected>, CloseReason> {
@@ -601,7 +601,7 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Executes a request, cancelling it if the client disconnects. Unacknowledged writes
-    /// continue within [`LINGERING_CONNECTIONS`]. Emulated versions before 4.2 cancel nothing.
+    /// continue within [`Client::lingering_quota`]. Emulated versions before 4.2 cancel nothing.
     async fn run_once(
         &mut self,
         request: &Request,

@@ -13,6 +13,7 @@ use quire_config::Net;
 use quire_config::exit::NET_ERROR;
 use quire_errors::Code;
 use quire_logging::in_context;
+use quire_memory::FairQuota;
 use quire_peers::PeerLinks;
 use quire_process::exit::FatalError;
 use quire_process::shutdown::Shutdown;
@@ -63,6 +64,8 @@ pub struct Acceptor {
     pub connections: Arc<ConnectionRegistry>,
     pub shutdown: Arc<Shutdown>,
     pub connections_max: u64,
+    /// See [`Acceptor::lingering_quota`].
+    pub lingering: FairQuota,
     pub quiet: bool,
     pub links: Option<Arc<PeerLinks>>,
     pub script_threads: Arc<ScriptThreads>,
@@ -238,6 +241,12 @@ async fn on_accept_error(error: &io::Error) {
 }
 
 impl Acceptor {
+    /// Returns the quota of connections that continue after their client has left. No proxy or firewall can see
+    /// them, so they must not fill the connection limit. All tenants together get less than two thirds of it.
+    pub fn lingering_quota(connections_max: u64) -> FairQuota {
+        FairQuota::new(connections_max.div_ceil(2) as usize)
+    }
+
     /// Returns whether connection logging is suppressed. The `quiet` parameter can change at run
     /// time.
     fn is_quiet(&self) -> bool {
@@ -284,6 +293,7 @@ impl Acceptor {
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let mut client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
         client.is_tunnelled = ends.is_some_and(|ends| ends.is_tunnelled);
+        client.lingering_quota = Some(self.lingering.clone());
         let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
         if self.server.info().emulated_version.has(Behaviour::InterruptOnDisconnect) {
             client.watch_remote_end(remote_end);

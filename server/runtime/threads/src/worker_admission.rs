@@ -57,7 +57,7 @@ struct ClockReading {
     cpu: Duration,
 }
 
-/// The client left while its connection waited for a turn; see [`Client::is_abandoned`].
+/// The client left while its connection waited for a turn; see [`Client::try_continue`].
 #[derive(Debug)]
 pub struct Abandoned;
 
@@ -168,8 +168,8 @@ impl WorkerAdmission {
         let _permit = loop {
             match timeout(HANG_UP_POLL, &mut queued).await {
                 Ok(permit) => break permit,
-                Err(_) if client.is_abandoned() => return Err(Abandoned),
-                Err(_) => {}
+                Err(_) if client.try_continue() => {}
+                Err(_) => return Err(Abandoned),
             }
         };
 
