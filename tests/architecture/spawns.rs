@@ -89,3 +89,30 @@ fn background_work_is_supervised() {
     problems.extend(reviewed.keys().map(|path| format!("{path} does not exist")));
     assert!(problems.is_empty(), "use TaskSupervisor, or update REVIEWED: {problems:#?}");
 }
+
+/// The commands that pass work to a blocking thread. Neither the memory limit nor `killOp` can stop it there, so
+/// it must not evaluate a user's filters or expressions.
+const BLOCKING_COMMANDS: &[&str] = &[
+    "access_control/new_password.rs",
+    "administration/fsync.rs",
+    "administration/rotate_certificates.rs",
+    "backup/quire_recover.rs",
+    "catalog/compact.rs",
+    "replica_set/resize_oplog.rs",
+    "test_commands/quire_state_hash.rs",
+];
+
+#[test]
+fn only_reviewed_commands_use_blocking_threads() {
+    let mut found = Vec::new();
+    for (path, source) in files("rs") {
+        if let Some(command) = path.strip_prefix("server/api/commands/src/")
+            && source.contains("run_blocking(")
+        {
+            found.push(command.to_owned());
+        }
+    }
+
+    found.sort();
+    assert_eq!(found, BLOCKING_COMMANDS, "compute in the handler, or update BLOCKING_COMMANDS");
+}

@@ -58,6 +58,12 @@ fn decode_row(value: &[u8]) -> Option<Row<'_>> {
     Row::decode(value)
 }
 
+/// The `pass` callback for a scan that is interrupted through the checkpoint hook.
+pub(crate) fn checkpoint_while_skipping(_: &[u8]) -> ControlFlow<()> {
+    quire_bson::call_checkpoint_hook();
+    ControlFlow::Continue(())
+}
+
 impl ReadView {
     pub(crate) fn new(reader: Arc<dyn Read>, catalog: Arc<Catalog>) -> ReadView {
         ReadView { reader, catalog, stored: None }
@@ -210,9 +216,19 @@ impl ReadView {
     ) -> Result<(), EngineError> {
         let full = prefixed_range(Key::rows_of(collection.0), collection.0, range);
         let rows = space(KeySpace::Rows);
-        self.reader.scan(rows, key_range(&full), Direction::Forward, &mut |key, value| {
+        let mut visit_stored = |key: &[u8], value: &[u8]| {
+            let _pinned = ExternalMemory::borrowed(value.len());
             visit(without_id(key), value)
-        })
+        };
+
+        let _bound = self.value_bound(collection).enter();
+        self.reader.scan_with_progress(
+            rows,
+            key_range(&full),
+            Direction::Forward,
+            &mut visit_stored,
+            &mut checkpoint_while_skipping,
+        )
     }
 
     pub(crate) fn reader(&self) -> &dyn Read {

@@ -5,8 +5,10 @@
 
 use crate::catalog::Collection;
 use crate::engine_keys::{key_range, space};
+use crate::read::checkpoint_while_skipping;
 use crate::{Documents, ReadView};
 use md5::{Digest, Md5};
+use quire_bson::call_checkpoint_hook;
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use std::ops::ControlFlow;
@@ -65,23 +67,27 @@ impl ReadView {
     }
 
     /// Hashes a collection's documents in `_id` order, or in insertion order if it is capped, as
-    /// MongoDB does. Returns `None` once `may_continue` returns false.
-    pub fn documents_hash(
-        &self,
-        collection: &Collection,
-        may_continue: &mut dyn FnMut() -> bool,
-    ) -> Result<Option<StateHash>, EngineError> {
+    /// MongoDB does. The server interrupts it through the checkpoint hook.
+    pub fn documents_hash(&self, collection: &Collection) -> Result<StateHash, EngineError> {
         let mut hash = Md5::new();
-        let mut stopped = false;
         let mut add = |_: &[u8], row: crate::Row<'_>| {
+            call_checkpoint_hook();
             hash.update(row.doc.as_bytes());
-            stopped = !may_continue();
-            if stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            ControlFlow::Continue(())
         };
-        match collection.id_index().is_some() && collection.capped().is_none() {
-            true => self.scan_by_id(collection, &Range::ALL, &mut add)?,
-            false => self.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut add)?,
+
+        let pass = &mut checkpoint_while_skipping;
+        if collection.id_index().is_some() && collection.capped().is_none() {
+            self.scan_by_id_yielding(collection, &Range::ALL, &mut add, pass)?;
+        } else {
+            self.scan_rows_yielding(
+                collection.id,
+                &Range::ALL,
+                Direction::Forward,
+                &mut add,
+                pass,
+            )?;
         }
-        Ok((!stopped).then(|| hash.finalize().into()))
+        Ok(hash.finalize().into())
     }
 }

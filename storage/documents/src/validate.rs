@@ -3,16 +3,17 @@
 //!
 //! The check is read-only and takes bounded memory and linear time: each document's index keys are
 //! generated once and looked up. An index is searched for stray entries only if it has more entries
-//! than those lookups found.
+//! than those lookups found. The server interrupts it through the checkpoint hook.
 
 mod entries;
 
 use crate::catalog::{Collection, Index, IndexState, IndexStorage};
 use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
-use crate::{CollectionCounts, IndexId, ReadView};
+use crate::read::checkpoint_while_skipping;
+use crate::{CollectionCounts, IndexEntry, IndexId, ReadView, VisitEntry};
 use entries::{ExpectedEntries, ExpectedEntry, ScannedEntry};
-use quire_bson::RawDoc;
+use quire_bson::{RawDoc, call_checkpoint_hook};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{KeySpace, Range};
 use quire_records::codec::is_document;
@@ -134,6 +135,7 @@ impl ReadView {
             let mut last = None;
             let mut rows = 0;
             self.scan_raw_rows(collection.id, &range, &mut |row_key, value| {
+                call_checkpoint_hook();
                 check_row(collection, row_key, value, partial_test, report, &mut expected);
                 rows += 1;
                 if rows < CHUNK && expected.bytes < CHUNK_BYTES {
@@ -158,6 +160,7 @@ impl ReadView {
         report: &mut ValidationReport,
     ) -> Result<(), EngineError> {
         for chunk in expected.entries.chunks(CHUNK) {
+            call_checkpoint_hook();
             let keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.key.as_slice()).collect();
             self.reader().get_many(space(KeySpace::Index), &keys, &mut |n, stored| {
                 let ExpectedEntry { index, key, value, is_required } = &chunk[n];
@@ -185,7 +188,7 @@ impl ReadView {
     ) -> Result<u64, EngineError> {
         let unique = index.spec.unique && index.state == IndexState::Ready;
         let (mut entries, mut previous) = (0_u64, Vec::new());
-        self.scan_index(index, &Range::ALL, Direction::Forward, &mut |entry| {
+        self.scan_with_checkpoints(index, &Range::ALL, &mut |entry| {
             if unique {
                 if entries > 0 && previous == entry.fields {
                     let key = abbreviated(entry.fields);
@@ -211,7 +214,7 @@ impl ReadView {
         let mut cached: Option<(Vec<u8>, Option<IndexKeys>)> = None;
         loop {
             let (mut chunk, mut bytes) = (Vec::<ScannedEntry>::new(), 0);
-            self.scan_index(index, &range, Direction::Forward, &mut |entry| {
+            self.scan_with_checkpoints(index, &range, &mut |entry| {
                 bytes += entry.key.len();
                 chunk.push(entry.into());
                 let is_full = chunk.len() >= CHUNK || bytes >= CHUNK_BYTES;
@@ -219,10 +222,11 @@ impl ReadView {
             })?;
             let row_keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.row_key.as_slice()).collect();
             self.get_rows(index.collection, &row_keys, &mut |n, row| {
+                call_checkpoint_hook();
                 let ScannedEntry { fields, row_key, .. } = &chunk[n];
                 let mut has_key = |doc| {
                     cached.take_if(|(cached, _)| cached != row_key);
-                    let generate = || KeyGenerator::new(doc, row_key.len()).keys(index).ok();
+                    let generate = || key_generator(doc, row_key).keys(index).ok();
                     let (_, keys) = cached.get_or_insert_with(|| (row_key.clone(), generate()));
                     keys.as_ref().is_some_and(|keys| keys.contains(fields))
                 };
@@ -243,6 +247,33 @@ impl ReadView {
             range.lower = std::ops::Bound::Excluded(last.key);
         }
     }
+
+    fn scan_with_checkpoints(
+        &self,
+        index: &Index,
+        range: &Range,
+        visit: &mut VisitEntry<'_>,
+    ) -> Result<(), EngineError> {
+        let mut visit_entry = |entry: IndexEntry<'_>| {
+            call_checkpoint_hook();
+            visit(entry)
+        };
+        let ranges = std::slice::from_ref(range);
+        self.scan_index_yielding(
+            index,
+            ranges,
+            Direction::Forward,
+            &mut visit_entry,
+            &mut checkpoint_while_skipping,
+        )
+    }
+}
+
+fn key_generator<'d>(doc: RawDoc<'d>, row_key: &[u8]) -> KeyGenerator<'d> {
+    KeyGenerator::new(doc, row_key.len()).interruptible(|| {
+        call_checkpoint_hook();
+        true
+    })
 }
 
 fn check_row(
@@ -281,7 +312,7 @@ fn check_row(
             ),
         );
     }
-    let mut generator = KeyGenerator::new(row.doc, row_key.len());
+    let mut generator = key_generator(row.doc, row_key);
     for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
         let (keys, wanted) = (generator.keys(index), is_wanted(index, row.doc, partial_test));
         let is_required = wanted == Some(true) && index.state == IndexState::Ready;

@@ -52,6 +52,18 @@ SKEWED_ARRAYS = {
     "expanding strings": ["\ufdfa" * 1000] * 2000,
 }
 
+FILTER_TABLES = {"field_filter", "top_level_filter"}
+STORED_FILTERS = {
+    "validator": lambda condition: {"collMod": "items", "validator": condition},
+    "partial index": lambda condition: {"createIndexes": "items", "indexes": [{"key": {"n": 1}, "name": "i", "partialFilterExpression": condition}]},
+}
+USES_OF_STORED_FILTERS = [
+    {"insert": "items", "ordered": False, "documents": [{"array": [1], "text": "x"}] * 1000},
+    {"update": "items", "ordered": False, "updates": [{"q": {}, "u": {"$inc": {"n": 1}}, "multi": True}] * 1000},
+    {"validate": "items"},
+    {"delete": "items", "deletes": [{"q": {}, "limit": 0}]},
+]
+
 
 @pytest.fixture(scope="module")
 def examples() -> list[Example]:
@@ -168,3 +180,27 @@ def test_every_operator_on_arrays_under_a_collation(examples: list[Example], arr
             command["pipeline"].insert(0, source)
             assert client.hostile.command(command, check=False).get("code") != INTERNAL_ERROR, example.entry
         assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("definition", STORED_FILTERS)
+def test_writes_under_stored_filters(examples: list[Example], definition: str) -> None:
+    """A short write evaluates the collection's filters for each of its documents."""
+    attacks = shuffled_attacks([example for example in examples if example.table in FILTER_TABLES])
+    one_for_each_entry = {attack.example.entry: attack for attack in attacks}
+
+    accepted = 0
+    with Server(*FLAGS) as server, server.client() as client:
+        for attack in attacks if IS_LONG else one_for_each_entry.values():
+            client.hostile.items.drop()
+            client.hostile.items.insert_many({"array": [1], "text": "x"} for _ in range(1000))
+            define = STORED_FILTERS[definition](attack.command("items")["filter"])
+            if not client.hostile.command(define | {"maxTimeMS": MAX_TIME_MILLIS}, check=False)["ok"]:
+                continue
+
+            accepted += 1
+            for command in USES_OF_STORED_FILTERS:
+                reply = client.hostile.command(command | {"maxTimeMS": 50}, check=False)
+                assert reply.get("code") != INTERNAL_ERROR, str(attack)
+        assert memory_mib(server) <= TOLERATED_MIB
+    assert accepted

@@ -7,6 +7,7 @@ import os
 import resource
 import socket
 import struct
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
@@ -118,6 +119,25 @@ def test_planted_loop_is_reported_and_fails_the_test() -> None:
             (operation,) = hostile_operations(client)
         stalls = isolation(client)["cpuStalls"]
     assert (reported["command"], reported["opId"], stalls) == ("quireDefect", operation["opid"], 1)
+
+
+def test_validate_obeys_the_memory_limit(client: Client) -> None:
+    client.hostile.items.insert_one({"n": 1_000_000})
+    client.hostile.command("collMod", "items", validator={"$expr": endless_loop("$n")})
+    with running(client, {"validate": "items"}, 20) as codes:
+        eventually(lambda: len(codes) >= 15, "most requests to be cancelled")
+        assert set(codes) == {OVERLOADED}
+
+
+def test_interrupted_validate_stops_computing(server: Server, client: Client) -> None:
+    client.hostile.items.insert_one({"n": 1000})
+    client.hostile.command("collMod", "items", validator={"$expr": endless_loop("$n")})
+    with pytest.raises(ExecutionTimeout):
+        client.hostile.command("validate", "items", maxTimeMS=100)
+
+    before = server.cpu_seconds()
+    time.sleep(1)
+    assert server.cpu_seconds() - before < 0.3
 
 
 def test_concurrent_expressions_share_one_limit(client: Client) -> None:
@@ -627,6 +647,7 @@ def test_thousands_of_short_requests_obey_the_limit(server: Server, client: Clie
             bystander.work()
 
 
+@pytest.mark.parametrize("server", [(*LIMIT, "--maxConns", "1000")], indirect=True)
 def test_unacknowledged_writes_of_closed_connections_are_limited(server: Server, client: Client) -> None:
     message = encode({"update": "items", "updates": [{"q": {}, "u": {"n": 2}}], "writeConcern": {"w": 0}}, MORE_TO_COME)
 

@@ -92,7 +92,7 @@ pub struct DiskSpace {
 pub enum BlockingWork {
     /// The duration does not depend on the amount of data, as with hashing a password.
     Short,
-    /// The work can take minutes, as with validating a collection.
+    /// The work can take minutes, as with compacting a collection.
     Long,
 }
 
@@ -196,6 +196,8 @@ impl dyn Host + '_ {
 
     /// Runs `work` with [`Host::spawn_blocking`] and returns its result, or an internal error if it
     /// panics. Once started, the work runs to completion even if the future is dropped.
+    ///
+    /// The memory limit cannot cancel the work either, so it must not evaluate a user's filters or expressions.
     pub async fn run_blocking<T: Send + 'static>(
         &self,
         kind: BlockingWork,

@@ -2,12 +2,18 @@
 //!
 //! Both kinds of filter are evaluated before a write is logged. The log entry lists the partial
 //! indexes that contain the document, so applying it evaluates no filter.
+//!
+//! Each evaluation starts with a checkpoint. Its cost depends on the stored filter, so even a short request can
+//! be expensive, and a filter with a single predicate has no checkpoint of its own.
 
 use crate::local_failure;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_documents::{Collection, Direction, EngineError, IndexId, IndexStorage, Range, ReadView};
+use quire_documents::{
+    Collection, Direction, EngineError, IndexId, IndexStorage, Range, ReadView, Row,
+};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::filter::Filter;
+use quire_query::interruption::checkpoint;
 use quire_query::{Constants, ValueOrder};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -49,6 +55,7 @@ impl DocumentRules {
     pub fn partial_of(&self, doc: RawDoc<'_>) -> Result<Vec<IndexId>> {
         let mut members = Vec::new();
         for (index, filter) in &self.partial {
+            checkpoint()?;
             if filter.matches(doc)? {
                 members.push(*index);
             }
@@ -66,6 +73,8 @@ impl DocumentRules {
         constants: &Arc<Constants>,
     ) -> Result<()> {
         let Some(validator) = &self.validator else { return Ok(()) };
+        checkpoint()?;
+
         let reparse = validator.reparse(collection, constants)?;
         let filter = reparse.as_ref().unwrap_or(&validator.filter);
         if filter.matches(after)? {
@@ -107,11 +116,25 @@ impl DocumentRules {
         let reparse = validator.reparse(collection, constants)?;
         let filter = reparse.as_ref().unwrap_or(&validator.filter);
         let mut invalid = 0_u64;
-        let read = view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
+        let until_interrupted = || match checkpoint() {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
+        };
+        let mut count = |_: &[u8], row: Row<'_>| {
             let accepted = filter.matches(row.doc).unwrap_or(false);
             invalid = invalid.saturating_add(u64::from(!accepted));
-            ControlFlow::Continue(())
-        });
+            until_interrupted()
+        };
+        let pass = &mut |_: &[u8]| until_interrupted();
+        let read = view.scan_rows_yielding(
+            collection.id,
+            &Range::ALL,
+            Direction::Forward,
+            &mut count,
+            pass,
+        );
+
+        checkpoint()?;
         match read {
             Ok(()) | Err(EngineError::Corruption(_)) => Ok(invalid),
             Err(error) => Err(local_failure(error)),

@@ -2,9 +2,9 @@
 //!
 //! `id_key` parameters are keys of the `_id` index: see [`Collection::id_key`].
 
-use super::{ReadView, VisitRow, corrupt_entry};
+use super::{ReadView, VisitRow, VisitSkipped, corrupt_entry};
 use crate::engine_keys::space;
-use crate::{Collection, Index, Layout};
+use crate::{Collection, Index, IndexEntry, Layout};
 use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use quire_records::{Row, abbreviated};
@@ -76,12 +76,23 @@ impl ReadView {
         range: &Range,
         visit: &mut VisitRow<'_>,
     ) -> Result<(), EngineError> {
+        self.scan_by_id_yielding(collection, range, visit, &mut |_| ControlFlow::Continue(()))
+    }
+
+    /// Like [`ReadView::scan_by_id`], but calls `pass` while skipping tombstones.
+    pub(crate) fn scan_by_id_yielding(
+        &self,
+        collection: &Collection,
+        range: &Range,
+        visit: &mut VisitRow<'_>,
+        pass: &mut VisitSkipped<'_>,
+    ) -> Result<(), EngineError> {
         if collection.layout == Layout::ById {
-            return self.scan_rows(collection.id, range, Direction::Forward, visit);
+            return self.scan_rows_yielding(collection.id, range, Direction::Forward, visit, pass);
         }
         let Some(index) = collection.stored_id_index() else { return Ok(()) };
         let mut outcome = Ok(());
-        self.scan_index(index, range, Direction::Forward, &mut |entry| {
+        let mut fetch = |entry: IndexEntry<'_>| {
             let mut flow = ControlFlow::Break(());
             let mut show = |row: Row<'_>| flow = visit(entry.row_key, row);
             outcome = match self.get_row(collection.id, entry.row_key, &mut show) {
@@ -89,7 +100,14 @@ impl ReadView {
                 found => found.map(drop),
             };
             flow
-        })?;
+        };
+        self.scan_index_yielding(
+            index,
+            std::slice::from_ref(range),
+            Direction::Forward,
+            &mut fetch,
+            pass,
+        )?;
         outcome
     }
 }

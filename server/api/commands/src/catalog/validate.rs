@@ -1,7 +1,7 @@
 //! The `validate` command: checks that a collection's documents, indexes and counts are consistent.
 //!
-//! The check scans the whole collection in one snapshot, which can take minutes, so it runs on a
-//! dedicated thread. If the command is interrupted, the thread still runs to completion.
+//! The check scans the whole collection in one snapshot. It evaluates the filters that users have stored, so it runs
+//! under the same limits as a query.
 
 mod options;
 
@@ -13,8 +13,8 @@ use quire_documents::{Collection, Index, ReadView, ValidationReport};
 use quire_errors::{Code, Result};
 use quire_execution::{DocumentRules, local_failure, rules_of};
 use quire_query::Constants;
+use quire_query::interruption::checkpoint;
 use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
-use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub const COMMAND: Command = Command::new(
     Authorization::On(Resource::Collection, &[PrivilegeAction::Validate]),
     Audit::None,
     DataUse::Inspects,
-    Handler::Async(|context| Box::pin(run(context))),
+    Handler::Sync(run),
 )
 .on_collection();
 
@@ -35,7 +35,7 @@ const NOT_REPAIRED: &str = "Nothing was repaired: rebuild the indexes with reInd
 const NOT_COMPLIANT: &str =
     "Detected one or more documents not compliant with the collection's schema";
 
-async fn run(context: &Context<'_>) -> Result<Reply> {
+fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.lookup_namespace()?;
     let repair = Repair::read(&mut context.arguments()?, SetMembership::of(context))?;
     context.require_on(&namespace, &[PrivilegeAction::Validate])?;
@@ -48,9 +48,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     })?;
     let rules = rules_of(&collection)?;
     let constants = context.constants(None, collection.order())?;
-    let checked = collection.clone();
-    let validate = move || check(&view, &checked, &rules, &constants);
-    let found = context.server.host().run_blocking(BlockingWork::Long, validate).await??;
+    let found = check(&view, &collection, &rules, &constants)?;
     Ok(reply(&collection, &found, repair))
 }
 
@@ -70,6 +68,9 @@ fn check(
         rules.partial_of(doc).is_ok_and(|members| members.contains(&index.id))
     };
     let report = view.validate(collection, Some(&is_member)).map_err(local_failure)?;
+    // An interrupted partial filter must not be reported as corruption.
+    checkpoint()?;
+
     Ok(Findings { report, non_compliant: rules.count_invalid(view, collection, constants)? })
 }
 

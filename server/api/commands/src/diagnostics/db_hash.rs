@@ -1,22 +1,20 @@
 //! The `dbHash` command: MD5 hashes of a database's collections, for comparing members.
 //!
-//! All collections are read from one snapshot, on a dedicated thread because that can take minutes.
-//! The thread stops early if the command is cancelled.
+//! All collections are read from one snapshot.
 
 use md5::{Digest, Md5};
 use quire_bson::{FieldReader, RawValue, hex_text};
-use quire_documents::{Collection, EngineError, ReadView};
+use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
+use quire_query::interruption::checkpoint;
 use quire_request::command::{
     AccessTarget, Audit, Authorization, DataUse, PrivilegeAction, Resource,
 };
-use quire_request::host::BlockingWork;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 pub const COMMAND: Command = Command::new(
     "dbHash",
@@ -24,7 +22,7 @@ pub const COMMAND: Command = Command::new(
     Authorization::On(Resource::Database, &[PrivilegeAction::DbHash]),
     Audit::None,
     DataUse::Inspects,
-    Handler::Async(|context| Box::pin(run(context))),
+    Handler::Sync(run),
 )
 .with_aliases(&["dbhash"]);
 
@@ -39,19 +37,19 @@ const REPLICATED_SYSTEM_COLLECTIONS: [&str; 7] = [
     "system.views",
 ];
 
-async fn run(context: &Context<'_>) -> Result<Reply> {
+fn run(context: &Context<'_>) -> Result<Reply> {
     let wanted = wanted(context.arguments()?)?;
     context.require(AccessTarget::database(context.database()), &[PrivilegeAction::DbHash])?;
     let view = context.group().documents.view();
     let of_database = view.catalog().collections_of(context.database());
     let collections: Vec<_> =
         of_database.filter(|found| is_hashed(found, &wanted)).map(Arc::clone).collect();
-    let (hashed, caller) = (collections.clone(), CancelGuard::default());
-    let is_awaited = Arc::clone(&caller.is_awaited);
-    let hash_all = move || digests(&view, &hashed, &is_awaited);
-    let digests = context.server.host().run_blocking(BlockingWork::Long, hash_all).await?;
-    let digests = digests.map_err(local_failure)?;
-    let digests = digests.ok_or_else(|| CommandError::internal("dbHash was interrupted"))?;
+
+    let mut digests = Vec::with_capacity(collections.len());
+    for collection in &collections {
+        checkpoint()?;
+        digests.push(hex_text(&view.documents_hash(collection).map_err(local_failure)?));
+    }
     Ok(reply(context, &collections, &digests))
 }
 
@@ -75,40 +73,6 @@ fn is_hashed(collection: &Collection, wanted: &BTreeSet<String>) -> bool {
     !collection.is_view()
         && (!namespace.is_system() || REPLICATED_SYSTEM_COLLECTIONS.contains(&name))
         && (wanted.is_empty() || wanted.contains(name))
-}
-
-/// A guard that cancels the hashing thread when dropped.
-struct CancelGuard {
-    is_awaited: Arc<AtomicBool>,
-}
-
-impl Default for CancelGuard {
-    fn default() -> CancelGuard {
-        CancelGuard { is_awaited: Arc::new(AtomicBool::new(true)) }
-    }
-}
-
-impl Drop for CancelGuard {
-    fn drop(&mut self) {
-        self.is_awaited.store(false, Ordering::Relaxed);
-    }
-}
-
-/// Returns the hex digest of each collection, or `None` if cancelled.
-fn digests(
-    view: &ReadView,
-    collections: &[Arc<Collection>],
-    is_awaited: &AtomicBool,
-) -> Result<Option<Vec<String>>, EngineError> {
-    let mut digests = Vec::with_capacity(collections.len());
-    for collection in collections {
-        let mut go_on = || is_awaited.load(Ordering::Relaxed);
-        match view.documents_hash(collection, &mut go_on)? {
-            Some(digest) => digests.push(hex_text(&digest)),
-            None => return Ok(None),
-        }
-    }
-    Ok(Some(digests))
 }
 
 fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[String]) -> Reply {
