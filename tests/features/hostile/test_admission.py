@@ -17,6 +17,7 @@ from observers import LIMIT, TOLERATED_MIB, memory_mib
 from operands import Document
 from test_mechanisms import send_without_reading, spare_connections
 
+from harness.programs import reserve_port
 from harness.server import Client, Server
 from harness.waiting import eventually
 from harness.wire import EXHAUST_ALLOWED, MORE_TO_COME, op_compressed, op_msg
@@ -29,6 +30,12 @@ TERMS = 20_000
 QUERY = {"find": "items", "filter": {"_id": 0}, "projection": {"sum": SUM}}
 # Unlike a query, this command never yields by itself.
 SYNCHRONOUS = {"listCommands": 1}
+
+# Each frame has an opcode, a length of zero and a mask.
+EMPTY_FRAMES = {
+    "messages": bytes.fromhex("82 80 00000000") * 200_000,
+    "continuations": bytes.fromhex("02 80 00000000") + bytes.fromhex("00 80 00000000") * 200_000,
+}
 
 
 def connect(server: Server, held: ExitStack, count: int, database: str = "hostile") -> list[socket.socket]:
@@ -48,6 +55,24 @@ def restrict_to_one_cpu(server: Server) -> None:
 def send_to_all(connections: list[socket.socket], messages: bytes) -> None:
     for connection in connections:
         connection.sendall(messages)
+
+
+def wait_until_half_are_closed(client: Client) -> None:
+    def has_room() -> bool:
+        connections = client.admin.command("serverStatus")["connections"]
+        return connections["current"] < connections["available"] + 40
+
+    eventually(has_room, "the excess connections to close")
+
+
+def open_tunnel(port: int, held: ExitStack) -> socket.socket:
+    tunnel = held.enter_context(socket.create_connection(("127.0.0.1", port)))
+    tunnel.sendall(
+        b"GET /wire HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+        b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
+    )
+    assert tunnel.recv(4096).startswith(b"HTTP/1.1 101")
+    return tunnel
 
 
 def many_connections(server: Server, client: Client, held: ExitStack) -> None:
@@ -93,12 +118,12 @@ def test_reads_overtake_short_requests(attack: Callable[[Server, Client, ExitSta
 @pytest.mark.parametrize("database", [{"$db": "hostile"}, {}], ids=["executed", "rejected"])
 def test_closed_connections_with_pipelined_messages_are_limited(database: Document) -> None:
     message = op_compressed(op_msg({"ping": 1, "comment": [[None] * 10] * 1000} | database, MORE_TO_COME))
-    with Server(*LIMIT) as server, server.client() as client:
+    with Server(*LIMIT, "--maxConns", "1550") as server, server.client() as client:
         restrict_to_one_cpu(server)
         with ExitStack() as held:
-            send_to_all(connect(server, held, min(spare_connections(client), 1500)), message * 20)
+            send_to_all(connect(server, held, spare_connections(client)), message * 20)
 
-        eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 520, "the excess connections to close")
+        wait_until_half_are_closed(client)
         assert client.admin.command("serverStatus")["network"]["numRequests"] < 1000 * 20
 
 
@@ -109,8 +134,38 @@ def test_closed_connections_leave_the_queue() -> None:
         with ExitStack() as held:
             send_to_all(connect(server, held, spare_connections(client)), encode(QUERY))
 
-        eventually(lambda: client.admin.command("serverStatus")["connections"]["current"] < 520, "the excess connections to close")
-        assert client.admin.command("serverStatus")["opcounters"]["query"] < 4000
+        wait_until_half_are_closed(client)
+        assert client.admin.command("serverStatus")["opcounters"]["query"] < 2500
+
+
+def test_queued_unacknowledged_writes_survive_a_disconnect() -> None:
+    insert = encode({"insert": "events", "documents": [{}], "writeConcern": {"w": 0}}, MORE_TO_COME)
+    with Server(*LIMIT) as server, server.client() as client, ExitStack() as held:
+        client.hostile.items.insert_one({"_id": 0, "n": TERMS})
+        count = spare_connections(client) // 4
+        readers = connect(server, held, count)
+        writers = connect(server, held, count)
+        restrict_to_one_cpu(server)
+
+        send_to_all(readers, encode(QUERY))
+        for writer in writers:
+            writer.sendall(insert)
+            writer.shutdown(socket.SHUT_WR)
+        eventually(lambda: client.hostile.events.count_documents({}) == count, "all writes")
+
+
+@pytest.mark.parametrize("frames", EMPTY_FRAMES)
+def test_new_connections_overtake_empty_websocket_frames(frames: str) -> None:
+    port = reserve_port()
+    with Server(*LIMIT, "--httpPort", str(port)) as server, ExitStack() as held:
+        tunnels = [open_tunnel(port, held) for _ in range(300)]
+        for tunnel in tunnels:
+            tunnel.send(EMPTY_FRAMES[frames], socket.MSG_DONTWAIT)
+
+        for _ in range(5):
+            before = server.cpu_seconds()
+            connect(server, held, 1, "bystander")
+            assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
 
 
 def test_message_of_empty_blocks_is_rejected() -> None:

@@ -300,7 +300,7 @@ impl<S: Socket> ServedConnection<S> {
         let Some(bounds) = pre_auth_limits(self.server.security(), &self.client, was_answered)
         else {
             // A client that has just logged in leaves the queue of the other logins.
-            if self.client.last_tenant().is_anonymous() {
+            if was_answered && self.client.last_tenant().is_anonymous() {
                 let tenant = self.default_tenant();
                 WORKERS.continue_for(&self.client, || tenant).await;
             }
