@@ -20,7 +20,7 @@ pub struct GrantedRoles {
     pub privileges: Privileges,
     pub restrictions: Vec<Restrictions>,
     /// Referenced roles that do not exist, and so grant nothing.
-    pub missing: Vec<RoleName>,
+    pub missing: BTreeSet<RoleName>,
 }
 
 /// Resolves roles transitively. `look_up` fetches user-defined roles.
@@ -49,7 +49,7 @@ pub fn resolve(
                     (record.privileges, record.roles)
                 }
                 None => {
-                    granted.missing.push(name);
+                    granted.missing.insert(name);
                     continue;
                 }
             },

@@ -93,6 +93,27 @@ impl ResourcePattern {
         }
     }
 
+    /// Returns a few patterns, among which are all that cover `target`.
+    pub(crate) fn candidates_for(target: &AccessTarget) -> Vec<ResourcePattern> {
+        let mut patterns =
+            vec![ResourcePattern::Anything, ResourcePattern::AnyNormal, ResourcePattern::Cluster];
+        if let AccessTarget::Database(database) | AccessTarget::Collection(database, _) = target {
+            patterns.push(ResourcePattern::Database(database.clone()));
+        }
+        let AccessTarget::Collection(database, collection) = target else { return patterns };
+
+        patterns.push(ResourcePattern::EveryCollection(collection.clone()));
+        patterns.push(ResourcePattern::Collection(database.clone(), collection.clone()));
+        if let Some(name) = collection.strip_prefix(BUCKETS_PREFIX) {
+            for scope in [None, Some(database)] {
+                for series in [None, Some(name.to_owned())] {
+                    patterns.push(ResourcePattern::Buckets { database: scope.cloned(), series });
+                }
+            }
+        }
+        patterns
+    }
+
     /// Returns whether the pattern matches anything in `database`.
     pub fn matches_database(&self, database: &str) -> bool {
         match self {

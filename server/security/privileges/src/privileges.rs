@@ -6,6 +6,9 @@ use quire_bson::{ArrayBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::collections::HashMap;
 
+/// Up to this many privileges are searched without the hash map, whose keys must be allocated.
+const LINEAR_SEARCH_MAX: usize = 128;
+
 /// A set of actions allowed on a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Privilege {
@@ -61,21 +64,25 @@ impl Privileges {
 
     /// Returns whether all `actions` are allowed on `target`.
     pub fn allow(&self, target: &AccessTarget, actions: ActionSet) -> bool {
-        let mut left = actions;
-        for known in &self.list {
-            if known.resource.covers(target) {
-                left = left.without(known.actions);
-            }
-            if left.is_empty() {
-                return true;
-            }
-        }
-        left.is_empty()
+        actions.without(self.actions_on(target).unwrap_or_default()).is_empty()
     }
 
     /// Returns whether any privilege applies to `target`.
     pub fn covers(&self, target: &AccessTarget) -> bool {
-        self.list.iter().any(|known| known.resource.covers(target))
+        self.actions_on(target).is_some()
+    }
+
+    /// Returns the actions of all privileges that apply to `target`, or `None` if there are no such privileges.
+    fn actions_on(&self, target: &AccessTarget) -> Option<ActionSet> {
+        let applicable = |known: &Privilege| known.resource.covers(target).then_some(known.actions);
+        if self.list.len() <= LINEAR_SEARCH_MAX {
+            return self.list.iter().filter_map(applicable).reduce(ActionSet::union);
+        }
+
+        let patterns = ResourcePattern::candidates_for(target);
+        let found =
+            patterns.iter().filter_map(|pattern| self.list.get(*self.positions.get(pattern)?));
+        found.filter_map(applicable).reduce(ActionSet::union)
     }
 
     pub fn covers_any_in(&self, database: &str) -> bool {

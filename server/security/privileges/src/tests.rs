@@ -182,7 +182,7 @@ fn role_inheritance_handles_cycles() {
     let requested = [RoleName::new("a", "admin"), RoleName::new("nonesuch", "admin")];
     let granted = resolve(&requested, &mut look_up).unwrap();
     assert_eq!(granted.roles.len(), 2);
-    assert_eq!(granted.missing, [RoleName::new("nonesuch", "admin")]);
+    assert_eq!(granted.missing, [RoleName::new("nonesuch", "admin")].into());
     let find = ActionSet::of(&[PrivilegeAction::Find]);
     assert!(granted.privileges.allow(&collection("db", "of_a"), find));
     assert!(granted.privileges.allow(&collection("db", "of_b"), find));
@@ -342,5 +342,45 @@ fn unrecognised_credentials_are_ignored() {
         user.insert("credentials", wrong.clone());
         let read = UserRecord::read(DocBuf::from(&user).as_raw()).unwrap();
         assert!(read.credentials.is_empty(), "{wrong}");
+    }
+}
+
+#[test]
+fn large_privilege_sets_agree_with_their_patterns() {
+    let mut patterns =
+        vec![ResourcePattern::Anything, ResourcePattern::AnyNormal, ResourcePattern::Cluster];
+    let mut targets =
+        vec![AccessTarget::Cluster, AccessTarget::AnyNormal, AccessTarget::Everything];
+    for owner in ["shop", "local"] {
+        patterns.push(ResourcePattern::Database(owner.into()));
+        targets.push(database(owner));
+        for name in ["c", "system.js", "system.buckets.c", "system.buckets.other"] {
+            patterns.push(ResourcePattern::EveryCollection(name.into()));
+            patterns.push(ResourcePattern::Collection(owner.into(), name.into()));
+            targets.push(collection(owner, name));
+        }
+    }
+    for owner in [None, Some("shop")] {
+        for series in [None, Some("c".to_owned())] {
+            patterns.push(ResourcePattern::Buckets { database: owner.map(String::from), series });
+        }
+    }
+
+    let find = ActionSet::of(&[PrivilegeAction::Find]);
+    for pattern in patterns {
+        let mut privileges = Privileges::default();
+        for number in 0..1000 {
+            privileges.grant(ResourcePattern::Database(format!("other{number}")), ActionSet::ANY);
+        }
+        privileges.grant(pattern.clone(), find);
+
+        for target in &targets {
+            assert_eq!(
+                privileges.allow(target, find),
+                pattern.covers(target),
+                "{pattern:?} on {target}"
+            );
+            assert!(!privileges.allow(target, ActionSet::ANY));
+        }
     }
 }

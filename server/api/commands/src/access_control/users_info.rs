@@ -9,6 +9,7 @@ use quire_privileges::{
 };
 use quire_query::ValueOrder;
 use quire_query::filter::Filter;
+use quire_query::interruption::checkpoint;
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
     AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
@@ -17,6 +18,7 @@ use quire_request::command::{
 use quire_request::reply::Reply;
 use quire_security::access_control::read_role;
 use quire_server_state::{Command, Context, Handler};
+use std::collections::HashSet;
 
 pub const COMMAND: Command = Command::new(
     "usersInfo",
@@ -31,7 +33,7 @@ pub const COMMAND: Command = Command::new(
 enum UserSelection {
     All,
     OfDatabase,
-    Named(Vec<UserName>),
+    Named(HashSet<UserName>),
 }
 
 impl UserSelection {
@@ -47,11 +49,14 @@ impl UserSelection {
                 Err(CommandError::bad_value("$and/$or/$nor must be a nonempty array"))
             }
             RawValue::Array(names) => {
-                let names = names.iter().map(|element| read_name(element.value(), database));
+                let names = names.iter().map(|element| {
+                    checkpoint()?;
+                    read_name(element.value(), database)
+                });
                 names.collect::<Result<_>>().map(UserSelection::Named)
             }
             one if integer(one) == Some(1) => Ok(UserSelection::OfDatabase),
-            one => read_name(one, database).map(|name| UserSelection::Named(vec![name])),
+            one => read_name(one, database).map(|name| UserSelection::Named(HashSet::from([name]))),
         }
     }
 
@@ -60,9 +65,7 @@ impl UserSelection {
         match self {
             UserSelection::All => true,
             UserSelection::OfDatabase => text("db") == database,
-            UserSelection::Named(names) => {
-                names.iter().any(|name| name.user == text("user") && name.database == text("db"))
-            }
+            UserSelection::Named(names) => names.contains(&UserName::new(text("user"), text("db"))),
         }
     }
 }

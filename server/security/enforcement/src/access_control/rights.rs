@@ -12,7 +12,7 @@ use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser, Tenant};
 use quire_privileges::{
     AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
 };
-use quire_query::interruption::current_budget;
+use quire_query::interruption::{checkpoint, current_budget};
 use quire_sasl::ScramCredentials;
 use std::collections::HashMap;
 use std::fmt;
@@ -195,6 +195,7 @@ pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRe
 }
 
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
+    checkpoint()?;
     let record = look_up(documents, ROLES, &name.id(), RoleRecord::read)?;
     Ok(record.filter(|record| record.name == *name))
 }
