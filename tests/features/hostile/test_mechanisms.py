@@ -140,6 +140,21 @@ def test_interrupted_validate_stops_computing(server: Server, client: Client) ->
     assert server.cpu_seconds() - before < 0.3
 
 
+@pytest.mark.parametrize("operator", ["$pullAll", "$push", "uniqueItems"])
+def test_sort_with_one_large_value_can_be_interrupted(client: Client, operator: str) -> None:
+    values = [{"k": "é" * 3_000_000}] + [{"k": f"{number:05}"} for number in range(20_000)]
+    statement = {
+        "$pullAll": {"q": {}, "u": {"$pullAll": {"values": values}}},
+        "$push": {"q": {}, "u": {"$push": {"values": {"$each": [], "$sort": 1}}}},
+        "uniqueItems": {"q": {"$jsonSchema": {"properties": {"values": {"uniqueItems": True}}}}, "u": {}},
+    }[operator]
+
+    # The server's teardown fails after a stall.
+    client.hostile.items.insert_one({"values": values})
+    with suppress(ExecutionTimeout):
+        client.hostile.command("update", "items", updates=[statement], maxTimeMS=300)
+
+
 def test_concurrent_expressions_share_one_limit(client: Client) -> None:
     bystander = Bystander(client.bystander)
     with running(client, endless(1_000_000), 40) as codes:

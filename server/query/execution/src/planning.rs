@@ -342,6 +342,9 @@ fn in_scan_order<T: Clone>(ascending: &[T], backwards: bool) -> Vec<T> {
     in_scan_order
 }
 
+/// A longer plan summary omits the remaining branches of an `$or`.
+const SUMMARY_BYTES_MAX: usize = 4 << 10;
+
 fn summary(planned: &Planned, indexes: &UsableIndexes) -> String {
     match planned {
         Planned::Nothing => NOTHING.to_owned(),
@@ -362,8 +365,16 @@ fn summary(planned: &Planned, indexes: &UsableIndexes) -> String {
             parts.join(", ")
         }
         Planned::Union(branches) => {
-            let parts: Vec<String> =
-                branches.iter().map(|branch| summary(branch, indexes)).collect();
+            let mut parts = Vec::new();
+            let mut bytes = 0;
+            for branch in branches {
+                let part = summary(branch, indexes);
+                bytes += part.len();
+                parts.push(part);
+                if bytes > SUMMARY_BYTES_MAX {
+                    break;
+                }
+            }
             parts.join(", ")
         }
     }

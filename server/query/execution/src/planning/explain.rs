@@ -7,7 +7,7 @@ use super::rejected::RetainedPlannerInput;
 use super::{COLLECTION_SCAN, ChosenPlan, UsableIndexes, entry_use};
 use crate::EntryUse;
 use quire_bson::validate::USER_BYTES_MAX;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, call_checkpoint_hook};
 use quire_documents::{FieldOrder, Index, IndexKind};
 use quire_query::TextSearch;
 use quire_query::filter::Filter;
@@ -48,6 +48,7 @@ impl PlanNode {
 
     /// Appends this stage and its inputs. `stats` adds each stage's execution statistics.
     pub fn append_to(&self, stage: &mut DocBuilder, stats: &dyn Fn(&PlanNode, &mut DocBuilder)) {
+        call_checkpoint_hook();
         stage.append_str("stage", self.stage);
         stats(self, stage);
         for detail in self.details.as_raw() {
@@ -156,6 +157,9 @@ pub const COVERED: &str = "PROJECTION_COVERED";
 const TEXT_MATCH: &str = "TEXT_MATCH";
 
 fn build(fill: impl FnOnce(&mut DocBuilder)) -> DocBuf {
+    // Each stage can repeat a long index name or filter.
+    call_checkpoint_hook();
+
     let mut builder = DocBuilder::new();
     fill(&mut builder);
     builder.finish()

@@ -8,7 +8,7 @@
 use super::PlanNode;
 use super::plan_shape::{PlanShape, PlanShapeHash};
 use crate::work_stats::QueryWorkStats;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_query::filter::Filter;
 use std::sync::Arc;
@@ -51,7 +51,13 @@ impl PlanCache {
         let mut shapes = self.shapes.lock();
         let entry = match shapes.iter().position(|known| known.hash == hash) {
             Some(at) => shapes.remove(at),
-            None => Arc::new(PlanCacheEntry::new(hash, filter, sort)),
+            None => {
+                // A large filter takes long to format, and meanwhile another query can add the same shape.
+                let entry =
+                    MutexGuard::unlocked(&mut shapes, || PlanCacheEntry::new(hash, filter, sort));
+                shapes.retain(|known| known.hash != hash);
+                Arc::new(entry)
+            }
         };
         if shapes.len() >= SHAPES_MAX {
             shapes.remove(0);
@@ -95,11 +101,16 @@ impl PlanCacheEntry {
         tree: impl FnOnce() -> PlanNode,
     ) {
         let mut plan = self.plan.lock();
-        if plan.summary != summary {
-            let (summary, description) = (summary.to_owned(), size_limited(tree().to_bson()));
-            *plan = CachedPlan { summary, description, has_index_filter };
+        if plan.summary == summary {
+            plan.has_index_filter = has_index_filter;
+            return;
         }
-        plan.has_index_filter = has_index_filter;
+
+        // Building the tree can wait for a CPU.
+        drop(plan);
+        let description = size_limited(tree().to_bson());
+        *self.plan.lock() =
+            CachedPlan { summary: summary.to_owned(), description, has_index_filter };
     }
 
     /// Appends the `$planCacheStats` fields. `version` is the collection's catalog version.

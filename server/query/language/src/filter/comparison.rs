@@ -6,8 +6,8 @@
 use super::context::FieldOperator;
 use super::db_ref::is_operators;
 use super::operand::Operand;
+use crate::limits::interruptible_sort::sorted;
 use crate::limits::interruption::checkpoint;
-use crate::limits::merge_sort::sorted;
 use crate::regex_pattern::RegexPattern;
 use quire_bson::compare::canonical_type_of_tag;
 use quire_bson::{ArrayBuilder, Number, RawElement, RawValue, canonical_type};

@@ -156,11 +156,6 @@ impl Filter {
         Ok(DocBuf::from(&doc! { "failingDocumentId": id, "details": details }))
     }
 
-    /// Returns true if the filter has a `$jsonSchema` with encryption keywords.
-    pub fn has_encryption_schema(&self) -> bool {
-        has_encryption_schema(&self.root)
-    }
-
     pub fn order(&self) -> &ValueOrder {
         &self.order
     }
@@ -180,15 +175,17 @@ impl Filter {
     }
 }
 
-fn has_encryption_schema(node: &FilterNode) -> bool {
-    match node {
-        FilterNode::Schema(schema) => schema.has_encryption(),
-        FilterNode::And(conjunction) => conjunction.others().iter().any(has_encryption_schema),
-        FilterNode::Or(branches) | FilterNode::Nor(branches) => {
-            branches.iter().any(has_encryption_schema)
-        }
+/// Returns true if a filter has a `$jsonSchema` with encryption keywords. Takes linear time, unlike parsing the
+/// filter, which evaluates its constant expressions.
+pub fn has_encryption_schema(filter: RawDoc<'_>) -> bool {
+    filter.iter().any(|element| match (element.key(), element.value()) {
+        ("$jsonSchema", RawValue::Document(schema)) => schema::encryption::is_used(schema),
+        ("$and" | "$or" | "$nor", RawValue::Array(branches)) => branches
+            .iter()
+            .filter_map(|branch| branch.value().as_document())
+            .any(has_encryption_schema),
         _ => false,
-    }
+    })
 }
 
 fn collect_equalities(node: &FilterNode, found: &mut Vec<(String, Bson)>) {

@@ -12,8 +12,8 @@ use super::text::TextCondition;
 use crate::RandomStream;
 use crate::document::path::FieldPath;
 use crate::expression::Env;
+use crate::limits::interruptible_sort::sorted;
 use crate::limits::interruption::checkpoint;
-use crate::limits::merge_sort::sorted;
 use quire_bson::{FieldName, RawDoc, RawElement};
 use quire_errors::Result;
 

@@ -1,7 +1,11 @@
 //! Filter operands, stored as encoded BSON so that evaluation never allocates a decoded value.
 
-use quire_bson::{DocBuf, DocBuilder, RawElement, RawValue, compare};
+use quire_bson::{DocBuf, DocBuilder, RawElement, RawValue, call_checkpoint_hook, compare};
 use std::cmp::Ordering;
+
+/// Decoding a string validates all of its UTF-8, even for a comparison that ends at the first byte. Above this size,
+/// each use of an operand is therefore a checkpoint.
+const CHEAP_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Operand {
@@ -11,6 +15,9 @@ pub(crate) struct Operand {
 
 impl Operand {
     pub(crate) fn value(&self) -> RawValue<'_> {
+        if self.bytes.len() > CHEAP_BYTES_MAX {
+            call_checkpoint_hook();
+        }
         RawValue::decode(self.tag, &self.bytes)
     }
 

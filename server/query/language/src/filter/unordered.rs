@@ -1,6 +1,6 @@
 //! Field-order-insensitive document comparison, as JSON Schema requires.
 
-use quire_bson::{RawDoc, RawElement, RawValue, compare};
+use quire_bson::{RawDoc, RawElement, RawValue, call_checkpoint_hook, compare};
 use std::cmp::Ordering;
 
 /// Compares two values, ignoring the order of fields in documents. The BSON nesting limit bounds
@@ -22,6 +22,9 @@ fn sorted(doc: RawDoc<'_>) -> Vec<RawElement<'_>> {
 }
 
 fn compare_fields(a: Vec<RawElement<'_>>, b: Vec<RawElement<'_>>) -> Ordering {
+    // Both documents have been read in full, however early they differ.
+    call_checkpoint_hook();
+
     let field = |(a, b): (&RawElement<'_>, &RawElement<'_>)| {
         a.key_bytes().cmp(b.key_bytes()).then_with(|| compare_unordered(a.value(), b.value()))
     };

@@ -3,5 +3,5 @@
 pub mod abort;
 pub mod background_job;
 pub mod helper_threads;
+pub(crate) mod interruptible_sort;
 pub mod interruption;
-pub(crate) mod merge_sort;

@@ -2,7 +2,7 @@
 
 use super::interval::{Interval, Intervals};
 use crate::document::render;
-use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_bson::{DocBuf, DocBuilder, RawValue, call_checkpoint_hook, hex_text};
 use quire_keys::{FieldOrder, IndexSpec};
 
 /// Formats each field's bounds in scan order, so a descending scan lists them reversed.
@@ -28,12 +28,13 @@ pub(crate) fn bounds(index: &IndexSpec, intervals: &[Intervals], backwards: bool
 }
 
 fn interval(interval: &Interval, downwards: bool, collated: bool) -> String {
+    call_checkpoint_hook();
     let show = |value: RawValue<'_>| match value {
         // Show a collation key in hex. `quire_collation` stores each byte of the key as one
         // character of the string.
         RawValue::String(key) if collated && !key.is_empty() => {
-            let bytes: String = key.chars().map(|c| format!("{:02x}", u32::from(c))).collect();
-            format!("CollationKey(0x{bytes})")
+            let bytes: Vec<u8> = key.chars().map(|c| c as u8).collect();
+            format!("CollationKey(0x{})", hex_text(&bytes))
         }
         value => render::value(value),
     };

@@ -5,6 +5,7 @@
 
 use super::predicates::PlannerPredicates;
 use crate::filter::{FieldPredicate, FilterNode, Op, Operand, Predicate, is_nan};
+use quire_bson::call_checkpoint_hook;
 use quire_collation::ValueOrder;
 
 /// Maximum number of `$or` branches that are checked one by one against a partial index filter.
@@ -44,6 +45,7 @@ fn is_implied_directly(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) 
 }
 
 pub(super) fn field_implied(conditions: &PlannerPredicates<'_>, wanted: &FieldPredicate) -> bool {
+    call_checkpoint_hook();
     let mut same_path = conditions.on_path(wanted.path.as_str());
     // Predicates inside `$elemMatch` treat arrays differently, so they cannot imply the partial
     // filter.
@@ -109,6 +111,7 @@ fn is_value_test(predicate: &Predicate) -> bool {
 
 /// Returns whether equality with the value implies the predicate.
 fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
+    call_checkpoint_hook();
     // Equality with null also matches missing fields, so the implied predicate must match them too.
     let missing_too = value.tag() == 0x0A;
     let single = matches!(

@@ -5,7 +5,7 @@
 //! superset of the values that a predicate matches, but never a subset.
 
 use crate::filter::Operand;
-use quire_bson::RawValue;
+use quire_bson::{RawValue, call_checkpoint_hook};
 use std::cmp::Ordering;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +22,13 @@ pub(crate) struct Intervals {
     list: Vec<Interval>,
 }
 
+/// Every operation on intervals compares bounds, so this is their checkpoint. The planner repeats them for each
+/// predicate and each index.
+fn compare_bounds(a: &Operand, b: &Operand) -> Ordering {
+    call_checkpoint_hook();
+    a.compare(b)
+}
+
 impl Interval {
     pub(crate) fn new(low: Operand, low_in: bool, high: Operand, high_in: bool) -> Interval {
         Interval { low, low_included: low_in, high, high_included: high_in }
@@ -36,11 +43,11 @@ impl Interval {
     }
 
     pub(crate) fn is_point(&self) -> bool {
-        self.low_included && self.high_included && self.low.compare(&self.high).is_eq()
+        self.low_included && self.high_included && compare_bounds(&self.low, &self.high).is_eq()
     }
 
     fn is_empty(&self) -> bool {
-        match self.low.compare(&self.high) {
+        match compare_bounds(&self.low, &self.high) {
             Ordering::Less => false,
             Ordering::Equal => !(self.low_included && self.high_included),
             Ordering::Greater => true,
@@ -49,16 +56,16 @@ impl Interval {
 
     fn cmp_low(&self, other: &Interval) -> Ordering {
         // An inclusive lower bound sorts before an exclusive one.
-        self.low.compare(&other.low).then(other.low_included.cmp(&self.low_included))
+        compare_bounds(&self.low, &other.low).then(other.low_included.cmp(&self.low_included))
     }
 
     fn cmp_high(&self, other: &Interval) -> Ordering {
-        self.high.compare(&other.high).then(self.high_included.cmp(&other.high_included))
+        compare_bounds(&self.high, &other.high).then(self.high_included.cmp(&other.high_included))
     }
 
     /// Returns whether `self` overlaps or touches `next`, which must not start earlier.
     fn reaches(&self, next: &Interval) -> bool {
-        match self.high.compare(&next.low) {
+        match compare_bounds(&self.high, &next.low) {
             Ordering::Less => false,
             Ordering::Equal => self.high_included || next.low_included,
             Ordering::Greater => true,

@@ -8,6 +8,7 @@ use super::or_to_in;
 use crate::filter::{
     ElemMatch, ExprComparison, FieldPredicate, FilterNode, NearCondition, Predicate, TextCondition,
 };
+use quire_bson::call_checkpoint_hook;
 use quire_collation::ValueOrder;
 use std::borrow::Cow;
 
@@ -15,6 +16,10 @@ use std::borrow::Cow;
 /// fetched documents. Planning compares predicates pairwise, and must not take longer than the
 /// query.
 const CANDIDATES_MAX: usize = 1000;
+
+/// An `$elemMatch` on a longer path gives no index bounds, because each of its predicates copies the path. No key
+/// pattern is this long.
+const ELEM_MATCH_PATH_BYTES_MAX: usize = 2048;
 
 /// A predicate that every matching document satisfies.
 #[derive(Clone, Debug)]
@@ -62,6 +67,7 @@ impl<'f> PlannerPredicates<'f> {
 
     /// Returns the predicates for one `$or` branch: the branch's own, plus those outside any `$or`.
     pub(crate) fn with_branch(&self, branch: &'f FilterNode) -> PlannerPredicates<'f> {
+        call_checkpoint_hook();
         let mut conditions = PlannerPredicates { unions: Vec::new(), ..self.clone() };
         conditions.add(branch);
         conditions
@@ -133,6 +139,10 @@ impl<'f> PlannerPredicates<'f> {
     }
 
     fn add_elem_match(&mut self, path: Cow<'f, str>, test: &'f ElemMatch) {
+        if path.len() > ELEM_MATCH_PATH_BYTES_MAX {
+            return;
+        }
+
         self.elem_matches += 1;
         let within = |same_value| ElemMatchScope {
             id: self.elem_matches,

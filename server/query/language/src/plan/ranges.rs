@@ -4,7 +4,7 @@
 //! the index's key prefix.
 
 use super::interval::{Interval, Intervals};
-use quire_bson::RawValue;
+use quire_bson::{RawValue, call_checkpoint_hook};
 use quire_keys::{FieldOrder, Range, encode_field, successor};
 use std::ops::Bound;
 
@@ -89,6 +89,7 @@ fn extended(prefixes: &[Vec<u8>], order: FieldOrder, intervals: &Intervals) -> V
 }
 
 fn with_value(prefix: &[u8], order: FieldOrder, value: RawValue<'_>) -> Vec<u8> {
+    call_checkpoint_hook();
     let mut bytes = prefix.to_vec();
     encode_field(&mut bytes, order, value);
     bytes

@@ -14,6 +14,7 @@ use super::interval::Intervals;
 use super::order::{self, KeyField};
 use super::predicates::{ElemMatchScope, IndexablePredicate, PlannerPredicates};
 use crate::filter::Predicate;
+use quire_bson::call_checkpoint_hook;
 use quire_geometry::GeoCellFilter;
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec};
 
@@ -174,6 +175,8 @@ fn choose_bounds(
     spec: &IndexSpec,
     earlier: &[(&IndexField, Option<ElemMatchScope>, bool)],
 ) -> Option<Choice> {
+    call_checkpoint_hook();
+
     // Use no bounds for a path with a numeric component, which filters and index keys interpret
     // differently (array index or field name).
     if field.has_position() {
@@ -182,6 +185,7 @@ fn choose_bounds(
     let field_info = IndexedFieldInfo { dotted: field.is_dotted(), multikey, order: &spec.order };
     let mut choices = Vec::new();
     for candidate in conditions.on_path(&field.path) {
+        call_checkpoint_hook();
         let intervals = match field.is_geospatial() {
             true => geospatial::of_predicate(&candidate.predicate, spec),
             false => of_predicate(&candidate.predicate, field_info),

@@ -1,8 +1,8 @@
 //! Builds the initial document of an upsert from the filter's equality predicates.
 
 use crate::filter::Filter;
+use crate::limits::interruptible_sort::sorted;
 use crate::limits::interruption::checkpoint;
-use crate::limits::merge_sort::sorted;
 use quire_bson::{Bson, DocBuf, DocBuilder, Document};
 use quire_errors::{Code, CommandError, Result};
 

@@ -11,7 +11,7 @@ use quire_bson::fields::is_absent;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_query::filter::Filter;
+use quire_query::filter::{Filter, has_encryption_schema};
 use quire_query::{Constants, ValueOrder, Vocabulary};
 use quire_time_series::options as series_options;
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
@@ -353,7 +353,7 @@ pub fn check_encryption_is_enforced(
 ) -> Result<()> {
     let is_lenient = level == Some("moderate") || matches!(action, Some("warn" | "errorAndLog"));
     let Some(validator) = validator.filter(|_| is_lenient) else { return Ok(()) };
-    if Filter::parse_stored(validator, &Arc::default())?.has_encryption_schema() {
+    if has_encryption_schema(validator) {
         return Err(CommandError::new(
             Code::QueryFeatureNotAllowed,
             "Encryption-related validator keywords are not allowed in this context",

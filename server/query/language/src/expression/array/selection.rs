@@ -7,7 +7,7 @@ use crate::expression::numeric::exact_i64;
 use crate::expression::parser::Parser;
 use crate::expression::syntax::{Family, Syntax};
 use crate::expression::value::{NULL, Value, is_nullish, type_name};
-use crate::limits::merge_sort::sorted;
+use crate::limits::interruptible_sort::sorted;
 use crate::sort::SortPattern;
 use quire_bson::{Bson, Number, RawValue};
 use quire_collation::ValueOrder;

@@ -31,7 +31,8 @@ pub(super) fn violation(types: Option<TypeSet>, value: RawValue<'_>) -> Option<&
     }
 }
 
-pub(super) fn is_used(schema: RawDoc<'_>) -> bool {
+/// Returns true if `encrypt` or `encryptMetadata` occurs at any level.
+pub(crate) fn is_used(schema: RawDoc<'_>) -> bool {
     schema.iter().any(|keyword| {
         matches!(keyword.key(), "encrypt" | "encryptMetadata")
             || nested_schemas(keyword).any(is_used)

@@ -4,7 +4,7 @@
 //! all other types. Arrays are never traversed implicitly.
 
 mod duplicates;
-mod encryption;
+pub(super) mod encryption;
 mod explain;
 mod parse;
 
@@ -12,8 +12,8 @@ use super::comparison::is_nan;
 use super::element::TypeSet;
 use super::operand::Operand;
 use super::unordered::compare_unordered;
+use crate::limits::interruptible_sort::sorted;
 use crate::limits::interruption::checkpoint;
-use crate::limits::merge_sort::sorted;
 use crate::regex_pattern::RegexPattern;
 use quire_bson::{DocBuf, Number, RawDoc, RawElement, RawValue, compare};
 use quire_errors::Result;
@@ -111,11 +111,6 @@ impl Schema {
     /// accepted them.
     pub(crate) fn parse_stored(source: RawDoc<'_>) -> Result<Schema> {
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })
-    }
-
-    /// Returns true if `encrypt` or `encryptMetadata` occurs at any level.
-    pub(crate) fn has_encryption(&self) -> bool {
-        encryption::is_used(self.source())
     }
 
     pub(crate) fn source(&self) -> RawDoc<'_> {

@@ -2,6 +2,7 @@
 
 use crate::document::field_set::FieldSet;
 use crate::pipeline::stage::{StageKind, StageSpec, WantedFields};
+use quire_bson::call_checkpoint_hook;
 
 /// Maximum number of stages analysed for subfield reads. Beyond it, all subfields are assumed to be
 /// needed.
@@ -80,6 +81,7 @@ pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> Fi
 
 /// Returns the fields needed before a stage, given those needed after it.
 fn needed_before(stage: &StageSpec, mut wanted: FieldSet) -> FieldSet {
+    call_checkpoint_hook();
     match &stage.kind {
         StageKind::Skip(_) | StageKind::Limit(_) => {}
         StageKind::Match(filter) => wanted.extend(&filter.reads()),

@@ -1,8 +1,8 @@
 //! The `$pull` and `$pullAll` update operators, which remove matching array elements.
 
 use crate::filter::{Filter, ValueFilter};
+use crate::limits::interruptible_sort::sorted;
 use crate::limits::interruption::checkpoint;
-use crate::limits::merge_sort::sorted;
 use crate::update::operator::{
     Argument, Blocked, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one,
 };

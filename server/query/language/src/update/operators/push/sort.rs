@@ -3,7 +3,7 @@
 //! Unlike a query sort, it does not expand arrays: a path enters an array only by numeric index.
 
 use crate::document::field_path::array_index;
-use crate::limits::merge_sort::sorted;
+use crate::limits::interruptible_sort::sorted;
 use crate::update::tree::Tree;
 use quire_bson::{Number, RawDoc, RawValue};
 use quire_collation::ValueOrder;
