@@ -8,6 +8,7 @@
 //! order, so members that applied the same entries hold the same keys and values.
 
 mod catalog;
+mod checkpoints;
 mod counts;
 mod effect;
 mod engine_keys;

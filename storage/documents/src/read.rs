@@ -14,6 +14,7 @@ pub(crate) use time_series::StoredBlocks;
 
 use crate::CollectionId;
 use crate::catalog::{Catalog, Index, IndexStorage};
+use crate::checkpoints::checkpoint_while_skipping;
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
@@ -56,12 +57,6 @@ fn decode_row(value: &[u8]) -> Option<Row<'_>> {
         quire_bson::call_decode_hook();
     }
     Row::decode(value)
-}
-
-/// The `pass` callback for a scan that is interrupted through the checkpoint hook.
-pub(crate) fn checkpoint_while_skipping(_: &[u8]) -> ControlFlow<()> {
-    quire_bson::call_checkpoint_hook();
-    ControlFlow::Continue(())
 }
 
 impl ReadView {

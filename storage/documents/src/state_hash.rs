@@ -4,8 +4,8 @@
 //! Both are independent of the physical storage layout.
 
 use crate::catalog::Collection;
+use crate::checkpoints::checkpoint_while_skipping;
 use crate::engine_keys::{key_range, space};
-use crate::read::checkpoint_while_skipping;
 use crate::{Documents, ReadView};
 use md5::{Digest, Md5};
 use quire_bson::call_checkpoint_hook;

@@ -8,9 +8,9 @@
 mod entries;
 
 use crate::catalog::{Collection, Index, IndexState, IndexStorage};
+use crate::checkpoints::{checkpoint_while_skipping, continue_after_checkpoint};
 use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
-use crate::read::checkpoint_while_skipping;
 use crate::{CollectionCounts, IndexEntry, IndexId, ReadView, VisitEntry};
 use entries::{ExpectedEntries, ExpectedEntry, ScannedEntry};
 use quire_bson::{RawDoc, call_checkpoint_hook};
@@ -270,10 +270,7 @@ impl ReadView {
 }
 
 fn key_generator<'d>(doc: RawDoc<'d>, row_key: &[u8]) -> KeyGenerator<'d> {
-    KeyGenerator::new(doc, row_key.len()).interruptible(|| {
-        call_checkpoint_hook();
-        true
-    })
+    KeyGenerator::new(doc, row_key.len()).interruptible(continue_after_checkpoint)
 }
 
 fn check_row(

@@ -24,6 +24,15 @@ pub enum IndexKind {
 }
 
 impl IndexKind {
+    /// Returns the approximate memory of the parsed options, in constant time.
+    pub fn memory_bytes(&self) -> usize {
+        match self {
+            IndexKind::Wildcard(scope) => scope.memory_bytes(),
+            IndexKind::Text(rules) => rules.memory_bytes(),
+            IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_) | IndexKind::Unknown => 0,
+        }
+    }
+
     /// Determines the index type from the specification and its key fields.
     pub(crate) fn of(spec: RawDoc<'_>, fields: &[IndexField]) -> IndexKind {
         let has = |order| fields.iter().any(|field| field.order == order);

@@ -58,6 +58,12 @@ pub(crate) struct WeightedText<'d> {
 type VisitText<'v> = dyn FnMut(WeightedText<'_>) -> ControlFlow<()> + 'v;
 
 impl TextRules {
+    /// Returns the approximate memory of the weights, assuming short paths.
+    pub fn memory_bytes(&self) -> usize {
+        const WEIGHT_BYTES: usize = 64;
+        self.weights.len() * WEIGHT_BYTES
+    }
+
     /// Returns the paths on which a document's terms depend, or `None` if they depend on all.
     pub fn source_paths(&self) -> Option<impl Iterator<Item = &str>> {
         let paths = self.weights.keys().chain([&self.language_field]);

@@ -15,6 +15,9 @@ const GRANULARITIES: [(&str, i64, i64); 3] =
 /// Maximum bucket span in seconds (one year).
 const SPAN_MAX: i64 = 365 * 24 * 3600;
 
+/// The field names are decoded from the collection's options for each measurement.
+const FIELD_BYTES_MAX: usize = 1024;
+
 const SPAN: &str = "bucketMaxSpanSeconds";
 const ROUNDING: &str = "bucketRoundingSeconds";
 
@@ -193,6 +196,11 @@ fn check_fields(time_field: &str, meta_field: Option<&str>) -> Result<()> {
             return Err(CommandError::bad_value(
                 "The 'timeField' or the 'metaField' cannot contain embedded null bytes",
             ));
+        }
+        if field.len() > FIELD_BYTES_MAX {
+            return Err(CommandError::invalid_options(format!(
+                "'{option}' must not exceed {FIELD_BYTES_MAX} bytes"
+            )));
         }
         if field.contains('.') {
             return Err(CommandError::invalid_options(format!(

@@ -266,7 +266,7 @@ async fn edit(
         let indexes = plan(collection)?;
         index_list::check_size(indexes.as_bytes().len())?;
         index_list::check_totals(catalog, collection, indexes.as_raw())?;
-        let is_changed = indexes != collection.search_indexes;
+        let is_changed = indexes != *collection.search_indexes;
         Ok((
             is_changed
                 .then_some(Effect::SetSearchIndexes { id: collection.id, indexes })

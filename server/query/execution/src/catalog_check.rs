@@ -56,7 +56,7 @@ impl<'c> ReplacedEntries<'c> {
             .collect();
 
         for replaced in ids.into_iter().filter_map(|id| catalog.collection(id)) {
-            let bytes = replaced.definition_bytes();
+            let bytes = replaced.memory_bytes();
             if bytes <= Collection::NEGLIGIBLE_DEFINITION_BYTES {
                 continue;
             }
@@ -107,9 +107,7 @@ fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Resul
 
 fn memory_of<'a>(collections: impl Iterator<Item = &'a Arc<Collection>>) -> usize {
     collections
-        .map(|collection| {
-            collection.definition_bytes() + ENTRY_BYTES * (1 + collection.indexes.len())
-        })
+        .map(|collection| collection.memory_bytes() + ENTRY_BYTES * (1 + collection.indexes.len()))
         .sum()
 }
 

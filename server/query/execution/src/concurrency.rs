@@ -37,6 +37,7 @@
 mod apply_cost;
 mod batch;
 mod capped;
+mod duplicate_key;
 mod evicted_keys;
 mod import;
 mod key_limits;
@@ -58,12 +59,13 @@ pub use batch::{
     Admitted, BatchMode, BatchRejection, ChangeVerdict, PlannedEntry, PreparedWrites, RowChange,
     StatementRecord, WriteBatch,
 };
+pub use duplicate_key::DuplicateKey;
 pub use import::Import;
 pub(crate) use key_limits::{check_key_cost, check_key_length, check_unique_key_count};
 pub use proposed_position::ProposedPosition;
 pub use row::{CurrentRow, IdLocation, Lookup};
 pub use transaction::{EntrySizes, Transaction};
-pub use unique::{duplicate, key_error};
+pub use unique::key_error;
 pub use write_locks::TransactionId;
 
 use batch::Draft;
@@ -305,8 +307,8 @@ impl ConcurrencyControl {
         {
             return Ok(ChangeVerdict::Stale);
         }
-        if let Some(error) = self.find_duplicate(read, collection, &change)? {
-            return Ok(ChangeVerdict::Duplicate(error));
+        if let Some(duplicate) = self.find_duplicate(read, collection, &change)? {
+            return Ok(ChangeVerdict::Duplicate(duplicate));
         }
         draft.key_cost += change.key_cost;
         draft.effects.extend(change.old_row_effects(collection));

@@ -23,6 +23,7 @@ mod sorted_run;
 pub use duplicates::{Duplicate, find_duplicates};
 pub use registry::{IndexBuildGuard, IndexBuildRegistry};
 
+use crate::DuplicateKey;
 use crate::{Sequencer, Watch};
 use fill::FillPhase;
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Index, IndexId, IndexState};
@@ -58,7 +59,7 @@ async fn run(sequencer: &Sequencer, registration: &IndexBuildGuard<'_>) -> Resul
         let found = find_duplicates(sequencer, index, watch, 1).await?;
         if let Some(duplicate) = found.first() {
             let error =
-                crate::duplicate(&collection, index, duplicate.doc.as_raw(), &duplicate.key);
+                DuplicateKey::new(&collection, index, &duplicate.doc, &duplicate.key).to_error();
             return Err(
                 error.context(&format!("Index build failed: Collection {}", collection.namespace))
             );

@@ -39,8 +39,8 @@ pub use blocking::set_blocking_hook;
 pub use collection_cache::{clear_collection_caches, plans_of, rules_of};
 pub use commit_deadline::CommitDeadline;
 pub use concurrency::{
-    BatchRejection, ChangeVerdict, CurrentRow, ProposedPosition, RowChange, StatementRecord,
-    duplicate, key_error,
+    BatchRejection, ChangeVerdict, CurrentRow, DuplicateKey, ProposedPosition, RowChange,
+    StatementRecord, key_error,
 };
 pub use cpu_time::thread_cpu_time;
 pub use creation::{

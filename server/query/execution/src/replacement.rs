@@ -80,8 +80,8 @@ impl TargetDefinition {
             return TargetDefinition { options: DocBuf::new(), indexes: Vec::new() };
         };
         let specs = collection.indexes.iter().map(|index| index.spec.document.clone());
-        let indexes = specs.chain([collection.search_indexes.clone()]).collect();
-        TargetDefinition { options: collection.options.clone(), indexes }
+        let indexes = specs.chain([DocBuf::clone(&collection.search_indexes)]).collect();
+        TargetDefinition { options: DocBuf::clone(&collection.options), indexes }
     }
 }
 
@@ -108,9 +108,9 @@ impl CollectionShape {
         };
         let indexes = existing.secondary_indexes().iter();
         CollectionShape {
-            options: existing.options.clone(),
+            options: DocBuf::clone(&existing.options),
             layout: existing.layout,
-            search_indexes: existing.search_indexes.clone(),
+            search_indexes: DocBuf::clone(&existing.search_indexes),
             indexes: indexes.map(|index| index.spec.document.clone()).collect(),
         }
     }

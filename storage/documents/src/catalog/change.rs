@@ -100,10 +100,13 @@ impl Catalog {
                 Ok(())
             }
             Effect::ModifyCollection { id, options } => self.edit(*id, |collection| {
-                collection.options = options.clone();
+                collection.options = Arc::new(options.clone());
                 Ok(())
             }),
-Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collection.search_indexes = indexes.clone(); Ok(()) }),
+            Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| {
+                collection.search_indexes = Arc::new(indexes.clone());
+                Ok(())
+            }),
             Effect::CreateIndex { collection, id, spec } => {
                 let spec = IndexSpec::parse(spec.clone()).map_err(|_| CatalogError::Spec)?;
                 self.edit(*collection, |collection| add_index(collection, *id, spec))?;
@@ -208,7 +211,7 @@ Effect::SetSearchIndexes { id, indexes } => self.edit(*id, |collection| { collec
             id: *id,
             namespace: namespace.clone(),
             uuid: *uuid,
-            options: options.clone(),
+            options: Arc::new(options.clone()),
             layout: *layout,
             version: 1,
             layers: Layers::new(),

@@ -53,7 +53,8 @@ pub struct Collection {
     pub id: CollectionId,
     pub namespace: Namespace,
     pub uuid: [u8; 16],
-    pub options: DocBuf,
+    /// Shared between versions, like `search_indexes`, because each new multikey flag copies the entry.
+    pub options: Arc<DocBuf>,
     pub layout: Layout,
     /// Incremented on every change that can invalidate a query plan.
     pub version: u64,
@@ -61,7 +62,7 @@ pub struct Collection {
     /// creation order.
     pub indexes: Vec<Arc<Index>>,
     /// The definitions of the search indexes, as an array that this crate does not interpret.
-    pub search_indexes: DocBuf,
+    pub search_indexes: Arc<DocBuf>,
     /// A power of two that no document's size has exceeded.
     pub(crate) document_bytes_bound: u32,
     /// The copy-on-write layers that hold the rows and each index, newest first. Empty unless the
@@ -99,9 +100,15 @@ impl Collection {
     }
 
     /// Returns the size of the options and of all index definitions.
-    pub fn definition_bytes(&self) -> usize {
+    pub(super) fn definition_bytes(&self) -> usize {
         let specs = self.indexes.iter().map(|index| index.spec.document.as_bytes().len());
         specs.sum::<usize>() + self.options.as_bytes().len() + self.search_indexes.as_bytes().len()
+    }
+
+    /// Returns the memory of the definitions, including the parsed paths of wildcard and text indexes.
+    pub fn memory_bytes(&self) -> usize {
+        let parsed: usize = self.indexes.iter().map(|index| index.spec.kind.memory_bytes()).sum();
+        self.definition_bytes() + parsed
     }
 
     /// Increments the catalog entry's version and clears the values cached from the entry. Must be

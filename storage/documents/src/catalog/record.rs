@@ -89,7 +89,7 @@ impl Collection {
             layout: Layout::from_tag(input.u8()?)?,
             version: input.u64()?,
             layers: Layers::new(),
-            options: input.doc()?,
+            options: Arc::new(input.doc()?),
             indexes: Vec::new(),
             search_indexes: Default::default(),
             document_bytes_bound: Collection::INITIAL_DOCUMENT_BYTES_BOUND,
@@ -112,7 +112,7 @@ impl Collection {
             collection.layers = read_layers(&mut input)?;
         }
         if format >= FORMAT_WITH_SEARCH {
-            collection.search_indexes = input.doc()?;
+            collection.search_indexes = Arc::new(input.doc()?);
         }
         if format >= FORMAT_WITH_DOCUMENT_BOUND {
             collection.document_bytes_bound = input.u32()?;

@@ -19,7 +19,7 @@ pub(super) struct DefinitionTotals {
 
 impl DefinitionTotals {
     pub(super) fn record_change(&mut self, before: Option<&Collection>, now: Option<&Collection>) {
-        let bytes = |collection: &Collection| ENTRY_BYTES + collection.definition_bytes();
+        let bytes = |collection: &Collection| ENTRY_BYTES + collection.memory_bytes();
         self.replaced += before.map_or(0, bytes);
         self.added += now.map_or(0, bytes);
     }

@@ -12,6 +12,7 @@
 //! index has a budget of its own, because updates skip it.
 
 use super::{IndexKeys, KeyError, add_keys};
+use crate::checkpoints::continue_after_checkpoint;
 use crate::{Index, IndexState, IndexStorage};
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::{CollatedValue, KeyTooLarge, ValueOrder};
@@ -61,6 +62,11 @@ pub(super) struct KeyBudget {
 }
 
 impl KeyBudget {
+    /// Returns a budget for work that the server interrupts through the checkpoint hook.
+    pub(super) fn with_checkpoints() -> KeyBudget {
+        KeyBudget { may_continue: Some(continue_after_checkpoint), ..KeyBudget::default() }
+    }
+
     fn limit(&self) -> usize {
         self.lowered_limit.unwrap_or(KEY_COST_MAX)
     }

@@ -80,9 +80,8 @@ pub(super) fn expand_fields(
 pub(super) fn values(spec: &IndexSpec, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     let (mut keys, mut values) = (IndexKeys::default(), None);
     let target = Some(TargetKey { key, values: &mut values });
-    Expansion { target, ..Expansion::of(spec, &mut keys, &mut KeyBudget::default()) }
-        .run(doc)
-        .ok()?;
+    let mut budget = KeyBudget::with_checkpoints();
+    Expansion { target, ..Expansion::of(spec, &mut keys, &mut budget) }.run(doc).ok()?;
     values
 }
 

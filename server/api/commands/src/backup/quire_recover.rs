@@ -314,7 +314,7 @@ async fn recover_collections(
         context.require_on(&name, DESTINATION_ACTIONS)?;
 
         if source.is_view() {
-            views.push((name.clone(), source.options.clone()));
+            views.push((name.clone(), DocBuf::clone(&source.options)));
         } else {
             let copy = copy_collection(context, past, source, &name).await?;
             temporaries.push(copy.temporary);

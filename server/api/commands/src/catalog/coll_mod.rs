@@ -89,8 +89,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             }
             effects.extend(change.plan(catalog, existing, constants.now_millis)?);
             // `collMod` is written to the oplog even if it changes nothing.
-            let unchanged =
-                || Effect::ModifyCollection { id: existing.id, options: existing.options.clone() };
+            let unchanged = || Effect::ModifyCollection {
+                id: existing.id,
+                options: existing.options.as_raw().into(),
+            };
             let last = effects.pop().unwrap_or_else(unchanged);
             let doc = modification(context.body(), existing, index.as_ref())?.into();
             effects.extend([Effect::PreImage { collection: existing.id, doc }, last]);

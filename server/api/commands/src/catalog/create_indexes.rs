@@ -8,12 +8,13 @@ use index_spec::Conflict;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, fields};
 use quire_compat::stable_api::{Api, not_stable};
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, IndexId, IndexSpec, IndexState, Namespace,
+    Catalog, Collection, CollectionId, Effect, Index, IndexId, IndexSpec, IndexState, Namespace,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_execution::{CommitDeadline, plan_collection};
 use quire_groups::commit_quorums::CommitQuorum;
+use quire_query::interruption::checkpoint;
 use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::virtual_collections::time_series::series_of;
@@ -60,6 +61,8 @@ pub fn check_stable_index(index: RawDoc<'_>) -> Result<()> {
 const INDEXES_MAX: usize = 64;
 
 enum Plan<'a> {
+    /// The collection's indexes changed after they were compared with the request.
+    Outdated,
     /// All requested indexes already exist, so there is nothing to build.
     Nothing {
         count: usize,
@@ -102,6 +105,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         // Read the notification counter before the catalog, to avoid missing the end of a build.
         let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
+            Plan::Outdated => context.operation.check()?,
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
             Plan::Created { before, after, created } => {
                 quorum.wait(context.server.replica_set().map(Arc::as_ref)).await?;
@@ -147,6 +151,7 @@ fn read(
     let inherited = crate::crud::order_of_collection(context, namespace);
     let mut specs: Vec<IndexSpec> = Vec::new();
     for (n, element) in raw_spec.iter().enumerate() {
+        checkpoint()?;
         let raw_spec = document(n, element.value())?;
         let own = match series.and_then(Collection::time_series) {
             Some(series) => Some(system_buckets::to_time_series_spec(series, raw_spec)?),
@@ -230,6 +235,10 @@ async fn plan<'a>(
     namespace: &Namespace,
     specs: &[IndexSpec],
 ) -> Result<Plan<'a>> {
+    // The comparison parses partial filters, so it must not run under the sequencer's lock.
+    let seen = context.group().documents.catalog().find(namespace).cloned();
+    let compared = seen.as_ref().map(|seen| (seen, missing_indexes(seen, specs)));
+
     context
         .catalog_writer(namespace, &[PrivilegeAction::CreateIndex])?
         .change_catalog_by_contents(&CommitDeadline::unlimited(), |catalog, is_empty| {
@@ -237,10 +246,24 @@ async fn plan<'a>(
                 return plan_with_collection(context, catalog, namespace, specs);
             }
             let collection = target::existing(catalog, namespace, String::new)?;
-            let is_empty = is_empty(collection.id);
-            plan_for(context, catalog, collection, specs, is_empty)
+            match &compared {
+                Some((seen, missing)) if has_same_indexes(seen, collection) => plan_for(
+                    context,
+                    catalog,
+                    collection,
+                    missing.clone()?,
+                    is_empty(collection.id),
+                ),
+                _ => Ok((Vec::new(), Plan::Outdated)),
+            }
         })
         .await
+}
+
+/// Returns whether two catalog entries have the same indexes, apart from their multikey flags.
+fn has_same_indexes(before: &Collection, after: &Collection) -> bool {
+    let identity = |index: &Arc<Index>| (index.id, index.state, Arc::as_ptr(&index.spec));
+    before.indexes.iter().map(identity).eq(after.indexes.iter().map(identity))
 }
 
 /// Plans the atomic creation of a collection and its indexes.
@@ -252,7 +275,7 @@ fn plan_with_collection<'a>(
 ) -> Result<(Vec<Effect>, Plan<'a>)> {
     let (creation, alone) = plan_collection(catalog, context.server.as_ref(), namespace)?;
     let collection = target::existing(&alone, namespace, String::new)?;
-    let (wanted, _) = missing_indexes(collection, specs)?;
+    let wanted = missing_indexes(collection, specs)?.wanted;
     let before = listing::index_count(collection);
     if wanted.is_empty() {
         return Ok((vec![creation], Plan::Nothing { count: before, created: true }));
@@ -278,10 +301,10 @@ fn plan_for<'a>(
     context: &'a Context<'_>,
     catalog: &Catalog,
     collection: &Arc<Collection>,
-    specs: &[IndexSpec],
+    missing: MissingIndexes<'_>,
     is_empty: bool,
 ) -> Result<(Vec<Effect>, Plan<'a>)> {
-    let (wanted, unfinished) = missing_indexes(collection, specs)?;
+    let MissingIndexes { wanted, unfinished } = missing;
     let before = listing::index_count(collection);
     if !unfinished.is_empty() {
         return Ok((Vec::new(), Plan::Wait { collection: collection.id, indexes: unfinished }));
@@ -309,23 +332,34 @@ fn plan_for<'a>(
     Ok((effects, Plan::Build { before, after, build }))
 }
 
-/// Returns the requested indexes that do not exist, and the ids of requested indexes that exist but
-/// are not fully built.
+#[derive(Clone)]
+struct MissingIndexes<'s> {
+    /// The requested indexes that do not exist.
+    wanted: Vec<&'s IndexSpec>,
+    /// The requested indexes that exist but are not fully built.
+    unfinished: Vec<IndexId>,
+}
+
+/// Compares the requested indexes with the collection's. Fails if any of them conflict.
 fn missing_indexes<'s>(
     collection: &Collection,
     specs: &'s [IndexSpec],
-) -> Result<(Vec<&'s IndexSpec>, Vec<IndexId>)> {
+) -> Result<MissingIndexes<'s>> {
     let (mut wanted, mut unfinished) = (Vec::new(), Vec::new());
     for spec in specs {
         index_spec::check_for(collection, spec)?;
-        match index_spec::compare(collection.visible_indexes(), spec) {
+        let conflict = index_spec::compare(collection.visible_indexes(), spec);
+        // An interrupted comparison has no valid result.
+        checkpoint()?;
+
+        match conflict {
             Some(Conflict::Same(index)) if index.state == IndexState::Ready => {}
             Some(Conflict::Same(index)) => unfinished.push(index.id),
             Some(Conflict::Rejected(error)) => return Err(error),
             None => wanted.push(spec),
         }
     }
-    Ok((wanted, unfinished))
+    Ok(MissingIndexes { wanted, unfinished })
 }
 
 /// Returns a collection's index count after adding new indexes, or an error if the count would

@@ -25,7 +25,7 @@ pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<Virtu
     let catalog = context.catalog().ok()?;
     let collection = catalog.find_by_name(requested.database(), name)?;
     collection.time_series()?;
-    let (id, options) = (collection.id, collection.options.clone());
+    let (id, options) = (collection.id, DocBuf::clone(&collection.options));
     Some(VirtualCollection::from_makers(move || BucketGenerator {
         collection: id,
         options: options.clone(),

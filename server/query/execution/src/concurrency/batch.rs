@@ -3,6 +3,7 @@
 //! A batch holds changes to one or more collections. It becomes a single log entry, so every member
 //! sees all of its changes or none.
 
+use super::duplicate_key::DuplicateKey;
 use super::evicted_keys::PreparedEvictions;
 use super::unique::{self, PreparedChange};
 use super::write_locks::TransactionId;
@@ -98,8 +99,8 @@ pub enum ChangeVerdict {
     Accepted,
     /// The row changed after the writer read it.
     Stale,
-    /// Unique index violation. The error is returned to the client.
-    Duplicate(CommandError),
+    /// Unique index violation.
+    Duplicate(DuplicateKey),
     /// The document cannot be indexed. The error is returned to the client.
     Unindexable(CommandError),
     /// The change was skipped because another change in the batch failed.

@@ -74,7 +74,8 @@ impl ConcurrencyControl {
             for change in changes {
                 let error = match self.admit_one(read, collection, change, &mut draft)? {
                     ChangeVerdict::Accepted => continue,
-                    ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => error,
+                    ChangeVerdict::Duplicate(duplicate) => duplicate.to_error(),
+                    ChangeVerdict::Unindexable(error) => error,
                     _ => CommandError::new(Code::WriteConflict, "a document changed concurrently"),
                 };
                 return Err(error

@@ -11,6 +11,7 @@
 //!
 //! Another leader knows nothing of the locks, so a change of leader invalidates the reservation.
 
+use super::duplicate_key::DuplicateKey;
 use super::unique::{PreparedChange, find_duplicate_in};
 use super::{BatchRejection, ConcurrencyControl, PreparedWrites, TransactionId};
 use quire_documents::{CollectionId, IndexId, ReadView};
@@ -22,8 +23,8 @@ pub(crate) struct KeyReservation {
     pub(crate) owner: TransactionId,
     epoch: u64,
     last_untracked: Timestamp,
-    /// The error for a key that another document had after the locks were taken.
-    pub(super) duplicate: Option<CommandError>,
+    /// A key that another document had after the locks were taken.
+    pub(super) duplicate: Option<DuplicateKey>,
 }
 
 /// The keys that a change must reserve.

@@ -27,7 +27,7 @@ use quire_documents::{
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 use quire_query::interruption::checkpoint;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// Uncommitted writes get placeholder timestamps above this value, which exceeds every real log
@@ -60,6 +60,8 @@ pub struct Transaction {
     /// The collection and index creations of this transaction, which are invisible to others until
     /// it commits.
     created: Vec<Effect>,
+    /// The collections in `created`.
+    created_ids: HashSet<CollectionId>,
     changes: Vec<UncommittedChange>,
     /// Number of recent writes not yet added to the read-your-writes overlay.
     unread: usize,
@@ -208,8 +210,7 @@ impl Transaction {
 
     /// Returns true if this transaction created the collection.
     pub fn has_created(&self, collection: CollectionId) -> bool {
-        let creates_collection = |effect: &Effect| matches!(effect, Effect::CreateCollection { id, .. } if *id == collection);
-        self.created.iter().any(creates_collection)
+        self.created_ids.contains(&collection)
     }
 
     /// Returns the namespaces of the collections that this transaction created.
@@ -247,6 +248,11 @@ impl Transaction {
             self.written.remove(&collection);
         }
         let last = effects.last().and_then(Effect::collection);
+        for effect in &effects {
+            if let Effect::CreateCollection { id, .. } = effect {
+                self.created_ids.insert(*id);
+            }
+        }
         self.created.extend(effects);
         last.map_or(Ok(()), |collection| self.recheck_changes(collection))
     }
@@ -318,9 +324,9 @@ impl Transaction {
         self.check_key_cost(usize::MAX)?;
         self.count_building_index_keys(collection, &change)?;
         if change.takes_keys()
-            && let Some(error) = unique::find_duplicate_in(&self.view()?, collection, &change)?
+            && let Some(duplicate) = unique::find_duplicate_in(&self.view()?, collection, &change)?
         {
-            return Ok(ChangeVerdict::Duplicate(error));
+            return Ok(ChangeVerdict::Duplicate(duplicate));
         }
         if change.seen.is_none() {
             change.absent_at = Some(self.read_at());
@@ -390,6 +396,7 @@ impl ConcurrencyControl {
             // The next checkpoint reports an interruption. Stopping here would leave half a change.
             state: state.yielding(|| _ = checkpoint()),
             created: Vec::new(),
+            created_ids: HashSet::new(),
             changes: Vec::new(),
             unread: 0,
             unread_bytes: 0,

@@ -1,6 +1,7 @@
 //! Unique index checks. Also generates a write's index keys, before the write takes the lock that
 //! orders all writes.
 
+use super::duplicate_key::DuplicateKey;
 use super::evicted_keys::EvictedKeys;
 use super::key_limits::{
     UNIQUE_KEYS_MAX, check_key_cost, check_key_length, check_unique_key_count,
@@ -11,12 +12,12 @@ use super::{
     ApplyCost, ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange, UNIQUE_KEYS_TARGET,
 };
 use crate::DocumentRules;
-use quire_bson::{DocBuf, DocBuilder, RawDoc};
+use quire_bson::{DocBuf, RawDoc};
 use quire_documents::{
     Collection, CollectionId, Direction, Effect, Index, IndexId, IndexKeys, IndexState,
     IndexStorage, KeyError, KeyGenerator, Layout, MeasurementKey, PriorRow, PriorVersion, Range,
     ReadView, RowDifference, RowLogging, TextError, UpdatedRow, has_same_id, id_document,
-    indexed_fields, values_of,
+    indexed_fields,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -551,10 +552,10 @@ impl ConcurrencyControl {
         read: &ReadView,
         collection: &Collection,
         change: &PreparedChange,
-    ) -> Result<Option<CommandError>> {
+    ) -> Result<Option<DuplicateKey>> {
         let Some(doc) = &change.doc else { return Ok(None) };
-        if let Some(KeyReservation { duplicate: Some(error), .. }) = change.reservation.as_deref() {
-            return Ok(Some(error.clone()));
+        if let Some(KeyReservation { duplicate: Some(found), .. }) = change.reservation.as_deref() {
+            return Ok(Some(found.clone()));
         }
         if change.seen.is_none()
             && let Some(row_key) = &change.row_key
@@ -564,13 +565,13 @@ impl ConcurrencyControl {
             && self.lookups.spend(|| self.row_revision(read, collection.id, row_key))?.is_some()
             && let Some(index) = collection.id_index()
         {
-            return Ok(Some(duplicate(collection, index, doc.as_raw(), row_key)));
+            return Ok(Some(DuplicateKey::new(collection, index, doc, row_key)));
         }
         for (id, value) in change.new_values() {
             if let Some(index) = collection.index(*id)
                 && self.value_holder(read, collection, change, index, value)?.is_some()
             {
-                return Ok(Some(duplicate(collection, index, doc.as_raw(), value)));
+                return Ok(Some(DuplicateKey::new(collection, index, doc, value)));
             }
         }
         Ok(None)
@@ -655,9 +656,9 @@ pub(super) fn find_duplicate_in(
     view: &ReadView,
     collection: &Collection,
     change: &PreparedChange,
-) -> Result<Option<CommandError>> {
+) -> Result<Option<DuplicateKey>> {
     let taken = taken_key(view, collection, change)?.zip(change.doc.as_ref());
-    Ok(taken.map(|((index, key), doc)| duplicate(collection, index, doc.as_raw(), key)))
+    Ok(taken.map(|((index, key), doc)| DuplicateKey::new(collection, index, doc, key)))
 }
 
 /// Returns the first of the change's new keys that another document in `view` has, and its index.
@@ -686,25 +687,4 @@ fn taken_key<'c>(
         }
     }
     Ok(None)
-}
-
-/// Builds MongoDB's duplicate key error (E11000), including the `keyPattern` and `keyValue` fields
-/// that drivers read.
-pub fn duplicate(
-    collection: &Collection,
-    index: &Index,
-    doc: RawDoc<'_>,
-    key: &[u8],
-) -> CommandError {
-    let key_value = values_of(index, doc, key).unwrap_or_default();
-    let message = format!(
-        "E11000 duplicate key error collection: {} index: {} dup key: {}",
-        collection.namespace,
-        index.spec.name,
-        quire_bson::shell_text(key_value.as_raw()),
-    );
-    let mut extra = DocBuilder::new();
-    extra.append_doc("keyPattern", index.spec.key());
-    extra.append_doc("keyValue", key_value.as_raw());
-    CommandError::new(Code::DuplicateKey, message).with_extra(extra.finish().into_bytes())
 }

@@ -8,12 +8,14 @@ use crate::{Sequencer, TimeSlice, Watch, local_failure};
 use quire_bson::DocBuf;
 use quire_documents::{Direction, Index, Range, ReadView};
 use quire_errors::Result;
+use quire_query::interruption::checkpoint;
 use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
 
 /// A group of documents with the same index key.
 #[derive(Clone, Debug)]
 pub struct Duplicate {
-    pub doc: DocBuf,
+    pub doc: Arc<DocBuf>,
     pub key: Vec<u8>,
     /// The storage keys of all documents that share the index key.
     pub row_keys: Vec<Vec<u8>>,
@@ -51,6 +53,7 @@ pub async fn find_duplicates(
         let view = sequencer.documents().view();
         let batch = read(&view, index, &remaining, watch)?;
         for (before, entry) in &batch.pairs {
+            checkpoint()?;
             if let Some((fields, duplicate)) = found.last_mut()
                 && *fields == entry.fields
             {
@@ -107,8 +110,10 @@ fn start_group(
     second: &Entry,
 ) -> Result<Option<(Vec<u8>, Duplicate)>> {
     let mut doc = None;
-    view.get_row(index.collection, &first.row_key, &mut |row| doc = Some(DocBuf::from(row.doc)))
-        .map_err(local_failure)?;
+    view.get_row(index.collection, &first.row_key, &mut |row| {
+        doc = Some(Arc::new(DocBuf::from(row.doc)))
+    })
+    .map_err(local_failure)?;
     Ok(doc.map(|doc| {
         let row_keys = vec![first.row_key.clone(), second.row_key.clone()];
         (first.fields.clone(), Duplicate { doc, key: first.fields.clone(), row_keys })

@@ -203,7 +203,7 @@ impl InsertState<'_, '_> {
                 SubmitOutcome::Replan => self.writer.watch.check()?,
                 SubmitOutcome::Done(verdicts) => {
                     self.capacity.update(&verdicts);
-                    let deferred = self.record_verdicts(positions, verdicts);
+                    let deferred = self.record_verdicts(positions, verdicts)?;
                     if self.is_over() {
                         return Ok(());
                     }
@@ -245,20 +245,24 @@ impl InsertState<'_, '_> {
         &mut self,
         positions: Vec<usize>,
         verdicts: Vec<ChangeVerdict>,
-    ) -> Option<usize> {
+    ) -> Result<Option<usize>> {
         for (position, verdict) in positions.into_iter().zip(verdicts) {
             match verdict {
                 ChangeVerdict::Accepted => self.done.count += 1,
-                ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
+                ChangeVerdict::Duplicate(duplicate) => {
+                    checkpoint()?;
+                    self.done.errors.push((position, self.details.limit(duplicate.to_error())));
+                }
+                ChangeVerdict::Unindexable(error) => {
                     self.done.errors.push((position, self.details.limit(error)));
                 }
                 // `Stale` is impossible: an insert reads no row. `Skipped` follows an error that is
                 // already recorded.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
-                ChangeVerdict::Deferred => return Some(position),
+                ChangeVerdict::Deferred => return Ok(Some(position)),
             }
         }
-        None
+        Ok(None)
     }
 }
 

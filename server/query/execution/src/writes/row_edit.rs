@@ -278,7 +278,8 @@ async fn attempt(
             Some(ChangeVerdict::Accepted) => {
                 return Ok(Attempt::Done(Edited { before: row.doc, after, modified: true }));
             }
-            Some(ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error)) => {
+            Some(ChangeVerdict::Duplicate(duplicate)) => return Err(duplicate.to_error()),
+            Some(ChangeVerdict::Unindexable(error)) => {
                 return Err(error);
             }
             Some(ChangeVerdict::Stale | ChangeVerdict::Skipped | ChangeVerdict::Deferred)
@@ -468,7 +469,8 @@ impl EditAll<'_, '_> {
                     self.tally.matched += 1;
                     self.tally.modified += 1;
                 }
-                ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
+                ChangeVerdict::Duplicate(duplicate) => return Err(duplicate.to_error()),
+                ChangeVerdict::Unindexable(error) => {
                     return Err(error);
                 }
                 ChangeVerdict::Skipped | ChangeVerdict::Deferred => again.push_back(candidate),

@@ -63,13 +63,15 @@ pub(super) async fn upsert(
             Some(ChangeVerdict::Accepted) => {
                 return Ok(Upserted::Inserted { id, doc });
             }
-            Some(ChangeVerdict::Duplicate(error))
-                if attempt < ATTEMPTS_MAX && is_pinned(&selection.filter, &error) =>
-            {
+            Some(ChangeVerdict::Duplicate(duplicate)) => {
+                let error = duplicate.to_error();
+                if attempt >= ATTEMPTS_MAX || !is_pinned(&selection.filter, &error) {
+                    return Err(error);
+                }
                 writer.sequencer.caught_up().await;
                 return Ok(Upserted::LostRace);
             }
-            Some(ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error)) => {
+            Some(ChangeVerdict::Unindexable(error)) => {
                 return Err(error);
             }
             Some(ChangeVerdict::Stale | ChangeVerdict::Skipped | ChangeVerdict::Deferred)

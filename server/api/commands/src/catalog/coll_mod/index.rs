@@ -3,7 +3,9 @@
 use super::super::index_spec::{expire_after, same_pattern};
 use super::invalid;
 use quire_bson::fields::is_absent;
-use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue, shell_text};
+use quire_bson::{
+    DocBuf, DocBuilder, FieldReader, RawDoc, RawValue, call_checkpoint_hook, shell_text,
+};
 use quire_documents::{Collection, Effect, Index};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::index_build::{Duplicate, find_duplicates};
@@ -300,6 +302,7 @@ fn ids(
     let row_keys: Vec<&[u8]> = duplicate.row_keys.iter().map(Vec::as_slice).collect();
     let mut ids = Vec::new();
     view.get_rows(collection.id, &row_keys, &mut |_, row| {
+        call_checkpoint_hook();
         let Some(id) = row.and_then(|row| row.doc.get("_id")) else { return };
         let mut b = DocBuilder::new();
         b.append("_id", id);

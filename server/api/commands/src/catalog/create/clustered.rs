@@ -8,6 +8,9 @@ use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::number;
 
+/// The name is decoded from the collection's options for each lookup of an index.
+const NAME_BYTES_MAX: usize = 1024;
+
 /// Parses `clusteredIndex` into its normalised form, and rejects it for capped collections and
 /// views.
 pub(super) fn read(
@@ -47,6 +50,12 @@ fn describe(option: RawDoc<'_>) -> Result<DocBuf> {
     let name = option.optional_str("name")?.unwrap_or("_id_");
     let version = option.optional_i64("v")?;
     option.finish()?;
+    if name.len() > NAME_BYTES_MAX {
+        return Err(invalid(format!(
+            "The name of a clustered index must not exceed {NAME_BYTES_MAX} bytes"
+        )));
+    }
+
     let mut fields = key.iter();
     let on_id = matches!(
         (fields.next(), fields.next()),

@@ -3,7 +3,7 @@
 //! Allowed only on an empty collection that the transaction created, so no index build or
 //! coordination is needed.
 
-use super::{built, count_with, missing_indexes, nothing_to_do};
+use super::{MissingIndexes, built, count_with, missing_indexes, nothing_to_do};
 use crate::catalog::{listing, target};
 use quire_bson::DocBuf;
 use quire_documents::{Collection, IndexSpec, Layout, Namespace};
@@ -25,7 +25,7 @@ pub(super) async fn create(
     let created = matches!(creation, Creation::Created);
     let catalog = transaction.catalog();
     let collection = target::existing(&catalog, &new.namespace, String::new)?;
-    let (wanted, unfinished) = missing_indexes(collection, specs)?;
+    let MissingIndexes { wanted, unfinished } = missing_indexes(collection, specs)?;
     let before = listing::index_count(collection);
     if wanted.is_empty() && unfinished.is_empty() {
         return Ok(nothing_to_do(before, created));

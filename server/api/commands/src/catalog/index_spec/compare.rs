@@ -1,14 +1,14 @@
 //! Detects whether a requested index duplicates or conflicts with an existing one.
 
 use quire_bson::{DocBuf, RawDoc, RawValue, compare_docs, shell_text};
-use quire_documents::{Index, IndexSpec};
+use quire_documents::{FIELDS_MAX, Index, IndexSpec};
 use quire_errors::{Code, CommandError};
 use quire_query::Constants;
 use quire_query::filter::Filter;
 use std::sync::Arc;
 
-/// Partial filters above this size are compared without being normalised first, because the
-/// comparison runs during a catalog change, which blocks other writers.
+/// Partial filters above this size are compared without being normalised first, because that is repeated
+/// for each pair of indexes.
 const NORMALISED_FILTER_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug)]
@@ -178,6 +178,10 @@ pub fn same_pattern(a: RawDoc<'_>, b: RawDoc<'_>) -> bool {
         (None, None) => quire_bson::compare(x, y).is_eq(),
         (x, y) => x == y,
     };
-    a.count() == b.count()
-        && a.iter().zip(b).all(|(x, y)| x.key() == y.key() && alike(x.value(), y.value()))
+    // A client's pattern can have millions of fields, and is compared under the sequencer's lock.
+    let length = |pattern: RawDoc<'_>| pattern.iter().take(FIELDS_MAX + 1).count();
+    length(a) == length(b)
+        && a.iter()
+            .zip(b)
+            .all(|(x, y)| x.key_bytes() == y.key_bytes() && alike(x.value(), y.value()))
 }

@@ -12,6 +12,7 @@ use super::cannot_create;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::TextLanguage;
+use quire_query::interruption::checkpoint;
 use quire_request::arguments::{integer, number};
 use std::collections::BTreeMap;
 
@@ -98,6 +99,7 @@ fn weights(spec: RawDoc<'_>) -> Result<BTreeMap<String, i32>> {
         Some(RawValue::String(ALL_FIELDS)) => _ = weights.insert(ALL_FIELDS.to_owned(), 1),
         Some(RawValue::Document(own)) => {
             for field in own {
+                checkpoint()?;
                 check_path(field.key())?;
                 weights.insert(field.key().to_owned(), weight(field.value())?);
             }

@@ -1,6 +1,7 @@
 //! Write conflict detection for transactions, and building of their commit log entries.
 
 use super::{PROVISIONAL_BASE, Transaction, UncommittedChange};
+use crate::catalog_check::check_catalog_change;
 use crate::concurrency::batch::Draft;
 use crate::concurrency::unique::PreparedChange;
 use crate::concurrency::{
@@ -90,11 +91,12 @@ impl ConcurrencyControl {
     ) -> Result<(), BatchRejection> {
         self.check_alive(transaction)?;
         self.check_not_busy()?;
-        let (id, mut checked) = (transaction.id, None);
+        let id = transaction.id;
+        let mut checked = HashSet::new();
         while let Some(next) = transaction.changes.get(transaction.locked) {
             let UncommittedChange { collection, change, .. } = next;
             if !transaction.has_created(collection.id) {
-                if checked.replace(collection.id) != Some(collection.id) {
+                if checked.insert(collection.id) {
                     check_same(read.catalog(), collection)?;
                 }
                 if !self.may_write(read, id, collection, change)? {
@@ -265,8 +267,9 @@ impl ConcurrencyControl {
         draft: &mut Draft,
     ) -> Result<(), BatchRejection> {
         let mut real_revisions = HashMap::new();
+        let mut checked = HashSet::new();
         for UncommittedChange { collection, revision, mut change } in changes {
-            if !transaction.has_created(collection.id) {
+            if !transaction.has_created(collection.id) && checked.insert(collection.id) {
                 check_same(read.catalog(), &collection)?;
             }
             self.resolve_provisional(&collection, &mut change, &real_revisions);
@@ -349,19 +352,29 @@ pub(in crate::concurrency) fn check_same(
 
 /// Fails if a collection or index created by the transaction now conflicts with the catalog: the
 /// same name, a database name differing only in case, or (after a leader change) the same id.
+/// Also fails if the catalog has no room left for them.
 fn check_created(catalog: &Catalog, created: &[Effect]) -> Result<(), BatchRejection> {
-    let has_index = |id: IndexId| catalog.collections().any(|other| other.index(id).is_some());
+    if created.is_empty() {
+        return Ok(());
+    }
+
+    let indexes = catalog.collections().flat_map(|collection| &collection.indexes);
+    let index_ids: HashSet<IndexId> = indexes.map(|index| index.id).collect();
     let is_taken = |effect: &Effect| match effect {
-        Effect::CreateIndex { id, .. } => has_index(*id),
+        Effect::CreateIndex { id, .. } => index_ids.contains(id),
         Effect::CreateCollection { id, namespace, id_index, .. } => {
             catalog.collection(*id).is_some()
-                || has_index(*id_index)
+                || index_ids.contains(id_index)
                 || catalog.find(namespace).is_some()
                 || catalog.database_in_other_case(namespace.database()).is_some()
         }
         _ => false,
     };
-    if created.iter().any(is_taken) { Err(conflict().into()) } else { Ok(()) }
+    if created.iter().any(is_taken) {
+        return Err(conflict().into());
+    }
+
+    Ok(check_catalog_change(catalog, created)?)
 }
 
 fn conflict() -> CommandError {
