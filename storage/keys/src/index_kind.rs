@@ -27,7 +27,7 @@ impl IndexKind {
     /// Returns the approximate memory of the parsed options, in constant time.
     pub fn memory_bytes(&self) -> usize {
         match self {
-            IndexKind::Wildcard(scope) => scope.memory_bytes(),
+            IndexKind::Wildcard(scope) => scope.memory_bytes,
             IndexKind::Text(rules) => rules.memory_bytes(),
             IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_) | IndexKind::Unknown => 0,
         }

@@ -2,29 +2,26 @@
 
 use quire_bson::{Number, RawDoc, RawValue};
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
-use std::ops::Bound::{Included, Unbounded};
 
-/// No path in an index specification has more components. A field name in a document can have millions of dots.
-const COMPONENTS_MAX: usize = 1024;
+const PATH_OVERHEAD_BYTES: usize = 32;
 
 /// The field paths that a wildcard index includes and excludes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WildcardScope {
     /// Included paths, with their descendants. Empty means all paths.
-    included: PathSet,
+    included: Vec<Box<str>>,
     /// Excluded paths, with their descendants.
-    excluded: PathSet,
+    excluded: Vec<Box<str>>,
+    /// The approximate memory of the paths that a projection expands to.
+    pub(crate) memory_bytes: usize,
 }
 
 impl WildcardScope {
     pub(crate) fn of_index(spec: RawDoc<'_>, wildcard: &str) -> WildcardScope {
-        let mut scope = WildcardScope::default();
         if let Some(root) = wildcard.strip_suffix(".$**") {
-            scope.included.insert(root);
-            return scope;
+            return WildcardScope { included: vec![root.into()], ..WildcardScope::default() };
         }
-
+        let mut scope = WildcardScope::default();
         let projection = spec.get("wildcardProjection").and_then(RawValue::as_document);
         let mut names_id = false;
         for element in projection.unwrap_or(RawDoc::EMPTY) {
@@ -32,14 +29,15 @@ impl WildcardScope {
             scope.add(element.key(), element.value());
         }
         // `_id` is excluded unless the projection names it.
-        let has_others = scope.included.paths.iter().any(|path| &**path != "_id");
+        let has_others = scope.included.iter().any(|path| &**path != "_id");
         match names_id {
-            true if !has_others && !scope.excluded.is_empty() => {
-                scope.included = PathSet::default()
-            }
+            true if !has_others && !scope.excluded.is_empty() => scope.included.clear(),
             true => {}
-            false => scope.excluded.insert("_id"),
+            false => scope.excluded.push("_id".into()),
         }
+
+        let paths = scope.included.iter().chain(&scope.excluded);
+        scope.memory_bytes = paths.map(|path| path.len() + PATH_OVERHEAD_BYTES).sum();
         scope
     }
 
@@ -51,62 +49,28 @@ impl WildcardScope {
                     self.add(&format!("{path}.{}", element.key()), element.value());
                 }
             }
-            value if is_included(value) => self.included.insert(path),
-            _ => self.excluded.insert(path),
+            value if is_included(value) => self.included.push(path.into()),
+            _ => self.excluded.push(path.into()),
         }
     }
 
     /// Returns whether the index includes `path`.
     pub fn includes(&self, path: &str) -> bool {
-        (self.included.is_empty() || self.included.covers(path)) && !self.excluded.covers(path)
+        let is_below = |paths: &[Box<str>]| paths.iter().any(|above| is_within(path, above));
+        (self.included.is_empty() || is_below(&self.included)) && !is_below(&self.excluded)
     }
 
     /// Returns whether the index may include `path` or any of its descendants.
     pub fn may_include_under(&self, path: &str) -> bool {
-        self.includes(path) || self.included.has_descendant_of(path) && !self.excluded.covers(path)
+        let mut included = self.included.iter();
+        (included.len() == 0
+            || included.any(|other| is_within(path, other) || is_within(other, path)))
+            && !self.excluded.iter().any(|excluded| is_within(path, excluded))
     }
 
     /// Returns whether the index includes `path` and all its descendants.
     pub fn includes_subtree(&self, path: &str) -> bool {
-        self.includes(path) && !self.excluded.has_descendant_of(path)
-    }
-
-    pub(crate) fn memory_bytes(&self) -> usize {
-        self.included.bytes + self.excluded.bytes
-    }
-}
-
-/// Dotted paths. A projection can have very many, and is searched for each field of a document or a query.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct PathSet {
-    paths: BTreeSet<Box<str>>,
-    /// The approximate memory of `paths`.
-    bytes: usize,
-}
-
-impl PathSet {
-    fn insert(&mut self, path: &str) {
-        const OVERHEAD_BYTES: usize = 40;
-        if self.paths.insert(path.into()) {
-            self.bytes += path.len() + OVERHEAD_BYTES;
-        }
-    }
-
-    fn is_empty(&self) -> bool {
-        self.paths.is_empty()
-    }
-
-    /// Returns whether the set has `path` or one of its ancestors.
-    fn covers(&self, path: &str) -> bool {
-        let ancestors =
-            path.match_indices('.').take(COMPONENTS_MAX).filter_map(|(dot, _)| path.get(..dot));
-        ancestors.chain([path]).any(|above| self.paths.contains(above))
-    }
-
-    fn has_descendant_of(&self, path: &str) -> bool {
-        let prefix = format!("{path}.");
-        let mut following = self.paths.range::<str, _>((Included(prefix.as_str()), Unbounded));
-        following.next().is_some_and(|next| next.starts_with(&prefix))
+        self.includes(path) && !self.excluded.iter().any(|excluded| is_within(excluded, path))
     }
 }
 
@@ -123,7 +87,7 @@ fn is_included(value: RawValue<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{PathSet, WildcardScope, is_within};
+    use super::WildcardScope;
     use quire_bson::{DocBuf, Document, doc};
 
     fn scope(projection: Document, wildcard: &str) -> WildcardScope {
@@ -155,25 +119,5 @@ mod tests {
         assert!(scope.may_include_under("a") && scope.may_include_under("a.b.c"));
         assert!(!scope.may_include_under("b") && !scope.may_include_under("a.c"));
         assert!(scope.includes_subtree("a.b") && !scope.includes_subtree("a"));
-    }
-
-    #[test]
-    fn path_set_agrees_with_a_linear_search() {
-        // `-` and `/` sort directly before and after the dot.
-        let paths = ["a", "a-b", "a.b", "a.b.c", "a.bc", "a/b", "ab", "é.a", "é"];
-        for subset in 0..1 << paths.len() {
-            let stored =
-                || (0..paths.len()).filter(move |bit| subset >> bit & 1 == 1).map(|bit| paths[bit]);
-            let mut set = PathSet::default();
-            stored().for_each(|path| set.insert(path));
-
-            for path in paths {
-                assert_eq!(set.covers(path), stored().any(|above| is_within(path, above)));
-                assert_eq!(
-                    set.has_descendant_of(path),
-                    stored().any(|below| below != path && is_within(below, path))
-                );
-            }
-        }
     }
 }

@@ -14,6 +14,7 @@ pub(crate) struct Operand {
 }
 
 impl Operand {
+    /// Decodes the operand. For a large one, this can wait for a CPU or abort the operation.
     pub(crate) fn value(&self) -> RawValue<'_> {
         if self.bytes.len() > CHEAP_BYTES_MAX {
             call_checkpoint_hook();

@@ -8,7 +8,7 @@ use super::interval::{Interval, Intervals};
 use super::predicates::{IndexablePredicate, PlannerPredicates};
 use super::scan::{self, ScanBounds, SyntheticField};
 use crate::filter::{Op, Operand, Predicate};
-use quire_bson::RawValue;
+use quire_bson::{RawValue, call_checkpoint_hook};
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec, WildcardScope, array_position};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -94,6 +94,9 @@ fn tests_container_type(candidate: &IndexablePredicate<'_>) -> bool {
 
 /// Returns whether the index has an entry for every document that satisfies the predicate.
 fn serves(candidate: &IndexablePredicate<'_>, scope: &WildcardScope) -> bool {
+    // The scope is searched linearly, and can have very many paths.
+    call_checkpoint_hook();
+
     let path = &*candidate.path;
     // A numeric path component may be an array position, and a wildcard index stores paths without
     // array positions.
