@@ -1,21 +1,27 @@
 //! The memory reservation of an open cursor.
 //!
-//! A small query is estimated. A large one, with its parse trees and constants, is measured through the accounts of
-//! the operations that built it. The last of them is still running when the cursor is suspended, so its temporary
-//! allocations count too, each sampled one as 64 KiB. That error does not average out, because the allocator gives
-//! the same addresses to the next operation. [`CursorMemory::settle`] removes it later.
+//! A query, with its parse trees and constants, is measured through the accounts of the operations that built it.
+//! The allocator samples in units of 64 KiB, so the result is wrong for one small cursor, but right on average.
+//!
+//! The last of those operations is still running when the cursor is suspended, so its temporary allocations count
+//! too. That error does not average out, because the allocator gives the same addresses to the next operation. A
+//! small cursor is therefore only estimated at first, and [`CursorMemory::settle`] measures it later.
 
 use quire_memory::{MemoryAccount, MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
 use std::sync::Arc;
 
-/// The size from which a measurement is more accurate than the estimate.
+/// Approximate memory used by a cursor whose query has no state.
+const OWN_BYTES: usize = 4 << 10;
+
+/// The size from which even the first measurement is more accurate than the estimate.
 const MEASURED_BYTES_MIN: usize = 128 << 10;
 
 pub struct CursorMemory {
     charge: MemoryCharge,
     /// The accounts of the operations that allocated the query's state.
     accounts: Vec<MemoryAccount>,
-    estimated_bytes: usize,
+    /// The size of the documents and buffers that the cursor holds.
+    known_bytes: usize,
     /// The part of the accounts that pipeline stages have reserved themselves.
     stage_bytes: usize,
 }
@@ -25,7 +31,7 @@ impl CursorMemory {
         CursorMemory {
             charge: MemoryCharge::new(budget, MemoryUser::Cursors),
             accounts: Vec::new(),
-            estimated_bytes: 0,
+            known_bytes: 0,
             stage_bytes: 0,
         }
     }
@@ -33,31 +39,31 @@ impl CursorMemory {
     /// Reserves memory for a cursor that the current operation suspends.
     pub(crate) fn reserve(
         &mut self,
-        estimated_bytes: usize,
+        known_bytes: usize,
         stage_bytes: usize,
     ) -> Result<(), MemoryExhausted> {
-        self.accounts.extend(MemoryAccount::current());
         self.accounts.retain(|account| account.bytes() > 0);
-        self.estimated_bytes = estimated_bytes;
+        self.accounts.extend(MemoryAccount::current());
+        self.known_bytes = known_bytes;
         self.stage_bytes = stage_bytes;
 
-        self.charge.hold(self.needed_bytes())
+        let estimated = known_bytes.saturating_add(OWN_BYTES);
+        let measured = self.measured_bytes();
+        self.charge.hold(if measured < MEASURED_BYTES_MIN {
+            estimated
+        } else {
+            estimated.max(measured)
+        })
     }
 
-    /// Releases the reservation for memory that was freed after the cursor was suspended.
+    /// Replaces the reservation with a measurement. Call it after the operation that suspended the cursor has ended.
     pub(crate) fn settle(&mut self) {
-        let needed = self.needed_bytes();
-        if needed < self.charge.bytes() {
-            self.charge.hold_anyway(needed);
-        }
+        self.charge.hold_anyway(self.known_bytes.max(self.measured_bytes()));
     }
 
-    fn needed_bytes(&self) -> usize {
-        let measured: usize = self.accounts.iter().map(MemoryAccount::bytes).sum();
-        if measured < MEASURED_BYTES_MIN {
-            return self.estimated_bytes;
-        }
-        self.estimated_bytes.max(measured.saturating_sub(self.stage_bytes))
+    fn measured_bytes(&self) -> usize {
+        let allocated: usize = self.accounts.iter().map(MemoryAccount::bytes).sum();
+        allocated.saturating_sub(self.stage_bytes)
     }
 }
 
@@ -69,7 +75,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn settling_releases_only_freed_memory() {
+    fn settled_reservation_follows_live_memory() {
         let budget = Arc::new(MemoryBudget::new(100 << 20));
         let operation = MemoryAccount::default();
         let mut allocated = ExternalMemory::new(operation.clone());
@@ -78,7 +84,7 @@ mod tests {
         allocated.set_bytes(900_000);
         operation.enter(|| memory.reserve(4000, 100_000)).unwrap();
 
-        for (live, reserved) in [(950_000, 800_000), (500_000, 400_000), (65_536, 4000)] {
+        for (live, reserved) in [(500_000, 400_000), (0, 4000), (165_536, 65_536)] {
             allocated.set_bytes(live);
             memory.settle();
             assert_eq!(budget.used(), reserved);

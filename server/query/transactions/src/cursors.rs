@@ -91,9 +91,6 @@ pub struct CursorOwner {
     pub life: Weak<()>,
 }
 
-/// Approximate memory used by a cursor whose query has no state.
-const OWN_BYTES: usize = 4 << 10;
-
 impl Cursor {
     /// Suspends an idle cursor and reserves its memory from the server's budget. Fails if the
     /// memory limit is exceeded.
@@ -101,7 +98,7 @@ impl Cursor {
         self.scripts.iter().for_each(|scripts| scripts.suspend());
         let held_back = self.held_back.as_ref().map_or(0, |doc| doc.as_bytes().len());
         let parts = [self.originating.as_bytes().len(), held_back, self.query.bytes()];
-        let bytes = parts.into_iter().fold(OWN_BYTES, usize::saturating_add);
+        let bytes = parts.into_iter().fold(0, usize::saturating_add);
         Ok(self.memory.reserve(bytes, self.query.release_memory())?)
     }
 }
