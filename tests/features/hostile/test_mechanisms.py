@@ -6,6 +6,7 @@ import itertools
 import os
 import resource
 import socket
+import statistics
 import struct
 import time
 from collections.abc import Callable, Iterator
@@ -153,6 +154,37 @@ def test_sort_with_one_large_value_can_be_interrupted(client: Client, operator: 
     client.hostile.items.insert_one({"values": values})
     with suppress(ExecutionTimeout):
         client.hostile.command("update", "items", updates=[statement], maxTimeMS=300)
+
+
+def test_small_cursors_count_for_their_share(client: Client) -> None:
+    client.hostile.items.insert_many([{}, {}])
+    pipeline = [{"$project": {"x": {"$in": ["$a", {"$range": [0, 500]}]}}}]
+    with pytest.raises(OperationFailure, match="memory.requestsGB"):
+        for _ in range(4000):
+            client.hostile.command("aggregate", "items", pipeline=pipeline, cursor={"batchSize": 1})
+    client.bystander.items.insert_one({"text": "x" * 4_000_000})
+
+
+def test_writes_proceed_between_catalog_changes() -> None:
+    writes = 50
+    with ReplicaSet().start(3, *LIMIT) as cluster, ExitStack() as held:
+        primary = cluster.primary()
+        client = cluster.direct(primary)
+        client.hostile.create_collection("items")
+        client.bystander.create_collection("items")
+        for _ in range(200):
+            connection = held.enter_context(socket.create_connection(("127.0.0.1", primary.port)))
+            connection.sendall(encode({"collMod": "items"}) * 200)
+
+        def changes() -> int:
+            return client.admin.command("serverStatus")["metrics"]["commands"]["collMod"]["total"]
+
+        overtaken_by = []
+        for _ in range(writes):
+            before = changes()
+            client.bystander.items.insert_one({})
+            overtaken_by.append(changes() - before)
+        assert statistics.median(overtaken_by) < 15, overtaken_by
 
 
 def test_concurrent_expressions_share_one_limit(client: Client) -> None:

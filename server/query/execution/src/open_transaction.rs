@@ -10,6 +10,7 @@
 use crate::concurrency::{IdLocation, Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
 use crate::sequencer::LockRejection;
+use crate::wait::in_shared_queue;
 use crate::{
     BatchRejection, ChangeVerdict, CommitDeadline, Creation, IdentitySource, NewCollection,
     Sequencer, Watch, local_failure,
@@ -238,18 +239,25 @@ impl OpenTransaction {
         // Free the written documents now, to make room for the log entry. This is too slow to do
         // under the sequencer's lock.
         self.inner.lock().release_rows();
-        let mut sequenced = loop {
+        let changes_catalog = self.inner.lock().created_collections().next().is_some();
+
+        let (mut sequenced, _turn) = loop {
+            let turn =
+                if changes_catalog { Some(self.sequencer.catalog_turn().await) } else { None };
             let proposed = self.sequencer.commit_transaction(&self.inner, deadline).await;
             match proposed {
-                Ok(sequenced) => break sequenced,
+                Ok(sequenced) => break (sequenced, turn),
                 Err(BatchRejection::CatalogBusy { generation }) => {
+                    drop(turn);
                     self.sequencer.applied_signal().changed_since(generation).await;
                 }
                 Err(rejection) => return Err(rejection.into_error()),
             }
         };
         watch.wrote();
-        let outcome = deadline.wait(pin!(sequenced.wait_committed(&self.sequencer))).await;
+        let committed = pin!(sequenced.wait_committed(&self.sequencer));
+        let waiting = pin!(deadline.wait(committed));
+        let outcome = if changes_catalog { in_shared_queue(waiting).await } else { waiting.await };
         outcome.transpose().map_err(label_retryable)?;
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! entries to Raft. Before that, bulk writers wait for their turn (see `scheduler`).
 
 mod catalog_changes;
+mod catalog_turns;
 mod changed_rows;
 mod cold_reads;
 mod commit_wait;
@@ -40,7 +41,8 @@ use crate::concurrency::{
     IdLocation, Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId,
     WriteBatch,
 };
-use crate::wait::Signal;
+use crate::wait::{BoxedFuture, Signal};
+use catalog_turns::CatalogTurns;
 use changed_rows::RowTrackers;
 use commit_wait::ProposalStatus;
 use eviction::EvictionQueues;
@@ -67,6 +69,11 @@ const LONG_BATCH_COST: ApplyCost = ApplyCost(20_000_000);
 /// The leader's wall clock. Lower layers receive the time as a parameter.
 pub trait Clock: Send + Sync {
     fn now_millis(&self) -> i64;
+
+    /// Waits to let other writers run. Only fairness depends on it, so a clock without timers returns at once.
+    fn pause(&self, _: Duration) -> BoxedFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,6 +107,7 @@ pub struct Sequencer {
     surplus: Signal,
     eviction_queues: EvictionQueues,
     reservations: FairSemaphore,
+    catalog_turns: CatalogTurns,
     disk_space: Mutex<DiskSpaceLevel>,
     long_holds: LongHolds,
     row_trackers: RowTrackers,
@@ -140,6 +148,7 @@ impl Sequencer {
             surplus: Signal::default(),
             eviction_queues: EvictionQueues::default(),
             reservations: FairSemaphore::new(RESERVATIONS_MAX, PermitDuration::Unbounded),
+            catalog_turns: CatalogTurns::new(),
             disk_space: Mutex::default(),
             long_holds,
             row_trackers: RowTrackers::default(),
@@ -410,6 +419,9 @@ impl Sequencer {
         }
         let state = self.lock();
         state.check_not_fsync_locked()?;
+        if state.control.check_not_busy().is_err() {
+            self.catalog_turns.note_blocked_writer();
+        }
         Ok(state)
     }
 

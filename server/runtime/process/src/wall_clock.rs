@@ -3,6 +3,7 @@
 //! Commands, log timestamps and the replica set all read this clock.
 
 use quire_execution::Clock;
+use quire_execution::wait::BoxedFuture;
 use quire_request::adjustable_clock::{AdjustableClock, ClockSetting};
 use std::time::{Duration, SystemTime};
 
@@ -31,6 +32,15 @@ impl Clock for WallClock {
     #[inline]
     fn now_millis(&self) -> i64 {
         DIAL.read(machine_millis())
+    }
+
+    fn pause(&self, duration: Duration) -> BoxedFuture<'static, ()> {
+        Box::pin(async move {
+            // The command line tools have no runtime.
+            if tokio::runtime::Handle::try_current().is_ok() {
+                tokio::time::sleep(duration).await;
+            }
+        })
     }
 }
 

@@ -3,11 +3,13 @@
 //!
 //! Catalog changes are planned under the sequencer's lock, against the latest catalog.
 
+use super::catalog_turns::CatalogTurn;
 use super::rejection::lost;
 use super::{LogShare, ProposalPace, Sequencer};
 use crate::catalog_check::{ReplacedEntries, check_catalog_change};
 use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::{ApplyCost, BatchRejection};
+use crate::wait::{BoxedFuture, in_shared_queue};
 use quire_consensus::{Membership, Submitted, Ticket};
 use quire_documents::{Catalog, CollectionId, Effect, IndexId, cache_only};
 use quire_errors::Result;
@@ -55,24 +57,38 @@ impl Sequencer {
     ) -> Result<T> {
         let mut closed = Vec::new();
         loop {
-            match self.propose_catalog_change(&mut plan) {
+            let turn = deadline.wait_prerequisite(self.catalog_turn()).await?;
+            let rejection = match self.propose_catalog_change(&mut plan) {
                 Ok((None, value)) => return Ok(value),
                 Ok((Some(submitted), value)) => {
-                    deadline.wait(submitted.commit()).await.transpose().map_err(lost)?;
+                    in_shared_queue(deadline.wait(submitted.commit()))
+                        .await
+                        .transpose()
+                        .map_err(lost)?;
                     return Ok(value);
                 }
-                Err(BatchRejection::CatalogBusy { generation }) => {
+                Err(rejection) => rejection,
+            };
+
+            drop(turn);
+            match rejection {
+                BatchRejection::CatalogBusy { generation } => {
                     deadline.wait_prerequisite(self.applied.changed_since(generation)).await?;
                 }
-                Err(BatchRejection::Locked { by, collection }) => {
+                BatchRejection::Locked { by, collection } => {
                     // Block new transactions on the collection, or they could starve this change.
                     closed.push(self.close_to_transactions(collection));
                     deadline.wait_prerequisite(self.wait_for_transaction(by)).await?;
                 }
-                Err(BatchRejection::CatalogChanged) => {}
-                Err(BatchRejection::Error(error)) => return Err(error),
+                BatchRejection::CatalogChanged => {}
+                BatchRejection::Error(error) => return Err(error),
             }
         }
+    }
+
+    /// Waits for the current tenant's turn. The future is boxed, so that it does not enlarge those of all writes.
+    pub(crate) fn catalog_turn(&self) -> BoxedFuture<'_, CatalogTurn<'_>> {
+        Box::pin(self.catalog_turns.acquire(self.clock.as_ref()))
     }
 
     fn propose_catalog_change<T>(
