@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import uuid
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from threading import Barrier
 
 import pytest
+from attacker import PASSWORD, REPLY_TIMEOUT_SECONDS, USER, Connection
 from bson import Binary
+from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
@@ -60,6 +64,42 @@ def test_copies_of_a_large_role_are_limited(tenant: Tenant) -> None:
     for database in [tenant.new_user(f"user{number}", ["large"]) for number in range(40)]:
         with suppress(OperationFailure):
             database.command("ping")
+
+
+@pytest.mark.tier2
+def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
+    privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(10_000)]
+    roles = [f"role{number}" for number in range(10)]
+    for role in roles:
+        tenant.root.hostile.command("createRole", role, roles=[], privileges=privileges)
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=roles)
+    # This user's login needs the compute pool too.
+    tenant.root.other.command("createUser", "victim", pwd="secret", roles=[{"role": role, "db": "hostile"} for role in roles])
+
+    attackers = 45
+    ready = Barrier(attackers + 1, timeout=REPLY_TIMEOUT_SECONDS)
+
+    class SimultaneousConnection(Connection):
+        def exchange(self, message: bytes) -> RawBSONDocument:
+            if b"saslContinue" in message:
+                ready.wait()
+            return super().exchange(message)
+
+    def log_in_as_attacker() -> None:
+        # The reply has no `done` field if the login is refused for lack of memory.
+        with suppress(KeyError):
+            SimultaneousConnection(tenant.server).close()
+
+    with ThreadPoolExecutor(attackers) as threads:
+        logins = [threads.submit(log_in_as_attacker) for _ in range(attackers)]
+        ready.wait()
+
+        before = tenant.server.cpu_seconds()
+        with tenant.server.client(username="victim", password="secret", authSource="other") as client:
+            client.other.command("ping")
+        assert tenant.server.cpu_seconds() - before < 2
+        for login in logins:
+            login.result()
 
 
 def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path) -> None:

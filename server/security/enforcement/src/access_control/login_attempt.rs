@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Signal, in_shared_queue, race};
+use quire_memory::Tenant;
 use quire_privileges::{AccessRights, MemberKeys, PeerAddresses, RoleName, UserName};
 use quire_request::client::Client;
 use std::sync::Arc;
@@ -77,7 +78,10 @@ impl<'a> LoginAttempt<'a> {
         }
 
         self.user = user.clone();
-        let (version, rights) = current_rights(self.security, user, granted)?;
+
+        // Large roles take long to resolve, and must not use the CPU share of the other logins.
+        let tenant = Tenant::of_database(&user.database);
+        let (version, rights) = tenant.enter(|| current_rights(self.security, user, granted))?;
         let rights = rights
             .filter(|rights| rights.admit(peer_addresses(self.client)))
             .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;

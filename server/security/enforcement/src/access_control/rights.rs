@@ -12,11 +12,18 @@ use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser, Tenant};
 use quire_privileges::{
     AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
 };
+use quire_query::abort::on_long_step;
 use quire_query::interruption::{checkpoint, current_budget};
 use quire_sasl::ScramCredentials;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+/// Parsing a larger role takes milliseconds.
+const SHORT_ROLE_BYTES_MAX: usize = 64 << 10;
+
+const SHORT_RESOLUTION_MAX: Duration = Duration::from_millis(1);
 
 const DATABASE: &str = "admin";
 const USERS: &str = "system.users";
@@ -158,7 +165,15 @@ impl RightsCache {
 }
 
 pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
-    let granted = resolve(&user.roles, &mut |name| read_role(documents, name))?;
+    // A login that leaves the login queue skips admission control, so it must not stay on its worker for long.
+    let started = Instant::now();
+    let granted = resolve(&user.roles, &mut |name| {
+        if started.elapsed() > SHORT_RESOLUTION_MAX {
+            on_long_step();
+        }
+        read_role(documents, name)
+    })?;
+
     // Warn about missing roles only for users stored in the database. An externally authenticated
     // user often has many identity provider groups that are not roles here.
     for missing in granted.missing.iter().filter(|_| user.id.is_some()) {
@@ -196,7 +211,12 @@ pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRe
 
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
     checkpoint()?;
-    let record = look_up(documents, ROLES, &name.id(), RoleRecord::read)?;
+    let record = look_up(documents, ROLES, &name.id(), |role| {
+        if role.as_bytes().len() > SHORT_ROLE_BYTES_MAX {
+            on_long_step();
+        }
+        RoleRecord::read(role)
+    })?;
     Ok(record.filter(|record| record.name == *name))
 }
 
