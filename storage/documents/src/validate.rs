@@ -325,7 +325,8 @@ fn check_row(
             }
             continue;
         };
-        if is_required && keys.multikey() & !index.multikey != 0 {
+        // An index build sets no multikey flag for a document without keys.
+        if is_required && !keys.is_empty() && keys.multikey() & !index.multikey != 0 {
             report.add(
                 Some(index),
                 format!(

@@ -184,6 +184,20 @@ fn validate_counts_non_compliant_documents() {
 }
 
 #[test]
+fn validate_accepts_arrays_without_index_keys() {
+    let rig = rig();
+    rig.ok("db", doc! {"insert": "sparse", "documents": [{"a": [{"c": 1}]}]});
+    let indexes = [
+        doc! {"key": {"a.b": 1}, "name": "sparse", "sparse": true},
+        doc! {"key": {"a.b.$**": 1}, "name": "wildcard"},
+    ];
+    rig.ok("db", doc! {"createIndexes": "sparse", "indexes": indexes.to_vec()});
+
+    let report = rig.ok("db", doc! {"validate": "sparse"});
+    assert!(report.get_bool("valid").unwrap(), "{report}");
+}
+
+#[test]
 fn validate_accepts_intact_collection() {
     let rig = rig();
     let report = rig.ok("db", doc! {"validate": "c", "full": true});
