@@ -9,6 +9,7 @@ import struct
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import datetime
+from pathlib import Path
 
 import pytest
 from bson.raw_bson import RawBSONDocument
@@ -123,13 +124,50 @@ def test_expanded_wildcard_paths_count_for_the_catalog_quota(db: Database[Docume
     assert failure.value.code == EXCEEDED_MEMORY_LIMIT
 
 
-def test_large_wildcard_projection_is_not_scanned(server: Server, db: Database[Document]) -> None:
-    db.items.create_index("$**", wildcardProjection={f"a{number:06}": 1 for number in range(100_000)})
+def test_field_names_with_many_dots_under_wildcard_indexes(server: Server, db: Database[Document]) -> None:
+    indexes = [{"key": {"$**": 1}, "name": str(number), "wildcardProjection": fields(60) | {f"p{number}": 1}} for number in range(63)]
+    db.command("createIndexes", "items", indexes=indexes)
 
     before = server.cpu_seconds()
-    for _ in range(10):
-        assert not db.items.find_one({f"b{number:06}": 1 for number in range(1000)})
+    db.items.insert_one({"." * 1000 + str(number): None for number in range(500)})
     assert server.cpu_seconds() - before < 1
+
+
+def test_large_view_is_not_searched_for_each_request(server: Server, db: Database[Document]) -> None:
+    db.command("create", "view", viewOn="items", pipeline=[{"$match": {"$comment": "$a" * 5_000_000}}])
+
+    before = server.cpu_seconds()
+    for _ in range(100):
+        db.command("ping", "view")
+    assert server.cpu_seconds() - before < 1
+
+
+def test_long_index_filter_can_be_interrupted(server: Server, db: Database[Document]) -> None:
+    db.command("createIndexes", "items", indexes=[{"key": {"a": 1, f"b{number}": 1}, "name": str(number)} for number in range(63)])
+    db.command("planCacheSetFilter", "items", query={"a": 1}, indexes=[{"a": 1}] * 50_000)
+
+    before = server.cpu_seconds()
+    for _ in range(20):
+        assert code_of(db, {"find": "items"}, filter={"a": 1}, maxTimeMS=5) == MAX_TIME_EXPIRED
+    assert server.cpu_seconds() - before < 1.5
+
+
+def test_expanded_shapes_count_for_the_limit_on_index_filters(db: Database[Document]) -> None:
+    db.create_collection("items")
+    with pytest.raises(OperationFailure, match="index filters"):
+        for number in range(20):
+            db.command("planCacheSetFilter", "items", query={str(number) + "p" * 60: {"$all": [None] * 2000}}, indexes=["a"])
+
+
+def test_deletes_with_a_bucket_do_not_list_all_text_weights(tmp_path: Path) -> None:
+    with Server(*LIMIT, "--bucketUrl", tmp_path.as_uri()) as server, server.client() as client:
+        client.hostile.items.create_index({"text": "text"}, weights=fields(90_000))
+        client.hostile.items.insert_many({"text": "word"} for _ in range(300))
+
+        before = server.cpu_seconds()
+        client.hostile.items.delete_many({})
+        assert server.cpu_seconds() - before < 1
+        assert client.hostile.command("validate", "items")["valid"]
 
 
 def test_lookup_of_a_long_key_pattern(db: Database[Document]) -> None:

@@ -13,6 +13,9 @@ use quire_server_state::views::DEPTH_MAX;
 /// The JavaScript operators, as NUL-terminated BSON field names.
 const NAMES: [&[u8]; 3] = [b"$where\0", b"$function\0", b"$accumulator\0"];
 
+/// A longer view is assumed to have scripts. It would be searched for each request, even before authentication.
+const VIEW_BYTES_MAX: usize = 16 << 10;
+
 /// The spellings of `mapReduce`, which always runs JavaScript.
 const MAP_REDUCE: [&str; 2] = ["mapReduce", "mapreduce"];
 
@@ -74,11 +77,9 @@ fn reads_view_with_scripts(server: &Server, request: &Request) -> bool {
     for _ in 0..DEPTH_MAX {
         let found = catalog.find_by_name(request.database(), name);
         let Some(view) = found.filter(|collection| collection.is_view()) else { return false };
-        if view
-            .option("pipeline")
-            .and_then(RawValue::as_array)
-            .is_some_and(mentions_script_operator)
-        {
+        let pipeline =
+            view.option("pipeline").and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
+        if pipeline.as_bytes().len() > VIEW_BYTES_MAX || mentions_script_operator(pipeline) {
             return true;
         }
         name = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();

@@ -6,6 +6,9 @@ use quire_bson::{DocBuf, DocBuilder};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// A larger text index is assumed to depend on all fields, because its paths would be listed for each row.
+const TEXT_SPEC_BYTES_MAX: usize = 4 << 10;
+
 /// The version of a row that a change replaces or deletes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PriorVersion {
@@ -22,8 +25,10 @@ pub fn indexed_fields(collection: &Collection, doc: &Arc<DocBuf>) -> Arc<DocBuf>
         match &index.spec.kind {
             IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_) | IndexKind::Unknown => {}
             IndexKind::Text(rules) => match rules.source_paths() {
-                Some(paths) => names.extend(paths.map(first_component)),
-                None => return Arc::clone(doc),
+                Some(paths) if index.spec.document.as_bytes().len() <= TEXT_SPEC_BYTES_MAX => {
+                    names.extend(paths.map(first_component))
+                }
+                _ => return Arc::clone(doc),
             },
             IndexKind::Wildcard(_) => return Arc::clone(doc),
         }

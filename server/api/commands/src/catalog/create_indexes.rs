@@ -260,7 +260,8 @@ async fn plan<'a>(
         .await
 }
 
-/// Returns whether two catalog entries have the same indexes, apart from their multikey flags.
+/// Returns whether two catalog entries have the same indexes, apart from their multikey flags. Specifications are
+/// immutable, and `before` keeps its own alive, so equal addresses mean equal specifications.
 fn has_same_indexes(before: &Collection, after: &Collection) -> bool {
     let identity = |index: &Arc<Index>| (index.id, index.state, Arc::as_ptr(&index.spec));
     before.indexes.iter().map(identity).eq(after.indexes.iter().map(identity))

@@ -7,6 +7,7 @@ use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::reject_view;
 use quire_execution::{IndexFilter, IndexFilters, PlanShape, plans_of};
+use quire_memory::{MemoryCharge, MemoryUser};
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
@@ -143,7 +144,8 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
         return Err(CommandError::bad_value("required field query missing"));
     };
     description.append("indexes", RawValue::Array(indexes.as_raw()));
-    let filter = IndexFilter { shape, description: description.finish(), indexes };
+    let memory = MemoryCharge::new(&context.server.workspace().memory, MemoryUser::Connections);
+    let filter = IndexFilter { shape, description: description.finish(), indexes, memory };
     IndexFilters::set(&context.group().documents.catalog(), &collection, filter)?;
     Ok(Reply::ok())
 }

@@ -5,9 +5,10 @@
 
 use super::{Hint, PlanShape, UsableIndexes};
 use parking_lot::Mutex;
-use quire_bson::{DocBuf, RawDoc, RawValue, compare};
+use quire_bson::{DocBuf, RawDoc, RawValue, call_checkpoint_hook, compare};
 use quire_documents::{Catalog, Collection, Index};
 use quire_errors::{CommandError, Result};
+use quire_memory::MemoryCharge;
 use quire_query::filter::Filter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,16 +17,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// with each filter.
 const FILTERS_MAX: usize = 200;
 /// Maximum total size of a database's index filters, which cannot be evicted from memory.
-const DESCRIPTION_BYTES_MAX: usize = 1 << 20;
+const DATABASE_BYTES_MAX: usize = 1 << 20;
 
 /// Restricts the indexes that queries of one shape may use.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct IndexFilter {
     pub shape: PlanShape,
     /// The filter as reported by `planCacheListFilters`.
     pub description: DocBuf,
     /// The allowed indexes, as an array of names and key patterns.
     pub indexes: DocBuf,
+    /// Counts the filter against its tenant's share, which limits the total of all databases.
+    pub memory: MemoryCharge,
+}
+
+impl IndexFilter {
+    /// The shape can be much larger than the query, because it repeats the path for each value of `$all`.
+    fn bytes(&self) -> usize {
+        self.description.as_bytes().len() + self.shape.filter.as_bytes().len()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -43,8 +53,8 @@ impl IndexFilters {
 
     /// Adds a filter to a collection, replacing any for the same shape. Fails if the limit of the
     /// collection or its database would be exceeded.
-    pub fn set(catalog: &Catalog, collection: &Collection, filter: IndexFilter) -> Result<()> {
-        let length = |filter: &IndexFilter| filter.description.as_bytes().len();
+    pub fn set(catalog: &Catalog, collection: &Collection, mut filter: IndexFilter) -> Result<()> {
+        let length = IndexFilter::bytes;
         let sibling_bytes: usize = catalog
             .collections_of(collection.namespace.database())
             .filter(|sibling| sibling.id != collection.id)
@@ -57,12 +67,15 @@ impl IndexFilters {
         let mut filters = own.filters.lock();
         let others = || filters.iter().filter(|other| other.shape != filter.shape);
         let bytes = sibling_bytes + others().map(length).sum::<usize>() + length(&filter);
-        if others().count() >= FILTERS_MAX || bytes > DESCRIPTION_BYTES_MAX {
+        if others().count() >= FILTERS_MAX || bytes > DATABASE_BYTES_MAX {
             return Err(CommandError::bad_value(format!(
                 "A collection can have at most {FILTERS_MAX} index filters, and those of a database \
-                 can have a total size of {DESCRIPTION_BYTES_MAX} bytes"
+                 can have a total size of {DATABASE_BYTES_MAX} bytes"
             )));
         }
+
+        // The sort, the projection and the indexes are second copies of parts of the description.
+        filter.memory.hold(2 * filter.bytes())?;
         filters.retain(|other| other.shape != filter.shape);
         filters.push(filter);
         own.any.store(true, Ordering::Relaxed);
@@ -97,7 +110,11 @@ impl IndexFilters {
                 && one.shape.sort == sort
                 && one.shape.order == *filter.order()
         })?;
-        Some(indexes.restricted_to(found.indexes.as_raw()))
+        let allowed = found.indexes.clone();
+
+        // A long list can make this thread wait for a CPU.
+        drop(filters);
+        Some(indexes.restricted_to(allowed.as_raw()))
     }
 }
 
@@ -118,6 +135,7 @@ impl UsableIndexes {
     /// Returns the indexes whose name or key pattern appears in `allowed`.
     pub(super) fn restricted_to(&self, allowed: RawDoc<'_>) -> UsableIndexes {
         let is_allowed = |index: &Index| {
+            call_checkpoint_hook();
             allowed.iter().any(|allowed| match allowed.value() {
                 RawValue::String(name) => *name == *index.spec.name,
                 key => compare(key, RawValue::Document(index.spec.key())).is_eq(),
