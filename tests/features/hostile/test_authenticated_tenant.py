@@ -16,8 +16,10 @@ from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
+from test_mechanisms import endless, running
 
 from harness.server import Server
+from harness.waiting import eventually
 
 
 class Tenant:
@@ -94,12 +96,22 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
         logins = [threads.submit(log_in_as_attacker) for _ in range(attackers)]
         ready.wait()
 
-        before = tenant.server.cpu_seconds()
         with tenant.server.client(username="victim", password="secret", authSource="other") as client:
             client.other.command("ping")
-        assert tenant.server.cpu_seconds() - before < 2
+            assert sum(login.done() for login in logins) < attackers / 2
         for login in logins:
             login.result()
+
+
+@pytest.mark.tier2
+def test_login_with_a_large_role_succeeds_while_its_database_is_overloaded(tenant: Tenant) -> None:
+    privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(1000)]
+    tenant.root.hostile.command("createRole", "large", roles=[], privileges=privileges)
+    database = tenant.new_user("reader", ["large"])
+
+    with tenant.server.client(username="root", password="secret", maxPoolSize=400) as client, running(client, endless(10), 210) as codes:
+        eventually(lambda: codes, "the database to use up its threads")
+        database.command("ping")
 
 
 def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path) -> None:

@@ -79,8 +79,9 @@ impl<'a> LoginAttempt<'a> {
 
         self.user = user.clone();
 
-        // Large roles take long to resolve, and must not use the CPU share of the other logins.
-        let tenant = Tenant::of_database(&user.database);
+        // Large roles take long to resolve, and must not use the CPU share of the other logins. The database's own
+        // share may be exhausted, so its logins have a separate one. No database has a dot in its name.
+        let tenant = Tenant::of_database(&format!("{}.logins", user.database));
         let (version, rights) = tenant.enter(|| current_rights(self.security, user, granted))?;
         let rights = rights
             .filter(|rights| rights.admit(peer_addresses(self.client)))

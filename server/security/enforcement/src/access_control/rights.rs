@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use quire_bson::{Bson, RawValue, bson};
 use quire_documents::Documents;
 use quire_errors::Result;
-use quire_execution::local_failure;
+use quire_execution::{local_failure, thread_cpu_time};
 use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser, Tenant};
 use quire_privileges::{
     AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
@@ -18,7 +18,7 @@ use quire_sasl::ScramCredentials;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Parsing a larger role takes milliseconds.
 const SHORT_ROLE_BYTES_MAX: usize = 64 << 10;
@@ -166,9 +166,9 @@ impl RightsCache {
 
 pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
     // A login that leaves the login queue skips admission control, so it must not stay on its worker for long.
-    let started = Instant::now();
+    let started = thread_cpu_time();
     let granted = resolve(&user.roles, &mut |name| {
-        if started.elapsed() > SHORT_RESOLUTION_MAX {
+        if thread_cpu_time().saturating_sub(started) > SHORT_RESOLUTION_MAX {
             on_long_step();
         }
         read_role(documents, name)
