@@ -5,6 +5,7 @@
 //! possible.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_execution::view_has_scripts;
 use quire_protocol::Request;
 use quire_request::command::Authorization;
 use quire_server_state::Server;
@@ -13,8 +14,8 @@ use quire_server_state::views::DEPTH_MAX;
 /// The JavaScript operators, as NUL-terminated BSON field names.
 const NAMES: [&[u8]; 3] = [b"$where\0", b"$function\0", b"$accumulator\0"];
 
-/// A longer view is assumed to have scripts. It would be searched for each request, even before authentication.
-const VIEW_BYTES_MAX: usize = 16 << 10;
+/// A longer view is assumed to have scripts. The search cannot be interrupted, and precedes authentication.
+const VIEW_BYTES_MAX: usize = 1 << 20;
 
 /// The spellings of `mapReduce`, which always runs JavaScript.
 const MAP_REDUCE: [&str; 2] = ["mapReduce", "mapreduce"];
@@ -79,7 +80,9 @@ fn reads_view_with_scripts(server: &Server, request: &Request) -> bool {
         let Some(view) = found.filter(|collection| collection.is_view()) else { return false };
         let pipeline =
             view.option("pipeline").and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
-        if pipeline.as_bytes().len() > VIEW_BYTES_MAX || mentions_script_operator(pipeline) {
+        if pipeline.as_bytes().len() > VIEW_BYTES_MAX
+            || view_has_scripts(view, || mentions_script_operator(pipeline))
+        {
             return true;
         }
         name = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();

@@ -26,6 +26,7 @@ struct CollectionCache {
     indexes: Parsed<UsableIndexes>,
     rules: Parsed<DocumentRules>,
     plans: Arc<PlanCache>,
+    has_scripts: OnceLock<bool>,
     /// See [`charge_until_freed`].
     replaced: OnceLock<MemoryCharge>,
 }
@@ -87,7 +88,8 @@ impl<T: Send + Sync + 'static> Parsed<T> {
 pub fn clear_collection_caches(catalog: &Catalog) {
     LARGE_DEFINITIONS.clear();
     for collection in catalog.collections() {
-        let CollectionCache { indexes, rules, plans, replaced: _ } = &*collection.derived.value();
+        let CollectionCache { indexes, rules, plans, has_scripts: _, replaced: _ } =
+            &*collection.derived.value();
         indexes.clear();
         rules.clear();
         plans.clear(None);
@@ -111,6 +113,11 @@ pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {
         .indexes
         .get_or_parse(parse)
         .unwrap_or_else(Arc::new)
+}
+
+/// Returns whether a view may run JavaScript. Calls `search` once for each version of the view.
+pub fn view_has_scripts(view: &Collection, search: impl FnOnce() -> bool) -> bool {
+    *view.derived.value::<CollectionCache>().has_scripts.get_or_init(search)
 }
 
 pub fn plans_of(collection: &Collection) -> Arc<PlanCache> {

@@ -36,7 +36,7 @@ mod work_stats;
 pub mod writes;
 
 pub use blocking::set_blocking_hook;
-pub use collection_cache::{clear_collection_caches, plans_of, rules_of};
+pub use collection_cache::{clear_collection_caches, plans_of, rules_of, view_has_scripts};
 pub use commit_deadline::CommitDeadline;
 pub use concurrency::{
     BatchRejection, ChangeVerdict, CurrentRow, DuplicateKey, ProposedPosition, RowChange,

@@ -239,16 +239,11 @@ impl OpenTransaction {
         // Free the written documents now, to make room for the log entry. This is too slow to do
         // under the sequencer's lock.
         self.inner.lock().release_rows();
-        let changes_catalog = self.inner.lock().created_collections().next().is_some();
-
-        let (mut sequenced, _turn) = loop {
-            let turn =
-                if changes_catalog { Some(self.sequencer.catalog_turn().await) } else { None };
+        let (mut sequenced, catalog_turn) = loop {
             let proposed = self.sequencer.commit_transaction(&self.inner, deadline).await;
             match proposed {
-                Ok(sequenced) => break (sequenced, turn),
+                Ok(proposed) => break proposed,
                 Err(BatchRejection::CatalogBusy { generation }) => {
-                    drop(turn);
                     self.sequencer.applied_signal().changed_since(generation).await;
                 }
                 Err(rejection) => return Err(rejection.into_error()),
@@ -257,7 +252,8 @@ impl OpenTransaction {
         watch.wrote();
         let committed = pin!(sequenced.wait_committed(&self.sequencer));
         let waiting = pin!(deadline.wait(committed));
-        let outcome = if changes_catalog { in_shared_queue(waiting).await } else { waiting.await };
+        let outcome =
+            if catalog_turn.is_some() { in_shared_queue(waiting).await } else { waiting.await };
         outcome.transpose().map_err(label_retryable)?;
         Ok(())
     }

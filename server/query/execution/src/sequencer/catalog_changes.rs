@@ -87,7 +87,7 @@ impl Sequencer {
     }
 
     /// Waits for the current tenant's turn. The future is boxed, so that it does not enlarge those of all writes.
-    pub(crate) fn catalog_turn(&self) -> BoxedFuture<'_, CatalogTurn<'_>> {
+    pub(super) fn catalog_turn(&self) -> BoxedFuture<'_, CatalogTurn<'_>> {
         Box::pin(self.catalog_turns.acquire(self.clock.as_ref()))
     }
 

@@ -3,6 +3,7 @@
 //! Writers wait for a transaction that has locked their rows. A catalog change waits for all
 //! transactions that write to the collection, and blocks new ones meanwhile.
 
+use super::catalog_turns::CatalogTurn;
 use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
 use super::releases::Release;
@@ -106,20 +107,30 @@ impl Sequencer {
         Ok(state.control.reserve_ids(&self.documents.catalog(), indexes)?)
     }
 
-    /// Proposes the commit of a transaction. A large one first waits for its turn.
+    /// Proposes the commit of a transaction. A large one first waits for its turn. One that creates a collection
+    /// waits for a catalog turn instead, which the caller must hold until the commit.
     pub(crate) async fn commit_transaction(
         &self,
         transaction: &Mutex<Transaction>,
         deadline: &CommitDeadline,
-    ) -> Result<Sequenced, BatchRejection> {
+    ) -> Result<(Sequenced, Option<CatalogTurn<'_>>), BatchRejection> {
         transaction.lock().prefetch_for_commit(&self.documents.live());
 
-        let cost = transaction.lock().apply_cost();
-        let _turn = self.wait_for_turn(&LogShare::default(), cost, deadline).await?;
+        // Waiting for one turn while holding the other would delay the other tenants.
+        let changes_catalog = transaction.lock().created_collections().next().is_some();
+        let mut catalog_turn = None;
+        let mut _log_turn = None;
+        if changes_catalog {
+            catalog_turn = self.wait_unless_overdue(self.catalog_turn(), deadline).await;
+        } else {
+            let cost = transaction.lock().apply_cost();
+            _log_turn = self.wait_for_turn(&LogShare::default(), cost, deadline).await?;
+        }
 
         let mut transaction = transaction.lock();
         let is_long = transaction.bytes() > SHORT_BYTES_MAX;
-        blocking_if(is_long, || self.propose_commit(&mut transaction, is_long))
+        let sequenced = blocking_if(is_long, || self.propose_commit(&mut transaction, is_long))?;
+        Ok((sequenced, catalog_turn))
     }
 
     fn propose_commit(
