@@ -140,14 +140,16 @@ def test_closed_connections_leave_the_queue() -> None:
 
 def test_queued_unacknowledged_writes_survive_a_disconnect() -> None:
     insert = encode({"insert": "events", "documents": [{}], "writeConcern": {"w": 0}}, MORE_TO_COME)
+    # Queries could use up the database's compute threads, and then some of the inserts would fail with error 462.
+    # This message is only decoded, because it names no database.
+    slow_to_decode = op_compressed(op_msg({"ping": 1, "comment": [[None] * 10] * 10_000}, MORE_TO_COME))
     with Server(*LIMIT) as server, server.client() as client, ExitStack() as held:
-        client.hostile.items.insert_one({"_id": 0, "n": TERMS})
         count = spare_connections(client) // 4
         readers = connect(server, held, count)
         writers = connect(server, held, count)
         restrict_to_one_cpu(server)
 
-        send_to_all(readers, encode(QUERY))
+        send_to_all(readers, slow_to_decode * 2)
         for writer in writers:
             writer.sendall(insert)
             writer.shutdown(socket.SHUT_WR)

@@ -5,7 +5,7 @@
 //!
 //! The last of those operations is still running when the cursor is suspended, so its temporary allocations count
 //! too. That error does not average out, because the allocator gives the same addresses to the next operation. A
-//! small cursor is therefore only estimated at first, and [`CursorMemory::settle`] measures it later.
+//! small cursor is therefore only estimated at first, and `CursorMemory::settle` measures it later.
 
 use quire_memory::{MemoryAccount, MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
 use std::sync::Arc;

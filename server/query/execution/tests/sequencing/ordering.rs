@@ -163,6 +163,16 @@ fn lost_timestamp_is_never_reached() {
 
 #[test]
 fn lost_catalog_change_unblocks_next_change() {
+    lose_catalog_change(false);
+}
+
+/// No command holds the catalog turn, so the loss itself must wake the next change.
+#[test]
+fn lost_catalog_change_of_cancelled_command_unblocks_next_change() {
+    lose_catalog_change(true);
+}
+
+fn lose_catalog_change(is_cancelled: bool) {
     let node = node();
     let (_, mut first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let create = |name: &'static str| {
@@ -179,9 +189,10 @@ fn lost_catalog_change_unblocks_next_change() {
             Ok((vec![create], ()))
         })
     };
-    let mut lost = pin!(create("lost"));
+    let mut lost = Box::pin(create("lost"));
     let mut waiting = pin!(create("waiting"));
     assert!(poll(&mut lost).is_none());
+    let lost = (!is_cancelled).then_some(lost);
     assert!(poll(&mut waiting).is_none());
     assert!(matches!(
         node.sequence("c", vec![insert(&doc! {"_id": 2})]),
@@ -192,10 +203,12 @@ fn lost_catalog_change_unblocks_next_change() {
         std::thread::sleep(std::time::Duration::from_millis(20));
         fill_disk(&node);
         block_on(&mut first).unwrap_err();
+        if let Some(lost) = lost {
+            assert_eq!(block_on(lost).unwrap_err().code(), Code::OutOfDiskSpace);
+            block_on(waiting).unwrap();
+        }
         third.join().unwrap().unwrap();
     });
-    assert_eq!(block_on(lost).unwrap_err().code(), Code::OutOfDiskSpace);
-    block_on(waiting).unwrap();
     assert!(node.documents.catalog().find_by_name("db", "lost").is_none());
     assert!(node.documents.catalog().find_by_name("db", "third").is_some());
     node.write("c", vec![insert(&doc! {"_id": 2})]);
