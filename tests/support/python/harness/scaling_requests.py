@@ -365,7 +365,7 @@ EXPLOSIVE: dict[str, tuple[Case, tuple[int | None, ...]]] = {
     "many folded constants": hostile(compute([{"$range": [0, 100_000]}] * 1000), OVERLOADED),
     "many large patterns": hostile(find({"a": {"$in": [Regex(rf"\pL{{20}}{i}") for i in range(10_000)]}}), OVERLOADED),
     "many large lookaheads": hostile(find({"a": Regex(r"(?=\pL{50})" * 2500)}), 51091),
-    "many conditions": hostile(find(fields(1_000_000)), OVERLOADED),
+    "many conditions": hostile(find(fields(1_400_000, True)), OVERLOADED),
     "many window functions": hostile(aggregate({"$setWindowFields": {"output": fields(200_000, {"$sum": "$a"})}}), OVERLOADED),
     "many dotted paths": hostile(find({}, projection={f"{name}.{DEEP_PATH}": 1 for name in names(30_000)}), OVERLOADED),
     "nested large schema": hostile(schema(**nest(190, lambda inner: {"not": inner}, {"title": "x" * 10_000_000})), OVERLOADED),
