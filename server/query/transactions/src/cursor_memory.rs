@@ -22,6 +22,9 @@ pub struct CursorMemory {
     accounts: Vec<MemoryAccount>,
     /// The size of the documents and buffers that the cursor holds.
     known_bytes: usize,
+    /// The latest estimate or measurement of the cursor's other memory. Reusing it lets an unchanged cursor
+    /// continue when no memory is free.
+    other_bytes: usize,
     /// The part of the accounts that pipeline stages have reserved themselves.
     stage_bytes: usize,
 }
@@ -32,6 +35,7 @@ impl CursorMemory {
             charge: MemoryCharge::new(budget, MemoryUser::Cursors),
             accounts: Vec::new(),
             known_bytes: 0,
+            other_bytes: OWN_BYTES,
             stage_bytes: 0,
         }
     }
@@ -47,7 +51,7 @@ impl CursorMemory {
         self.known_bytes = known_bytes;
         self.stage_bytes = stage_bytes;
 
-        let estimated = known_bytes.saturating_add(OWN_BYTES);
+        let estimated = known_bytes.saturating_add(self.other_bytes);
         let measured = self.measured_bytes();
         self.charge.hold(if measured < MEASURED_BYTES_MIN {
             estimated
@@ -58,7 +62,8 @@ impl CursorMemory {
 
     /// Replaces the reservation with a measurement. Call it after the operation that suspended the cursor has ended.
     pub(crate) fn settle(&mut self) {
-        self.charge.hold_anyway(self.known_bytes.max(self.measured_bytes()));
+        self.other_bytes = self.measured_bytes().saturating_sub(self.known_bytes);
+        self.charge.hold_anyway(self.known_bytes.saturating_add(self.other_bytes));
     }
 
     fn measured_bytes(&self) -> usize {
@@ -73,6 +78,20 @@ mod tests {
     use quire_allocator::ExternalMemory;
     use quire_memory::{MemoryAccount, MemoryBudget};
     use std::sync::Arc;
+
+    #[test]
+    fn unchanged_cursor_continues_without_free_memory() {
+        let budget = Arc::new(MemoryBudget::new(100 << 20));
+        let mut memory = CursorMemory::new(&budget);
+        memory.reserve(4000, 0).unwrap();
+        memory.settle();
+
+        let mut other = CursorMemory::new(&budget);
+        other.charge.hold_anyway(200 << 20);
+
+        memory.reserve(4000, 0).unwrap();
+        assert!(memory.reserve(5000, 0).is_err());
+    }
 
     #[test]
     fn settled_reservation_follows_live_memory() {
