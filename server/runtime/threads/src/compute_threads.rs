@@ -10,7 +10,7 @@
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
-use crate::worker_admission::exclude_from_step;
+use crate::worker_admission::{exclude_from_step, hand_off_worker};
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
@@ -25,7 +25,6 @@ use std::sync::mpsc::sync_channel;
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor, RuntimeMetrics};
-use tokio::task::block_in_place;
 
 /// The stack size of threads that run requests. Nested sub-pipelines, expressions and documents
 /// recurse, each to a bounded depth. Only stack pages that are touched use memory.
@@ -111,7 +110,7 @@ impl ComputeThreads {
     /// Blocks the current thread, which is no longer a Tokio worker, until the computation is
     /// granted a CPU.
     fn wait_for_permit(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
-        let cpu_permit = block_in_place(|| wait(self.permit(), check))?;
+        let cpu_permit = hand_off_worker(|| wait(self.permit(), check))?;
         COMPUTATION.with_borrow_mut(|own| {
             own.cpu_permit = Some(cpu_permit);
             (own.since, own.waited) = (self.ticker.now(), 0);
@@ -234,7 +233,7 @@ impl ComputePool for ComputeThreads {
             own.since = self.ticker.now();
         });
         let _end = EndOnDrop(self);
-        exclude_from_step(|| block_in_place(compute));
+        hand_off_worker(|| exclude_from_step(compute));
     }
 }
 
@@ -268,7 +267,7 @@ fn leave_runtime() {
     // running. Otherwise `block_in_place` would return the worker to this thread.
     let (is_served, served) = sync_channel(1);
     tokio::spawn(async move { is_served.send(()) });
-    block_in_place(|| {
+    hand_off_worker(|| {
         let _ = served.recv();
     });
 }
@@ -277,7 +276,7 @@ fn leave_runtime() {
 fn run_blocking(work: &mut dyn FnMut()) {
     let has_workers = Handle::try_current()
         .is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
-    if has_workers { block_in_place(work) } else { work() }
+    if has_workers { hand_off_worker(work) } else { work() }
 }
 
 /// Releases the CPU permit of this thread's computation, if it has one, and runs `wait`. The

@@ -4,6 +4,7 @@
 //! another thread for the wait, and the request gives up its CPU permit.
 
 use crate::compute_threads::{current_tenant, without_cpu};
+use crate::worker_admission::hand_off_worker;
 use quire_engine::DiskScheduler;
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
@@ -12,7 +13,6 @@ use quire_query::abort::try_abort;
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
-use tokio::task::block_in_place;
 
 /// Maximum number of threads that have left the runtime to wait for one store. Beyond a tenant's share,
 /// reads from a local disk block their worker, which stops the server from starting more of them.
@@ -62,7 +62,7 @@ impl DiskScheduler for DiskWaits {
                 "too many operations are waiting for object storage; retry later",
             ));
         }
-        without_cpu(|| if slot.is_some() { block_in_place(read) } else { read() });
+        without_cpu(|| if slot.is_some() { hand_off_worker(read) } else { read() });
     }
 
     /// A tenant's readers divide its threads evenly. Otherwise many readers would start and end helpers at a

@@ -1,11 +1,10 @@
 //! Keeps the work on a large message from delaying the other connections of a Tokio worker.
 
 use crate::compute_threads::cpu_count;
-use crate::worker_admission::exclude_from_step;
+use crate::worker_admission::{exclude_from_step, hand_off_worker};
 use quire_execution::wait::in_shared_queue;
 use quire_memory::{FairSemaphore, PermitDuration, Tenant};
 use std::sync::LazyLock;
-use tokio::task::block_in_place;
 
 /// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
 const BYTES_SERVING_MAX: usize = 512 << 10;
@@ -17,7 +16,7 @@ static CODEC_THREADS: LazyLock<FairSemaphore> =
 
 /// Runs `work`, while another thread takes over the worker if its input is large.
 pub fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
-    if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
+    if bytes <= BYTES_SERVING_MAX { work() } else { hand_off_worker(work) }
 }
 
 /// Runs `codec`, which encodes or decodes a message of this size. Tenants take turns with large messages, which
@@ -28,5 +27,5 @@ pub async fn run_codec<T>(tenant: Tenant, bytes: usize, codec: impl FnOnce() -> 
     }
 
     let _permit = Box::pin(in_shared_queue(CODEC_THREADS.acquire(tenant))).await;
-    exclude_from_step(|| block_in_place(codec))
+    hand_off_worker(|| exclude_from_step(codec))
 }

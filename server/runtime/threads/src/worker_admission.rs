@@ -9,6 +9,9 @@
 //! A step is one poll of a connection's task, so [`WorkerAdmission::run`] covers whatever wakes it. A connection
 //! may also continue without waiting for anything, as with pipelined requests or an exhaust cursor. It therefore
 //! calls [`WorkerAdmission::continue_for`] before each piece of work, which ends the step if necessary.
+//!
+//! A step is charged before its worker starts the next one: when it ends, or when it hands the worker to another
+//! thread. Otherwise a burst of long computations would all start before the first of them was charged.
 
 use crate::compute_threads::cpu_count;
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
@@ -21,7 +24,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
-use tokio::task::yield_now;
+use tokio::task::{block_in_place, yield_now};
 use tokio::time::timeout;
 
 /// Shorter steps, such as point reads, are ignored, because admission would be much of their cost. Each
@@ -65,8 +68,12 @@ pub struct Abandoned;
 #[derive(Clone, Copy)]
 struct Step {
     started: Instant,
+    /// The tenant whose congestion decided whether the current piece of work could start.
+    tenant: Tenant,
     /// The congested tenant that was given a turn in this step.
     admitted: Option<Tenant>,
+    /// The CPU time that has already been added to a debt.
+    charged: Duration,
 }
 
 thread_local! {
@@ -88,14 +95,37 @@ fn cpu_time_since(started: Instant) -> Duration {
     thread_cpu_time().saturating_sub(reading.cpu + (started - reading.wall))
 }
 
+/// Runs `work` while another thread takes over this thread's worker.
+pub(crate) fn hand_off_worker<T>(work: impl FnOnce() -> T) -> T {
+    WORKERS.charge_step();
+    block_in_place(work)
+}
+
 /// Runs `work`, which has left the worker and is scheduled fairly, without counting it for the current step.
 pub(crate) fn exclude_from_step<T>(work: impl FnOnce() -> T) -> T {
-    let before = thread_cpu_time();
-    let outcome = work();
-    let excluded = thread_cpu_time().saturating_sub(before);
-    LAST_READING
-        .set(LAST_READING.get().map(|last| ClockReading { cpu: last.cpu + excluded, ..last }));
-    outcome
+    let _suspended = SuspendedStep { step: STEP.take(), cpu_time: thread_cpu_time() };
+    work()
+}
+
+/// Resumes the measurement of a step on drop, also if the excluded work is aborted.
+struct SuspendedStep {
+    step: Option<Step>,
+    /// The thread's CPU time when the step was suspended.
+    cpu_time: Duration,
+}
+
+impl Drop for SuspendedStep {
+    fn drop(&mut self) {
+        let excluded = thread_cpu_time().saturating_sub(self.cpu_time);
+        LAST_READING
+            .set(LAST_READING.get().map(|last| ClockReading { cpu: last.cpu + excluded, ..last }));
+        STEP.set(self.step);
+    }
+}
+
+/// Charges the uncharged part of the current step, and the rest of it, to `tenant`.
+fn attribute_step(tenant: Tenant) {
+    STEP.set(STEP.get().map(|step| Step { tenant, ..step }));
 }
 
 /// Returns the queue in which a client waits. Before authentication, only the address distinguishes a member or an
@@ -152,7 +182,9 @@ impl WorkerAdmission {
             yield_now().await;
         }
 
-        client.note_tenant(tenant());
+        let next_tenant = tenant();
+        client.note_tenant(next_tenant);
+        attribute_step(next_tenant);
         while self.needs_turn(client.last_tenant()) {
             yield_now().await;
         }
@@ -182,25 +214,35 @@ impl WorkerAdmission {
     fn measure(&self, client: &Client, admitted: Option<Tenant>, step: impl FnOnce()) {
         let started = Instant::now();
         refresh_reading(started);
-        STEP.set(Some(Step { started, admitted }));
+        let tenant = client.last_tenant();
+        STEP.set(Some(Step { started, tenant, admitted, charged: Duration::ZERO }));
         step();
-        STEP.set(None);
-        if started.elapsed() < LONG_STEP {
+
+        attribute_step(client.last_tenant());
+        self.charge_step();
+
+        let is_expensive = STEP.take().is_some_and(|step| step.charged >= EXPENSIVE_ANONYMOUS_STEP);
+        if is_expensive && client.last_tenant().is_anonymous() {
+            client.note_tenant(Tenant::ANONYMOUS_EXPENSIVE);
+        }
+    }
+
+    /// Adds the uncharged CPU time of this thread's step to its tenant's debt, if the step is long.
+    fn charge_step(&self) {
+        let Some(step) = STEP.get().filter(|step| step.started.elapsed() >= LONG_STEP) else {
+            return;
+        };
+        let cpu_time = cpu_time_since(step.started);
+        if cpu_time < LONG_STEP {
             return;
         }
 
-        let cpu_time = cpu_time_since(started);
-        if cpu_time >= LONG_STEP {
-            let tenant = client.last_tenant();
-            // Concurrent updates may lose a step, which does no harm.
-            let debt = (self.debt(tenant) + cpu_time * DEBT_FACTOR).min(DEBT_MAX);
-            let drained_at = self.created.elapsed() + debt;
-            self.slot(tenant).store(drained_at.as_micros() as u64, Ordering::Relaxed);
-
-            if tenant.is_anonymous() && cpu_time >= EXPENSIVE_ANONYMOUS_STEP {
-                client.note_tenant(Tenant::ANONYMOUS_EXPENSIVE);
-            }
-        }
+        // Concurrent updates may lose a step, which does no harm.
+        let uncharged = cpu_time.saturating_sub(step.charged);
+        let debt = (self.debt(step.tenant) + uncharged * DEBT_FACTOR).min(DEBT_MAX);
+        let drained_at = self.created.elapsed() + debt;
+        self.slot(step.tenant).store(drained_at.as_micros() as u64, Ordering::Relaxed);
+        STEP.set(Some(Step { charged: cpu_time, ..step }));
     }
 
     fn is_congested(&self, tenant: Tenant) -> bool {
@@ -220,14 +262,15 @@ impl WorkerAdmission {
 #[cfg(test)]
 mod tests {
     use super::{
-        CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WorkerAdmission,
-        exclude_from_step, queue_of,
+        CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WORKERS, WorkerAdmission,
+        exclude_from_step, hand_off_worker, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
     use quire_memory::Tenant;
     use quire_request::client::Client;
     use std::collections::HashSet;
+    use std::panic::{catch_unwind, resume_unwind};
     use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
@@ -275,6 +318,17 @@ mod tests {
         admission.measure(&client, None, || compute(DEBT_MAX / 4));
         assert!(admission.is_congested(HOSTILE));
         assert!(!admission.is_congested(OTHER));
+    }
+
+    #[test]
+    fn step_is_charged_once_before_it_hands_off_the_worker() {
+        WORKERS.measure(&Client::new(1, None), None, || {
+            compute(DEBT_MAX / 100);
+            for _ in 0..100 {
+                hand_off_worker(|| assert!(was_charged(&WORKERS, HOSTILE)));
+            }
+            assert!(WORKERS.debt(HOSTILE) < DEBT_MAX / 2);
+        });
     }
 
     #[test]
@@ -327,6 +381,17 @@ mod tests {
         assert!(!finishes_without_turn(async |admission, client| {
             congest(admission, OTHER);
             admission.continue_for(client, || OTHER).await;
+        }));
+    }
+
+    #[test]
+    fn request_after_an_aborted_computation_needs_a_turn() {
+        assert!(!finishes_without_turn(async |admission, client| {
+            let abort: fn() = || resume_unwind(Box::new(()));
+            assert!(catch_unwind(|| exclude_from_step(abort)).is_err());
+
+            congest(admission, HOSTILE);
+            admission.continue_for(client, || HOSTILE).await;
         }));
     }
 
