@@ -10,6 +10,7 @@ import socket
 import struct
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
+from typing import BinaryIO
 
 import bson
 from bson.raw_bson import RawBSONDocument
@@ -47,19 +48,26 @@ def encode(command: Document, flags: int = 0) -> bytes:
     return op_msg(command | {name: value for name, value in defaults.items() if name not in command}, flags)
 
 
+def read_reply(stream: BinaryIO) -> RawBSONDocument:
+    header = stream.read(BODY_OFFSET)
+    if len(header) < BODY_OFFSET:
+        raise ConnectionResetError("the server closed the connection")
+    return RawBSONDocument(stream.read(struct.unpack_from("<i", header)[0] - BODY_OFFSET))
+
+
 def error_of(reply: RawBSONDocument) -> RawBSONDocument | None:
     return next(iter(reply.get("writeErrors", [])), None) if reply["ok"] else reply
 
 
 class Connection:
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, user: str = USER) -> None:
         self._socket = socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS)
         self._input = self._socket.makefile("rb")
-        self._log_in()
+        self._log_in(user)
 
-    def _log_in(self) -> None:
+    def _log_in(self, user: str) -> None:
         """SCRAM-SHA-256, as in RFC 7677."""
-        first = f"n={USER},r=nonce"
+        first = f"n={user},r=nonce"
         start = {"mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode(), "options": {"skipEmptyExchange": True}}
         challenge = self.run({"saslStart": 1} | start)["payload"].decode()
         fields = dict(part.split("=", 1) for part in challenge.split(","))
@@ -76,10 +84,7 @@ class Connection:
 
     def exchange(self, message: bytes) -> RawBSONDocument:
         self._socket.sendall(message)
-        header = self._input.read(BODY_OFFSET)
-        if len(header) < BODY_OFFSET:
-            raise ConnectionResetError("the server closed the connection")
-        return RawBSONDocument(self._input.read(struct.unpack_from("<i", header)[0] - BODY_OFFSET))
+        return read_reply(self._input)
 
     def close(self) -> None:
         self._input.close()

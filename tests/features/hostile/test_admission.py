@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import os
 import random
+import signal
 import socket
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 from attacker import encode
@@ -57,6 +58,24 @@ def send_to_all(connections: list[socket.socket], messages: bytes) -> None:
         connection.sendall(messages)
 
 
+@contextmanager
+def suspended(server: Server) -> Iterator[None]:
+    os.kill(server.pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(server.pid, signal.SIGCONT)
+
+
+def send_and_close(server: Server, count: int, messages: bytes) -> None:
+    """Closes the connections before the server has read any of the messages, however slow this client is."""
+    with ExitStack() as held:
+        connections = connect(server, held, count)
+        with suspended(server):
+            send_to_all(connections, messages)
+            held.close()
+
+
 def wait_until_half_are_closed(client: Client) -> None:
     def has_room() -> bool:
         connections = client.admin.command("serverStatus")["connections"]
@@ -102,16 +121,28 @@ def exhaust_cursors(server: Server, client: Client, held: ExitStack) -> None:
         connection.sendall(encode(get_more, EXHAUST_ALLOWED))
 
 
-@pytest.mark.parametrize("attack", [many_connections, change_of_database, pipeline_without_replies, pipeline_that_ends_in_another_database, exhaust_cursors])
+def burst_of_long_computations(server: Server, client: Client, held: ExitStack) -> None:
+    """The server finds all requests at once, before it has measured any of them."""
+    client.hostile.items.update_one({"_id": 0}, {"$mul": {"n": 3}})
+    connections = connect(server, held, 250)
+    with suspended(server):
+        send_to_all(connections, encode(QUERY))
+
+
+@pytest.mark.parametrize(
+    "attack",
+    [many_connections, change_of_database, pipeline_without_replies, pipeline_that_ends_in_another_database, exhaust_cursors, burst_of_long_computations],
+)
 def test_reads_overtake_short_requests(attack: Callable[[Server, Client, ExitStack], None]) -> None:
-    with Server(*LIMIT) as server, server.client(retryReads=False) as client, ExitStack() as held:
+    # The bystander has its own connection, because the attacker's waits in the queue of the database that it used last.
+    with Server(*LIMIT) as server, server.client() as client, server.client(retryReads=False) as other, ExitStack() as held:
         client.hostile.items.insert_many({"_id": number, "n": TERMS} for number in range(1000))
-        client.bystander.items.insert_one({})
+        other.bystander.items.insert_one({})
         attack(server, client, held)
 
         end = server.cpu_seconds() + 1
         while (before := server.cpu_seconds()) < end:
-            assert client.bystander.items.find_one()
+            assert other.bystander.items.find_one()
             assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
 
 
@@ -120,8 +151,7 @@ def test_closed_connections_with_pipelined_messages_are_limited(database: Docume
     message = op_compressed(op_msg({"ping": 1, "comment": [[None] * 10] * 1000} | database, MORE_TO_COME))
     with Server(*LIMIT, "--maxConns", "1550") as server, server.client() as client:
         restrict_to_one_cpu(server)
-        with ExitStack() as held:
-            send_to_all(connect(server, held, spare_connections(client)), message * 20)
+        send_and_close(server, spare_connections(client), message * 20)
 
         wait_until_half_are_closed(client)
         assert client.admin.command("serverStatus")["network"]["numRequests"] < 1000 * 20
@@ -131,8 +161,7 @@ def test_closed_connections_leave_the_queue() -> None:
     with Server(*LIMIT) as server, server.client() as client:
         client.hostile.items.insert_one({"_id": 0, "n": TERMS})
         restrict_to_one_cpu(server)
-        with ExitStack() as held:
-            send_to_all(connect(server, held, spare_connections(client)), encode(QUERY))
+        send_and_close(server, spare_connections(client), encode(QUERY))
 
         wait_until_half_are_closed(client)
         assert client.admin.command("serverStatus")["opcounters"]["query"] < 2500

@@ -74,11 +74,14 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
     roles = [f"role{number}" for number in range(10)]
     for role in roles:
         tenant.root.hostile.command("createRole", role, roles=[], privileges=privileges)
-    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=roles)
+    # Each attacker has its own user. A login with cached privileges costs nothing, and may finish at any time.
+    attackers = 45
+    users = [f"{USER}{number}" for number in range(attackers)]
+    for user in users:
+        tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=roles)
     # This user's login needs the compute pool too.
     tenant.root.other.command("createUser", "victim", pwd="secret", roles=[{"role": role, "db": "hostile"} for role in roles])
 
-    attackers = 45
     ready = Barrier(attackers + 1, timeout=REPLY_TIMEOUT_SECONDS)
 
     class SimultaneousConnection(Connection):
@@ -87,13 +90,13 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
                 ready.wait()
             return super().exchange(message)
 
-    def log_in_as_attacker() -> None:
+    def log_in_as_attacker(user: str) -> None:
         # The reply has no `done` field if the login is refused for lack of memory.
         with suppress(KeyError):
-            SimultaneousConnection(tenant.server).close()
+            SimultaneousConnection(tenant.server, user).close()
 
     with ThreadPoolExecutor(attackers) as threads:
-        logins = [threads.submit(log_in_as_attacker) for _ in range(attackers)]
+        logins = [threads.submit(log_in_as_attacker, user) for user in users]
         ready.wait()
 
         with tenant.server.client(username="victim", password="secret", authSource="other") as client:

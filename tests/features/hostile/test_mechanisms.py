@@ -15,7 +15,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 
 import pytest
-from attacker import encode
+from attacker import encode, read_reply
 from bson import UUID_SUBTYPE, Binary, Decimal128, Int64
 from observers import LIMIT, MIB, OVERLOADED, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import Document
@@ -176,13 +176,20 @@ def test_writes_proceed_between_catalog_changes() -> None:
             connection = held.enter_context(socket.create_connection(("127.0.0.1", primary.port)))
             connection.sendall(encode({"collMod": "items"}) * 200)
 
+        # The requests are pipelined, so that changes during this client's own delays do not count.
+        status = encode({"serverStatus": 1, "$db": "admin"})
+        insert = encode({"insert": "items", "documents": [{}], "$db": "bystander"})
+        writer = held.enter_context(socket.create_connection(("127.0.0.1", primary.port)))
+        replies = held.enter_context(writer.makefile("rb"))
+
         def changes() -> int:
-            return client.admin.command("serverStatus")["metrics"]["commands"]["collMod"]["total"]
+            return read_reply(replies)["metrics"]["commands"]["collMod"]["total"]
 
         overtaken_by = []
         for _ in range(writes):
+            writer.sendall(status + insert + status)
             before = changes()
-            client.bystander.items.insert_one({})
+            assert read_reply(replies)["n"] == 1
             overtaken_by.append(changes() - before)
         assert statistics.median(overtaken_by) < 15, overtaken_by
 
