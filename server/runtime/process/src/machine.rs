@@ -1,5 +1,6 @@
 //! Host and process information, read from the operating system.
 
+mod cgroup;
 mod host_info;
 
 pub use host_info::host_info;
@@ -101,18 +102,10 @@ pub fn disk(path: &Path) -> Option<DiskSpace> {
 /// Returns the memory available to this process: the machine's total, or the cgroup limit if that
 /// is lower.
 pub(crate) fn memory_bytes() -> u64 {
-    let own = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let group = own.lines().find_map(|line| line.strip_prefix("0::/")).unwrap_or_default();
-    let limits = [
-        format!("/sys/fs/cgroup/{group}/memory.max"),
-        "/sys/fs/cgroup/memory.max".to_owned(),
-        "/sys/fs/cgroup/memory/memory.limit_in_bytes".to_owned(),
-    ];
-    let limits = limits
-        .iter()
-        .filter_map(|path| std::fs::read_to_string(path).ok()?.trim().parse::<u64>().ok());
+    let membership = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limit = cgroup::memory_limit(&membership, |path| std::fs::read_to_string(path).ok());
     let total = u64::try_from(memory_total_mib()).unwrap_or(0) << 20;
-    limits.fold(total, u64::min)
+    limit.map_or(total, |limit| limit.min(total))
 }
 
 pub(crate) fn memory_total_mib() -> i64 {
