@@ -19,12 +19,15 @@ use quire_request::compute_pool::{ComputePermit, ComputePool};
 use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
 use std::cell::RefCell;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::sync_channel;
+use std::task::{Context, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor, RuntimeMetrics};
+use tokio::task::yield_now;
 
 /// The stack size of threads that run requests. Nested sub-pipelines, expressions and documents
 /// recurse, each to a bounded depth. Only stack pages that are touched use memory.
@@ -193,16 +196,13 @@ impl ComputePool for ComputeThreads {
     }
 
     fn blocked(&self) {
-        let was_in_pool = COMPUTATION
-            .with_borrow_mut(|own| own.cpu_permit.take().is_some() || own.thread_slot.is_some());
+        drop(COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take()));
         // If the limit on blocked threads is reached, do nothing: the request fails at its next
         // interruption check.
         if !self.holds_thread() {
             return;
         }
-        if !was_in_pool {
-            leave_runtime();
-        }
+        leave_runtime();
         COMPUTATION.with_borrow_mut(|own| own.since = self.ticker.now());
     }
 
@@ -263,13 +263,32 @@ pub(crate) fn current_tenant() -> Tenant {
 /// Moves this thread's Tokio worker to another thread, so that the computation does not delay other
 /// connections.
 fn leave_runtime() {
-    // Wait until another thread has taken over this Tokio worker, as proved by a queued task
-    // running. Otherwise `block_in_place` would return the worker to this thread.
-    let (is_served, served) = sync_channel(1);
-    tokio::spawn(async move { is_served.send(()) });
-    hand_off_worker(|| {
-        let _ = served.recv();
-    });
+    // When `block_in_place` ends, it takes the worker back if no thread has it at that moment. A queued task
+    // that has run makes this unlikely, but another worker may have run it, or the next thread may be leaving too.
+    while has_worker() {
+        let (is_served, served) = sync_channel(1);
+        tokio::spawn(async move { is_served.send(()) });
+        hand_off_worker(|| {
+            let _ = served.recv();
+        });
+    }
+}
+
+/// Returns whether this thread holds a Tokio worker. Tokio has no stable API for that, but only a worker
+/// defers the wake-up of [`yield_now`].
+fn has_worker() -> bool {
+    struct WakeFlag(AtomicBool);
+
+    impl Wake for WakeFlag {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    let was_woken = Arc::new(WakeFlag(AtomicBool::new(false)));
+    let waker = Waker::from(was_woken.clone());
+    let _ = pin!(yield_now()).poll(&mut Context::from_waker(&waker));
+    !was_woken.0.load(Ordering::Relaxed)
 }
 
 /// Runs `work` while another thread takes over this Tokio worker, if this thread is one.
@@ -351,7 +370,7 @@ impl TickerState {
 
 #[cfg(test)]
 mod tests {
-    use super::{ComputeThreads, HELD_MAX, TICKS_SERVING};
+    use super::{ComputeThreads, HELD_MAX, TICKS_SERVING, has_worker, leave_runtime};
     use quire_errors::Result;
     use quire_memory::{FairSemaphore, PermitDuration};
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
@@ -419,6 +438,23 @@ mod tests {
         let other = tokio::spawn(async move { served.store(true, Ordering::Relaxed) });
         other.await.unwrap();
         computing.await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn threads_that_leave_together_keep_no_worker() {
+        assert!(!has_worker());
+
+        for _ in 0..50 {
+            let mut leaving = tokio::task::JoinSet::new();
+            for _ in 0..20 {
+                leaving.spawn(async {
+                    assert!(has_worker());
+                    leave_runtime();
+                    assert!(!has_worker());
+                });
+            }
+            leaving.join_all().await;
+        }
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
