@@ -23,7 +23,8 @@ def sorted_cursor(server: ObservedServer) -> CommandCursor[Document]:
 
 
 def test_spill_files_are_limited_and_released() -> None:
-    with ObservedServer("--spillGB", "0.25") as server:
+    # One database may use three quarters of the limit, which is 256 MiB.
+    with ObservedServer("--spillGB", "0.3333") as server:
         server.db.c.insert_one({"a": "x" * 100_000})
         first, second = sorted_cursor(server), sorted_cursor(server)
         assert disk_bytes(server) > 200 * MIB

@@ -23,7 +23,7 @@ use std::{io, thread};
 pub const WORKER_FLAG: &str = "--internalScriptWorker";
 
 /// Maximum number of worker processes, including the spare and those that are exiting.
-const WORKERS_MAX: usize = 80;
+pub(crate) const WORKERS_MAX: usize = 80;
 
 /// jemalloc settings for a single-threaded process whose mappings count against its memory limit.
 const ALLOCATOR_SETTINGS: &str =

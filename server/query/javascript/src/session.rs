@@ -6,13 +6,13 @@
 //! input.
 
 use crate::failure::{MESSAGE_BYTES_MAX, RESULT_TOO_DEEP, RESULT_TOO_LARGE};
-use crate::launcher::{WorkerHandle, WorkerLauncher};
+use crate::launcher::{WORKERS_MAX, WorkerHandle, WorkerLauncher};
 use crate::protocol::{FrameKind, ScriptFrame, read_frame, write_frame};
 use parking_lot::Mutex;
 use quire_bson::validate::BYTES_MAX;
 use quire_bson::{ArrayBuilder, Bson, DocumentLimits, RawDoc};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::{ChildMemory, MemoryBudget};
+use quire_memory::{ChildMemory, FairPermit, FairSemaphore, MemoryBudget, PermitDuration, Tenant};
 use quire_query::interruption::note_blocked;
 use quire_query::scripts::{Check, Script, ScriptEngine, Scripts};
 use std::cell::RefCell;
@@ -21,7 +21,7 @@ use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, LazyLock, Once};
 use std::time::{Duration, Instant};
 
 /// The limit of one operation's JavaScript heap.
@@ -29,6 +29,10 @@ pub(crate) const HEAP_BYTES_MAX: usize = 64 << 20;
 
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Shares the workers between tenants, however a request reaches its scripts.
+static WORKER_PERMITS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::new(WORKERS_MAX, PermitDuration::Unbounded));
 
 #[derive(Debug)]
 pub struct JavaScript {
@@ -82,6 +86,7 @@ struct ActiveWorker {
     handle: WorkerHandle,
     functions: HashSet<u32>,
     memory: RefCell<WorkerMemory>,
+    _permit: FairPermit,
 }
 
 struct WorkerMemory {
@@ -110,6 +115,7 @@ impl Session {
     fn start_worker(&self, limits: &CallLimits) -> Result<ActiveWorker> {
         static WARNING: Once = Once::new();
         let start = || -> io::Result<(ActiveWorker, ScriptFrame)> {
+            let permit = limits.wait_for_permit()?;
             let handle = loop {
                 match self.launcher.take(POLL_INTERVAL)? {
                     Some(handle) => break handle,
@@ -123,7 +129,12 @@ impl Session {
                 charged: ChildMemory::new(&self.memory),
                 measured_at: limits.started,
             };
-            let worker = ActiveWorker { handle, functions: HashSet::new(), memory: memory.into() };
+            let worker = ActiveWorker {
+                handle,
+                functions: HashSet::new(),
+                memory: memory.into(),
+                _permit: permit,
+            };
             let reply = limits.exchange(&worker, FrameKind::Start, HEAP_BYTES_MAX as u32, &[])?;
             Ok((worker, reply))
         };
@@ -225,6 +236,17 @@ impl CallLimits {
     fn keep_waiting(&self) -> io::Result<()> {
         note_blocked();
         self.enforce()
+    }
+
+    fn wait_for_permit(&self) -> io::Result<FairPermit> {
+        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        loop {
+            if let Some(permit) = WORKER_PERMITS.try_acquire(tenant) {
+                return Ok(permit);
+            }
+            self.keep_waiting()?;
+            std::thread::sleep(POLL_INTERVAL);
+        }
     }
 
     /// Sends a request and returns its `Done` or `Error` reply.

@@ -6,6 +6,7 @@
 //! is full, to leave space for writes.
 
 use quire_errors::{Code, CommandError, Result};
+use quire_memory::{FairQuota, QuotaClaim};
 use quire_process::machine;
 use quire_query::spill::{SpillFile, SpillStore};
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -30,35 +31,9 @@ pub struct SpillDirectory {
     path: Arc<Path>,
     /// The number used to name the next spill file.
     next: AtomicU64,
-    quota: Arc<Quota>,
-}
-
-/// The limit on the total size of all spill files.
-#[derive(Debug)]
-struct Quota {
+    /// The limit on the total size of all spill files.
     bytes_max: u64,
-    used: AtomicU64,
-}
-
-impl Quota {
-    fn take(&self, bytes: u64) -> Result<()> {
-        let fits = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.bytes_max);
-        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
-            Ok(_) => Ok(()),
-            Err(used) => Err(CommandError::new(
-                Code::OutOfDiskSpace,
-                format!(
-                    "temporary files of queries use {used} of {} bytes (memory.spillGB); close idle \
-                     cursors or raise the limit",
-                    self.bytes_max
-                ),
-            )),
-        }
-    }
-
-    fn release(&self, bytes: u64) {
-        self.used.fetch_sub(bytes, Ordering::Relaxed);
-    }
+    quota: FairQuota,
 }
 
 impl SpillDirectory {
@@ -70,8 +45,11 @@ impl SpillDirectory {
             Ok(()) | Err(_) => DirBuilder::new().mode(0o700).create(&path)?,
         }
         let default = || machine::disk(&path).map_or(u64::MAX, |disk| disk.total / QUOTA_DIVISOR);
-        let quota = Quota { bytes_max: bytes_max.unwrap_or_else(default), used: AtomicU64::new(0) };
-        Ok(SpillDirectory { path: path.into(), next: AtomicU64::new(0), quota: Arc::new(quota) })
+        let bytes_max = bytes_max.unwrap_or_else(default);
+
+        // All tenants together can hold four thirds of a quota.
+        let quota = FairQuota::new(usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX));
+        Ok(SpillDirectory { path: path.into(), next: AtomicU64::new(0), bytes_max, quota })
     }
 }
 
@@ -81,24 +59,30 @@ impl SpillStore for SpillDirectory {
         let name = self.next.fetch_add(1, Ordering::Relaxed).to_string();
         let path = self.path.join(name);
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(failure)?;
-        let (directory, quota) = (self.path.clone(), self.quota.clone());
-        Ok(Box::new(NamedFile { directory, path, quota, bytes: 0 }))
+        Ok(Box::new(NamedFile {
+            directory: self.path.clone(),
+            path,
+            bytes_max: self.bytes_max,
+            claim: self.quota.empty_claim(),
+        }))
     }
 }
 
 struct NamedFile {
     directory: Arc<Path>,
     path: PathBuf,
-    quota: Arc<Quota>,
+    bytes_max: u64,
     /// The bytes of this file that count towards the limit on the total size of spill files.
-    bytes: u64,
+    claim: QuotaClaim,
 }
 
 impl SpillFile for NamedFile {
     fn append(&mut self, bytes: &[u8]) -> Result<()> {
         check_free_space(&self.directory)?;
-        self.quota.take(bytes.len() as u64)?;
-        self.bytes += bytes.len() as u64;
+        if !self.claim.try_grow(bytes.len(), |share| share) {
+            return Err(quota_exceeded(self.bytes_max));
+        }
+
         let file = OpenOptions::new().append(true).open(&self.path);
         file.and_then(|mut file| file.write_all(bytes)).map_err(failure)
     }
@@ -115,12 +99,11 @@ impl SpillFile for NamedFile {
     #[cfg(target_os = "linux")]
     fn release(&mut self, range: std::ops::Range<u64>) {
         use rustix::fs::{FallocateFlags, fallocate};
-        let bytes = range.end.saturating_sub(range.start).min(self.bytes);
+        let bytes = range.end.saturating_sub(range.start).min(self.claim.amount() as u64);
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let file = OpenOptions::new().write(true).open(&self.path);
         if file.is_ok_and(|file| fallocate(&file, flags, range.start, bytes).is_ok()) {
-            self.bytes -= bytes;
-            self.quota.release(bytes);
+            self.claim.resize(self.claim.amount() - bytes as usize);
         }
     }
 }
@@ -128,7 +111,6 @@ impl SpillFile for NamedFile {
 impl Drop for NamedFile {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
-        self.quota.release(self.bytes);
     }
 }
 
@@ -139,6 +121,14 @@ fn check_free_space(directory: &Path) -> Result<()> {
         }
         _ => Ok(()),
     }
+}
+
+fn quota_exceeded(bytes_max: u64) -> CommandError {
+    let message = format!(
+        "temporary files of queries exceed this database's share of {bytes_max} bytes (memory.spillGB); \
+         close idle cursors or raise the limit"
+    );
+    CommandError::new(Code::OutOfDiskSpace, message)
 }
 
 fn no_space() -> CommandError {
@@ -158,8 +148,22 @@ fn failure(error: io::Error) -> CommandError {
 #[cfg(test)]
 mod tests {
     use super::{DIRECTORY, SpillDirectory};
+    use quire_memory::Tenant;
     use quire_query::spill::SpillStore;
     use std::fs;
+
+    #[test]
+    fn databases_share_the_limit() {
+        let data = tempfile::tempdir().unwrap();
+        let directory = SpillDirectory::open(data.path(), Some(6400)).unwrap();
+        let mut files = ["a", "b", "c", "d"]
+            .map(|database| Tenant::of_database(database).enter(|| directory.create().unwrap()));
+
+        let blocks = files
+            .each_mut()
+            .map(|file| (0..100).take_while(|_| file.append(&[0; 100]).is_ok()).count());
+        assert_eq!(blocks, [48, 12, 3, 0]);
+    }
 
     #[test]
     fn files_are_removed_on_drop_and_restart() {

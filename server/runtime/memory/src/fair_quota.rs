@@ -51,7 +51,7 @@ impl FairQuota {
         claim.try_grow(1, |share| share).then_some(claim)
     }
 
-    pub(crate) fn empty_claim(&self) -> QuotaClaim {
+    pub fn empty_claim(&self) -> QuotaClaim {
         let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
         QuotaClaim { quota: self.clone(), tenant, amount: 0 }
     }
@@ -75,12 +75,12 @@ impl QuotaClaim {
         self.tenant
     }
 
-    pub(crate) fn amount(&self) -> usize {
+    pub fn amount(&self) -> usize {
         self.amount
     }
 
     /// Adds `more`, unless the tenant would then exceed the part of its share that `usable` returns.
-    pub(crate) fn try_grow(&mut self, more: usize, usable: impl FnOnce(usize) -> usize) -> bool {
+    pub fn try_grow(&mut self, more: usize, usable: impl FnOnce(usize) -> usize) -> bool {
         let mut state = self.quota.0.lock();
         let allowed = usable(state.allowed_for(self.tenant));
         if more > allowed.saturating_sub(state.held_by(self.tenant)) {
@@ -93,7 +93,7 @@ impl QuotaClaim {
     }
 
     /// Sets the amount, even beyond the tenant's share.
-    pub(crate) fn resize(&mut self, amount: usize) {
+    pub fn resize(&mut self, amount: usize) {
         if amount != self.amount {
             self.quota.0.lock().update(self.tenant, |held| held - self.amount + amount);
             self.amount = amount;

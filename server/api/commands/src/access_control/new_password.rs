@@ -77,7 +77,7 @@ impl NewPassword {
 
         // Key derivation is deliberately slow, so run it on a blocking thread.
         let derive_keys = move || derive(&name, &text, is_digested, &derivations);
-        let credentials = server.host().run_blocking(BlockingWork::Short, derive_keys).await??;
+        let credentials = server.host().run_blocking(BlockingWork::Long, derive_keys).await??;
 
         let mut builder = DocBuilder::new();
         append_credentials(&mut builder, &credentials);
