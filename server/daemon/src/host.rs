@@ -13,6 +13,7 @@ use quire_process::shutdown::Shutdown;
 use quire_process::wall_clock::WallClock;
 use quire_process::{machine, random, system_metrics};
 use quire_request::adjustable_clock::ClockSetting;
+use quire_request::client::Client;
 use quire_request::host::{
     BlockingWork, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
     MemoryUse, NetworkCounts, ShutdownRequest,
@@ -127,12 +128,12 @@ impl Host for ProcessHost {
         }
     }
 
-    fn clients(&self) -> Vec<Arc<quire_request::client::Client>> {
+    fn clients(&self) -> Vec<Arc<Client>> {
         self.connections.clients()
     }
 
-    fn close_connections(&self) {
-        self.connections.close_all();
+    fn close_connections(&self, matches: &dyn Fn(&Client) -> bool) {
+        self.connections.close_where(matches);
     }
 
     fn network(&self) -> NetworkCounts {

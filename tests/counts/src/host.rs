@@ -5,6 +5,7 @@ use quire_consensus::Retention;
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
 use quire_request::adjustable_clock::ClockSetting;
+use quire_request::client::Client;
 use quire_request::host::{
     BlockingWork, CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage,
     MemoryUse, NetworkCounts, ShutdownRequest,
@@ -78,7 +79,7 @@ impl Host for FrozenHost {
         ConnectionCounts::default()
     }
 
-    fn close_connections(&self) {}
+    fn close_connections(&self, _: &dyn Fn(&Client) -> bool) {}
 
     fn network(&self) -> NetworkCounts {
         NetworkCounts::default()

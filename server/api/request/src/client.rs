@@ -44,7 +44,6 @@ pub struct Client {
     /// Limits the closed connections that continue, as they may still hold unacknowledged writes.
     pub lingering_quota: Option<FairQuota>,
     metadata: OnceLock<DocBuf>,
-    compressors: Mutex<Vec<&'static str>>,
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
     closed: AtomicBool,
@@ -78,7 +77,6 @@ impl Client {
             is_tunnelled: false,
             lingering_quota: None,
             metadata: OnceLock::new(),
-            compressors: Mutex::new(Vec::new()),
             streamed: Mutex::new(None),
             closed: AtomicBool::new(false),
             last_tenant: Mutex::new(Tenant::ANONYMOUS),
@@ -271,10 +269,6 @@ impl Client {
             Some(outcome) => visit(outcome),
             None => visit(&LastOutcome::default()),
         }
-    }
-
-    pub fn set_compressors(&self, compressors: Vec<&'static str>) {
-        *self.compressors.lock() = compressors;
     }
 }
 

@@ -90,9 +90,10 @@ pub struct DiskSpace {
 /// How long blocking work can take, which determines the thread that runs it.
 #[derive(Clone, Copy, Debug)]
 pub enum BlockingWork {
-    /// The duration does not depend on the amount of data, as with hashing a password.
+    /// The duration does not depend on the amount of data, and no tenant can request much of it.
     Short,
-    /// The work can take minutes, as with compacting a collection.
+    /// The work can take minutes, as with compacting a collection, or a tenant can request any amount of it.
+    /// Tenants share the threads fairly.
     Long,
 }
 
@@ -152,8 +153,8 @@ pub trait Host: Send + Sync {
         Vec::new()
     }
 
-    /// Closes all client connections, but not those of other members.
-    fn close_connections(&self);
+    /// Closes the connections whose client satisfies `matches`.
+    fn close_connections(&self, matches: &dyn Fn(&Client) -> bool);
 
     fn network(&self) -> NetworkCounts;
 

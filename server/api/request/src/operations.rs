@@ -5,6 +5,9 @@
 
 mod memory;
 mod reporting;
+mod retained_memory;
+
+pub use retained_memory::RetainedMemory;
 
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
@@ -393,6 +396,7 @@ pub struct Operations {
     /// number is not zero.
     waiting: AtomicUsize,
     ended: Signal,
+    pub retained: RetainedMemory,
 }
 
 impl Operations {
@@ -496,6 +500,8 @@ impl Drop for Running {
     fn drop(&mut self) {
         self.operations.running.lock().remove(&self.operation.id);
         self.operation.release_memory();
+        let Operation { tenant, client, account, .. } = self.operation.as_ref();
+        self.operations.retained.record(*tenant, client.id, account);
         self.operations.notify_waiters();
     }
 }

@@ -342,7 +342,7 @@ impl Server {
     /// Handles losing leadership to another member. An explicit step-down does its own cleanup.
     pub fn deposed(&self) {
         if self.info.emulated_version.has(Behaviour::CloseOnStepDown) {
-            self.host.close_connections();
+            self.host.close_connections(&|client| !client.is_internal());
         }
     }
 

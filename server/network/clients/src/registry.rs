@@ -38,13 +38,11 @@ impl ConnectionRegistry {
         self.open.lock().values().map(|open| open.client.clone()).collect()
     }
 
-    /// Closes all client connections. Connections from other members stay open.
-    pub fn close_all(&self) {
+    /// Closes the connections whose client satisfies `matches`.
+    pub fn close_where(&self, matches: &dyn Fn(&Client) -> bool) {
         let ended: Vec<Open> = {
             let mut open = self.open.lock();
-            open.extract_if(.., |_, open| !open.client.is_internal())
-                .map(|(_, open)| open)
-                .collect()
+            open.extract_if(.., |_, open| matches(&open.client)).map(|(_, open)| open).collect()
         };
         for open in ended {
             // Ignore a send error: it means that the connection is already closing.
@@ -75,12 +73,12 @@ mod tests {
     use tokio::time::{Duration, timeout};
 
     #[tokio::test]
-    async fn close_all_spares_member_connections() {
+    async fn only_matching_connections_are_closed() {
         let connections = Arc::new(ConnectionRegistry::default());
         let (client, member) = (Arc::new(Client::new(1, None)), Arc::new(Client::new(2, None)));
         let (mut one, mut two) = (connections.register(&client), connections.register(&member));
         member.note_internal();
-        connections.close_all();
+        connections.close_where(&|client| !client.is_internal());
         one.ended().await;
         let delay = Duration::from_millis(20);
         assert!(timeout(delay, two.ended()).await.is_err());

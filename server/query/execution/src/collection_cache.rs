@@ -5,11 +5,11 @@
 
 use crate::planning::{PlanCache, UsableIndexes};
 use crate::rules::DocumentRules;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use quire_cache::BudgetedCache;
-use quire_documents::{Catalog, Collection};
+use quire_documents::Collection;
 use quire_errors::CommandError;
-use quire_memory::{MemoryAccount, MemoryCharge};
+use quire_memory::{MemoryAccount, MemoryCharge, unattributed};
 use quire_query::interruption::checkpoint;
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
 
@@ -21,14 +21,40 @@ const SMALL_BYTES: usize = 128 << 10;
 static LARGE_DEFINITIONS: LazyLock<BudgetedCache<usize, Arc<dyn Send + Sync>>> =
     LazyLock::new(|| BudgetedCache::new(32 << 20));
 
-#[derive(Default)]
+/// The caches of all entries. The current catalog would miss the versions that only readers and open transactions hold.
+static ALL_CACHES: Mutex<Vec<Weak<EvictableValues>>> = Mutex::new(Vec::new());
+
 struct CollectionCache {
-    indexes: Parsed<UsableIndexes>,
-    rules: Parsed<DocumentRules>,
-    plans: Arc<PlanCache>,
+    evictable: Arc<EvictableValues>,
     has_scripts: OnceLock<bool>,
     /// See [`charge_until_freed`].
     replaced: OnceLock<MemoryCharge>,
+}
+
+#[derive(Default)]
+struct EvictableValues {
+    indexes: Parsed<UsableIndexes>,
+    rules: Parsed<DocumentRules>,
+    plans: Arc<PlanCache>,
+}
+
+impl Default for CollectionCache {
+    fn default() -> CollectionCache {
+        let evictable = Arc::default();
+        unattributed(|| register(&evictable));
+        CollectionCache { evictable, has_scripts: OnceLock::new(), replaced: OnceLock::new() }
+    }
+}
+
+/// Adds to [`ALL_CACHES`], and removes freed caches from it in amortised constant time.
+fn register(values: &Arc<EvictableValues>) {
+    let mut all = ALL_CACHES.lock();
+    if all.len() == all.capacity() {
+        all.retain(|cache| cache.strong_count() > 0);
+        let live = all.len();
+        all.reserve(live);
+    }
+    all.push(Arc::downgrade(values));
 }
 
 /// A value that is parsed from a catalog entry on demand.
@@ -85,11 +111,12 @@ impl<T: Send + Sync + 'static> Parsed<T> {
 }
 
 /// Frees the caches of all collections. Each is small, but there can be many thousands.
-pub fn clear_collection_caches(catalog: &Catalog) {
+pub fn clear_collection_caches() {
     LARGE_DEFINITIONS.clear();
-    for collection in catalog.collections() {
-        let CollectionCache { indexes, rules, plans, has_scripts: _, replaced: _ } =
-            &*collection.derived.value();
+
+    let all = ALL_CACHES.lock().clone();
+    for cache in all.iter().filter_map(Weak::upgrade) {
+        let EvictableValues { indexes, rules, plans } = cache.as_ref();
         indexes.clear();
         rules.clear();
         plans.clear(None);
@@ -107,12 +134,8 @@ pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {
         let indexes = UsableIndexes::of(collection);
         if checkpoint().is_ok() { Ok(indexes) } else { Err(indexes) }
     };
-    collection
-        .derived
-        .value::<CollectionCache>()
-        .indexes
-        .get_or_parse(parse)
-        .unwrap_or_else(Arc::new)
+    let cache = collection.derived.value::<CollectionCache>();
+    cache.evictable.indexes.get_or_parse(parse).unwrap_or_else(Arc::new)
 }
 
 /// Returns whether a view may run JavaScript. Calls `search` once for each version of the view.
@@ -121,12 +144,12 @@ pub fn view_has_scripts(view: &Collection, search: impl FnOnce() -> bool) -> boo
 }
 
 pub fn plans_of(collection: &Collection) -> Arc<PlanCache> {
-    collection.derived.value::<CollectionCache>().plans.clone()
+    collection.derived.value::<CollectionCache>().evictable.plans.clone()
 }
 
 /// Returns the collection's cached rules (such as its validator) for inserted and updated
 /// documents.
 pub fn rules_of(collection: &Collection) -> Result<Arc<DocumentRules>, CommandError> {
     let cache = collection.derived.value::<CollectionCache>();
-    cache.rules.get_or_parse(|| DocumentRules::parse(collection))
+    cache.evictable.rules.get_or_parse(|| DocumentRules::parse(collection))
 }

@@ -114,6 +114,17 @@ impl OpenTransaction {
         self.inner.lock().locate(collection, id_key)
     }
 
+    /// Adds to the transaction, checks its limits and reserves its memory. An error must abort the transaction.
+    fn modify<T>(&self, change: impl FnOnce(&mut Transaction) -> Result<T>) -> Result<T> {
+        let mut inner = self.inner.lock();
+        let outcome = change(&mut inner)?;
+
+        check_size(inner.pending_bytes(), self.bytes_max)?;
+        inner.check_key_cost(self.bytes_max - inner.pending_bytes())?;
+        self.memory.lock().hold(inner.bytes())?;
+        Ok(outcome)
+    }
+
     /// Buffers changes in the transaction and acquires their write locks. `lock_deadline` limits
     /// the wait for a concurrent catalog change of the collection.
     pub(crate) async fn write(
@@ -123,16 +134,11 @@ impl OpenTransaction {
         changes: Vec<RowChange>,
     ) -> Result<Vec<ChangeVerdict>> {
         reject_capped(collection)?;
-        let verdicts = {
-            let mut inner = self.inner.lock();
+        let verdicts = self.modify(|inner| {
             let known = inner.catalog().collection(collection.id).cloned();
             let collection = known.ok_or_else(|| CommandError::internal("no such collection"))?;
-            let verdicts = inner.write(&collection, changes)?;
-            check_size(inner.pending_bytes(), self.bytes_max)?;
-            inner.check_key_cost(self.bytes_max - inner.pending_bytes())?;
-            self.memory.lock().hold(inner.bytes())?;
-            verdicts
-        };
+            inner.write(&collection, changes)
+        })?;
         loop {
             let claimed = self.sequencer.acquire_locks(&mut self.inner.lock());
             match claimed {
@@ -207,9 +213,8 @@ impl OpenTransaction {
                 ),
             ));
         }
-        let mut inner = self.inner.lock();
-        let effect = creation(inner.catalog(), ids, random_uuid(identities), new)?;
-        inner.create(vec![effect])?;
+        let effect = creation(&self.catalog(), ids, random_uuid(identities), new)?;
+        self.modify(|inner| inner.create(vec![effect]))?;
         Ok(Creation::Created)
     }
 
@@ -227,7 +232,7 @@ impl OpenTransaction {
             effects.push(Effect::CreateIndex { collection, id, spec: spec.document.clone() });
             effects.push(Effect::IndexReady { collection, index: id });
         }
-        self.inner.lock().create(effects)
+        self.modify(|inner| inner.create(effects))
     }
 
     /// Proposes the transaction's writes and waits until they commit or the deadline passes. The

@@ -450,7 +450,7 @@ impl Query {
         }
     }
 
-    /// Frees memory while the cursor is idle. Returns the bytes that the stages still hold.
+    /// Frees memory while the cursor is idle. Returns the bytes that the stages have reserved.
     pub fn release_memory(&mut self) -> usize {
         self.spilled.iter_mut().for_each(|spilled| spilled.documents.on_idle());
         self.projection_buffer = ScratchBuffer::default();

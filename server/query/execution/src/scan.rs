@@ -114,10 +114,9 @@ pub struct Scan {
 
 /// Counts the definitions of a scan's indexes, which an idle cursor keeps after they are dropped.
 fn charge_definitions(leaves: &[ScanLeaf], budget: &Arc<MemoryBudget>) -> Option<MemoryCharge> {
-    let sizes = leaves
-        .iter()
-        .flat_map(ScanLeaf::indexes)
-        .map(|index| (index.id, index.spec.document.as_bytes().len()));
+    let sizes = leaves.iter().flat_map(ScanLeaf::indexes).map(|index| {
+        (index.id, index.spec.document.as_bytes().len() + index.spec.kind.memory_bytes())
+    });
     let large: BTreeMap<_, _> =
         sizes.filter(|(_, bytes)| *bytes > Collection::NEGLIGIBLE_DEFINITION_BYTES).collect();
     if large.is_empty() {

@@ -16,7 +16,8 @@ use sha2::{Digest, Sha256};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueryShape {
-    document: Document,
+    /// Encoded, because shapes are stored, and a decoded document can be 50 times as large.
+    encoded: DocBuf,
     hash: String,
 }
 
@@ -86,13 +87,14 @@ impl QueryShape {
                 document.insert(*argument, shaped);
             }
         }
-        let digest = Sha256::digest(DocBuf::from(&document).as_bytes());
+        let encoded = DocBuf::from(&document);
+        let digest = Sha256::digest(encoded.as_bytes());
         let hash = digest.iter().map(|byte| format!("{byte:02X}")).collect();
-        Some(QueryShape { document, hash })
+        Some(QueryShape { encoded, hash })
     }
 
-    pub fn document(&self) -> &Document {
-        &self.document
+    pub fn document(&self) -> Document {
+        self.encoded.as_raw().to_document()
     }
 
     /// Returns the shape's SHA-256 hash as 64 hex digits.
@@ -203,11 +205,11 @@ mod tests {
                 },
             ),
         ] {
-            assert_eq!(*shape(&command).document(), expected, "{command}");
+            assert_eq!(shape(&command).document(), expected, "{command}");
         }
         let of_database = doc! {"aggregate": 1, "pipeline": [{"$documents": [{"a": 1}]}]};
-        let shape = shape(&of_database);
-        let name = shape.document().get_document("cmdNs").unwrap().get_str("coll").unwrap();
+        let shape = shape(&of_database).document();
+        let name = shape.get_document("cmdNs").unwrap().get_str("coll").unwrap();
         assert_eq!(name, "$cmd.aggregate");
     }
 

@@ -9,7 +9,7 @@ use quire_bson::DocBuf;
 use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
-use quire_memory::{FairQuota, QuotaClaim};
+use quire_memory::{FairQuota, QuotaClaim, Tenant};
 use quire_privileges::RequiredPrivileges;
 use quire_query::scripts::Scripts;
 use quire_request::lsid::{format_session, session_key};
@@ -320,6 +320,18 @@ impl Cursors {
             picked.map(|(id, _)| *id).collect()
         };
         ids.into_iter().filter(|id| self.kill(*id)).count()
+    }
+
+    /// Closes a tenant's idle cursors, and returns their number.
+    pub fn close_idle_of(&self, tenant: Tenant) -> usize {
+        let is_own = |_: &i64, slot: &mut Slot| match slot {
+            Slot::Idle { cursor, .. } => cursor.claim.tenant() == tenant,
+            Slot::Busy { .. } => false,
+        };
+
+        // Free them after releasing the lock.
+        let closed: Vec<_> = self.slots.lock().extract_if(.., is_own).collect();
+        closed.len()
     }
 
     /// Closes cursors idle for `timeout`, and those whose transaction has ended. Cursors in a

@@ -16,14 +16,17 @@ pub use stats::{SessionJobStats, SessionStats};
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
+use quire_bson::DocBuf;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
 use quire_memory::{FairQuota, QuotaClaim};
+use quire_query::abort::on_long_step;
+use quire_query::interruption::checkpoint;
 use quire_replset::set::SessionUses;
 use quire_request::lsid::format_session;
 use refresh_lock::RefreshLock;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 /// The cache holds one session for this many bytes of the memory limit, which is about 16 times
 /// what a session uses.
@@ -31,6 +34,9 @@ const LIMIT_BYTES_PER_SESSION: usize = 4 << 10;
 
 /// A `maxSessions` up to this number is not divided between tenants.
 const UNDIVIDED_MAX: usize = 1000;
+
+/// Copying more sessions holds the cache's lock for too long to let every worker do it at once.
+const SHORT_LISTING_MAX: usize = 5000;
 
 #[derive(Debug)]
 struct Session {
@@ -220,13 +226,25 @@ impl Sessions {
         self.sessions.lock().len()
     }
 
-    pub fn list(&self) -> Vec<SessionEntry> {
+    /// Returns the documents of `$listLocalSessions`, ordered by session.
+    pub fn describe(&self, listing: &SessionListing) -> Result<Vec<DocBuf>> {
+        if self.count() > SHORT_LISTING_MAX {
+            on_long_step();
+        }
+
         let entry = |(key, session): (&SessionKey, &Session)| SessionEntry {
             key: *key,
             last_use_millis: session.last_use_millis,
         };
-        let mut all: Vec<_> = self.sessions.lock().iter().map(entry).collect();
-        all.sort_by_key(|session| session.key);
-        all
+        let all: Vec<_> = self.sessions.lock().iter().map(entry).collect();
+
+        let mut documents = BTreeMap::new();
+        for session in all {
+            checkpoint()?;
+            if listing.includes(&session.key) {
+                documents.insert(session.key, session.document());
+            }
+        }
+        Ok(documents.into_values().collect())
     }
 }

@@ -2,10 +2,11 @@
 //!
 //! They have their own threads, so they keep working while all Tokio workers are blocked.
 
+mod idle_state;
 mod old_catalogs;
 
 use quire_execution::clear_collection_caches;
-use quire_memory::MemoryPressure;
+use quire_memory::{MemoryPressure, ProcessMemory};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{Activity, CpuStall, CpuStallDetector};
 use quire_tasks::{Next, Task};
@@ -29,6 +30,11 @@ pub fn start(server: &Arc<Server>) -> io::Result<()> {
     server
         .tasks()
         .spawn_thread(Task::new("old-catalogs"), move || Ok(old_catalogs::limit(&limited)))?;
+
+    let evicting = server.clone();
+    server
+        .tasks()
+        .spawn_thread(Task::new("idle-state"), move || Ok(idle_state::limit(&evicting)))?;
 
     let mut detector = CpuStallDetector::default();
     let watched = server.clone();
@@ -74,9 +80,7 @@ impl MemoryMonitor {
         }
 
         if process.pressure() >= MemoryPressure::Spill && self.cleared_at.elapsed() >= CLEAR_EVERY {
-            for group in self.server.groups().all() {
-                clear_collection_caches(&group.documents.catalog());
-            }
+            clear_collection_caches();
             self.cleared_at = Instant::now();
         }
 
@@ -86,9 +90,13 @@ impl MemoryMonitor {
         }
         budget.enforce(None);
 
-        let is_near_limit = process.used_bytes() > process.limit_bytes() / 2;
-        Next::After(if is_near_limit { NEAR_LIMIT_EVERY } else { CHECK_EVERY })
+        Next::After(check_interval(process))
     }
+}
+
+fn check_interval(process: &ProcessMemory) -> Duration {
+    let is_near_limit = process.used_bytes() > process.limit_bytes() / 2;
+    if is_near_limit { NEAR_LIMIT_EVERY } else { CHECK_EVERY }
 }
 
 fn log_stall(server: &Server, stall: CpuStall) {

@@ -34,6 +34,16 @@ impl PartialEq for DefinitionTotals {
 impl Eq for DefinitionTotals {}
 
 impl Catalog {
+    /// Estimates the memory of all entries, most of which other versions share.
+    pub(crate) fn entry_bytes(&self) -> usize {
+        self.totals.added - self.totals.replaced
+    }
+
+    /// Estimates the memory that this version needs even if it shares all entries.
+    pub(crate) fn map_bytes(&self) -> usize {
+        self.by_id.len() * MAP_ENTRY_BYTES
+    }
+
     /// Estimates the memory that `versions` do not share with this catalog, which must be the newest.
     pub fn bytes_retained_by(&self, mut versions: Vec<Arc<Catalog>>) -> usize {
         versions.retain(|version| !std::ptr::eq(version.as_ref(), self));
@@ -43,9 +53,8 @@ impl Catalog {
         let mut bytes = 0;
         let mut successor = self;
         for version in versions.iter().rev() {
-            let DefinitionTotals { added, replaced } = version.totals;
-            let replaced_since = successor.totals.replaced.saturating_sub(replaced);
-            bytes += replaced_since.min(added - replaced) + version.by_id.len() * MAP_ENTRY_BYTES;
+            let replaced_since = successor.totals.replaced.saturating_sub(version.totals.replaced);
+            bytes += replaced_since.min(version.entry_bytes()) + version.map_bytes();
             successor = version;
         }
         bytes

@@ -19,6 +19,10 @@ use std::sync::Arc;
 pub struct UncommittedState {
     rows: Overlay,
     catalog: Arc<Catalog>,
+    /// The memory of the snapshot's catalog entries.
+    shared_entry_bytes: usize,
+    /// The memory that `catalog` does not share with the snapshot.
+    own_catalog_bytes: usize,
     counts: BTreeMap<CollectionId, CollectionCounts>,
     position: AppliedPosition,
     yield_cpu: fn(),
@@ -36,6 +40,8 @@ impl UncommittedState {
         UncommittedState {
             rows: Overlay::over(view.shared_reader()),
             catalog: Arc::clone(view.catalog()),
+            shared_entry_bytes: view.catalog().entry_bytes(),
+            own_catalog_bytes: 0,
             counts: BTreeMap::new(),
             position,
             yield_cpu: || (),
@@ -63,8 +69,9 @@ impl UncommittedState {
         ReadView::new(self.rows.reader(), Arc::clone(&self.catalog))
     }
 
+    /// Estimates the memory of the changed rows and catalog entries.
     pub fn bytes(&self) -> usize {
-        self.rows.bytes()
+        self.rows.bytes().saturating_add(self.own_catalog_bytes)
     }
 
     pub fn discard_rows(&mut self) {
@@ -88,6 +95,8 @@ impl UncommittedState {
         let StepOutcome { batch, catalog, counts, .. } = step.finish(self.position);
         self.rows.write_yielding(&batch, self.yield_cpu)?;
         if let Some(changed) = catalog {
+            let added_bytes = changed.entry_bytes().saturating_sub(self.shared_entry_bytes);
+            self.own_catalog_bytes = changed.map_bytes() + added_bytes;
             self.catalog = changed;
         }
         for (collection, changed) in counts {

@@ -512,7 +512,7 @@ impl Host for FakeHost {
         ConnectionCounts::default()
     }
 
-    fn close_connections(&self) {
+    fn close_connections(&self, _: &dyn Fn(&Client) -> bool) {
         self.closings.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -142,7 +142,8 @@ fn named(context: &Context<'_>) -> Result<NamedShape> {
         }
         RawValue::Document(query) => {
             let shape = shape_of(query)?;
-            let filter = shape.document().get_document("filter");
+            let document = shape.document();
+            let filter = document.get_document("filter");
             let is_by_id = filter.is_ok_and(|filter| {
                 filter.len() == 1
                     && filter.get_document("_id").is_ok_and(|id| id.contains_key("$eq"))

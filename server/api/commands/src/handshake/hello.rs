@@ -77,7 +77,6 @@ async fn hello(context: &Context<'_>) -> Result<Reply> {
     }
     let login = negotiate_auth(context, &hello).await?;
     let compressors = negotiate(context, hello.compression);
-    context.client.set_compressors(compressors.clone());
     wait_for_change(context, &hello).await;
     if context.server.replica_set().is_some() {
         check_not_quiescing(context.server)?;

@@ -27,7 +27,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     if hang(context).await || context.server.info().emulated_version.has(Behaviour::CloseOnStepDown)
     {
         context.operation.hang_up();
-        context.server.host().close_connections();
+        context.server.host().close_connections(&|client| !client.is_internal());
     }
     Ok(Reply::ok())
 }

@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 16 << 10;
 #[derive(Debug)]
 pub struct QueryKey {
     shape: QueryShape,
-    client: Document,
+    client: DocBuf,
     collection_type: &'static str,
     hash: String,
 }
@@ -32,7 +32,8 @@ impl QueryKey {
         let shape = QueryShape::of(command, database)?;
         let client = client.unwrap_or(RawDoc::EMPTY);
         let field = |name: &str| Some((name.to_owned(), client.get(name)?.to_bson()));
-        let client = CLIENT_FIELDS.into_iter().filter_map(field).collect();
+        let fields: Document = CLIENT_FIELDS.into_iter().filter_map(field).collect();
+        let client = DocBuf::from(&fields);
         let mut key = QueryKey { shape, client, collection_type, hash: String::new() };
         let document = DocBuf::from(&key.document(None));
         if document.as_bytes().len() > BYTES_MAX {
@@ -51,9 +52,9 @@ impl QueryKey {
     }
 
     pub(super) fn document(&self, hasher: Option<&IdentifierHasher>) -> Document {
-        let mut client = self.client.clone();
+        let mut client = self.client.as_raw().to_document();
         let shape = match hasher {
-            None => self.shape.document().clone(),
+            None => self.shape.document(),
             Some(hasher) => {
                 if let Ok(application) = client.get_document_mut("application")
                     && let Some(Bson::String(name)) = application.get_mut("name")

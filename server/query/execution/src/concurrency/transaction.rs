@@ -34,8 +34,8 @@ use std::sync::Arc;
 /// timestamp.
 const PROVISIONAL_BASE: Timestamp = Timestamp(0xffff_ffff_0000_0000);
 
-/// Approximate memory overhead of one change and its locks, excluding the document.
-const CHANGE_BYTES: usize = 512;
+/// Approximate memory overhead of one change and its locks, excluding the document and its keys.
+const CHANGE_BYTES: usize = 384;
 
 /// Maximum number of writes that a transaction buffers before adding them to its in-memory overlay.
 /// Row lookups scan this buffer linearly.
@@ -63,6 +63,8 @@ pub struct Transaction {
     /// The collections in `created`.
     created_ids: HashSet<CollectionId>,
     changes: Vec<UncommittedChange>,
+    /// The memory of `changes` and their locks, excluding the documents.
+    change_bytes: usize,
     /// Number of recent writes not yet added to the read-your-writes overlay.
     unread: usize,
     unread_bytes: usize,
@@ -189,9 +191,8 @@ impl Transaction {
 
     /// Returns the transaction's approximate memory usage in bytes.
     pub fn bytes(&self) -> usize {
-        let changes = self.changes.len().saturating_mul(CHANGE_BYTES);
         let rows = self.state.bytes().saturating_add(self.unread_bytes);
-        rows.saturating_add(self.pending_bytes()).saturating_add(changes)
+        rows.saturating_add(self.pending_bytes()).saturating_add(self.change_bytes)
     }
 
     pub fn has_written(&self) -> bool {
@@ -340,6 +341,7 @@ impl Transaction {
         // transaction's size.
         self.add_bytes(&change.old_row_effects(collection));
         change.drop_old_document(collection);
+        self.change_bytes += CHANGE_BYTES + change.locked_key_bytes();
         // Apply inserts immediately, so that later inserts detect duplicates. Also apply writes
         // that make an index multikey, since later statements read that flag.
         let may_wait = change.seen.is_some() && !change.marks_multikey;
@@ -398,6 +400,7 @@ impl ConcurrencyControl {
             created: Vec::new(),
             created_ids: HashSet::new(),
             changes: Vec::new(),
+            change_bytes: 0,
             unread: 0,
             unread_bytes: 0,
             written: HashMap::new(),

@@ -228,6 +228,16 @@ impl PreparedChange {
         if self.puts_row() { &self.held } else { &self.released }
     }
 
+    /// Estimates the memory of the change's keys, and of their copies in the lock table.
+    pub(super) fn locked_key_bytes(&self) -> usize {
+        const VALUE_OVERHEAD_BYTES: usize = 160;
+
+        let values = self.held.iter().chain(&self.released).map(|(_, value)| value);
+        let key_bytes: usize =
+            values.chain(&self.row_key).map(|key| key.capacity() + key.len()).sum();
+        key_bytes + self.locked_values().len() * VALUE_OVERHEAD_BYTES
+    }
+
     /// Reads the stored data that validating this change reads, for prefetching. Ignores the results.
     pub(super) fn read_inputs(&self, view: &ReadView, collection: &Collection) {
         let row_key = self.row_key.as_deref();

@@ -102,7 +102,7 @@ pub trait Stage: Send {
     }
 
     /// Called when the cursor goes idle. Releases reclaimable memory and returns the number of
-    /// bytes still held.
+    /// bytes that the stage has reserved. The cursor measures and reserves all other memory.
     fn on_idle(&mut self) -> usize {
         0
     }

@@ -95,10 +95,9 @@ impl StageChain {
     }
 
     /// Releases reclaimable memory while the cursor is idle. Returns the bytes that the stages
-    /// still hold.
+    /// have reserved.
     pub fn on_idle(&mut self) -> usize {
-        let unmerged = self.unmerged.as_ref().map_or(0, |result| result.rows.bytes());
-        self.stages.iter_mut().map(|stage| stage.on_idle()).fold(unmerged, usize::saturating_add)
+        self.stages.iter_mut().map(|stage| stage.on_idle()).fold(0, usize::saturating_add)
     }
 
     /// Returns whether the input has ended, so any remaining output is buffered in the stages.

@@ -109,9 +109,8 @@ impl Stage for Running {
     fn on_idle(&mut self) -> usize {
         if self.next.is_none() {
             self.row = OwnedPipelineRow::default();
-            return 0;
         }
-        self.row.as_row().parts().iter().map(|part| part.len()).sum()
+        0
     }
 
     fn input_needed(&self, wanted: u64) -> u64 {

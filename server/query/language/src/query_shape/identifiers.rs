@@ -20,7 +20,7 @@ impl QueryShape {
             };
             (argument.clone(), value)
         };
-        self.document.iter().map(transform).collect()
+        self.document().iter().map(transform).collect()
     }
 }
 

@@ -229,7 +229,12 @@ impl Update {
                 if !run.document(plan, &mut tree)? {
                     return Ok(None);
                 }
-                let after = tree.into_document(doc.as_bytes().len() + 64);
+                let capacity = doc.as_bytes().len() + 64;
+                let mut after = tree.into_document(capacity);
+                // Memory limits count a document's length, so it must not keep a much larger buffer.
+                if after.as_bytes().len() < doc.as_bytes().len() / 2 {
+                    after = after.as_raw().into();
+                }
                 return Ok(Some((after, Some(run.replaced_paths))));
             }
             Form::Replacement(new) => {

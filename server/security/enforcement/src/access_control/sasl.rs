@@ -13,6 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Document, doc};
 use quire_compat::json;
+use quire_documents::DATABASE_BYTES_MAX;
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::{EXTERNAL, LoggedIn, MemberKeys, SaslConversation, SaslStep, UserName};
 use quire_request::client::Client;
@@ -73,6 +74,12 @@ pub async fn begin(
     message: &SaslMessage<'_>,
 ) -> Result<SaslReply> {
     *client.login.conversation.lock() = None;
+    // The conversation keeps this name, and speculative authentication can choose any.
+    if message.database.len() > DATABASE_BYTES_MAX {
+        let reason = format!("the authentication database name exceeds {DATABASE_BYTES_MAX} bytes");
+        return Err(CommandError::invalid_namespace(reason));
+    }
+
     if message.mechanism == OIDC && security.parameters.offers_mechanism(OIDC) {
         return oidc::begin(security, client, message).await;
     }

@@ -18,7 +18,7 @@ use quire_request::command::{AccessTarget, PrivilegeAction, ReadConcernLevel};
 use quire_security::access_control::own_digest;
 use quire_server_state::views::{self, DescribedNamespace};
 use quire_server_state::{Context, Server};
-use quire_transactions::sessions::{SessionEntry, SessionListing};
+use quire_transactions::sessions::SessionListing;
 use std::sync::Arc;
 
 struct SourceContext<'a> {
@@ -285,9 +285,7 @@ fn sessions(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
     let listing =
         SessionListing::parse(source_context.source.name(), source_context.source.options(), own)?;
     views::authorize_listing(source_context.context, &listing)?;
-    let all = source_context.context.server.sessions().list();
-    let shown = all.iter().filter(|session| listing.includes(&session.key));
-    Ok(shown.map(SessionEntry::document).collect())
+    source_context.context.server.sessions().describe(&listing)
 }
 
 fn collection_stats(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {

@@ -72,7 +72,7 @@ pub fn documents(server: &Server, with_shapes: bool) -> Result<Vec<DocBuf>> {
         let mut output = DocBuilder::new();
         stored.append_to(&hash, &mut output);
         if with_shapes && let Some(shape) = stored.shape() {
-            output.append_doc("debugQueryShape", DocBuf::from(shape.document()).as_raw());
+            output.append_doc("debugQueryShape", DocBuf::from(&shape.document()).as_raw());
         }
         output.finish()
     };
