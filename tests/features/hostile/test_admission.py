@@ -199,6 +199,16 @@ def test_new_connections_overtake_empty_websocket_frames(frames: str) -> None:
             assert server.cpu_seconds() - before < DELAY_MAX_CPU_SECONDS
 
 
+def test_password_derivation_uses_few_threads() -> None:
+    with Server(*LIMIT) as server, ExitStack() as held:
+        connections = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(400)]
+        with suspended(server):
+            send_to_all(connections, encode({"updateUser": "nobody", "pwd": "secret"}))
+
+        assert all(connection.recv(1) for connection in connections)
+        assert len(os.listdir(f"/proc/{server.pid}/task")) < 50 + 4 * os.cpu_count()
+
+
 def test_message_of_empty_blocks_is_rejected() -> None:
     four_empty_blocks = bytes.fromhex("0208208000")
     with Server(*LIMIT) as server, socket.create_connection(("127.0.0.1", server.port)) as connection:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from threading import Barrier
 
@@ -16,7 +16,7 @@ from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from pymongo.database import Database
 from pymongo.errors import OperationFailure
-from test_mechanisms import endless, running
+from test_mechanisms import endless, running, spare_connections
 
 from harness.server import Server
 from harness.waiting import eventually
@@ -185,3 +185,20 @@ def test_sessions_are_left_for_others(tenant: Tenant) -> None:
         for _ in range(101):
             database.command("refreshSessions", [{"id": Binary.from_uuid(uuid.uuid4())} for _ in range(10_000)])
     tenant.root.other.command("startSession")
+
+
+@pytest.mark.tier2
+def test_connections_with_many_copies_of_their_privileges_are_evicted(tenant: Tenant) -> None:
+    # Each copy is too small to be reserved.
+    privileges = [{"resource": {"db": "hostile", "collection": f"{number:0200}"}, "actions": ["find"]} for number in range(120)]
+    tenant.root.hostile.command("createRole", "medium", roles=[], privileges=privileges)
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["medium"])
+    tenant.root.other.create_collection("changed")
+
+    with ExitStack() as held:
+        connections = [held.enter_context(closing(Connection(tenant.server))) for _ in range(spare_connections(tenant.root))]
+        with pytest.raises(ConnectionError):
+            for connection in connections * 2:
+                # A catalog change invalidates the cached privileges.
+                tenant.root.other.command("collMod", "changed")
+                connection.run({"find": f"{0:0200}"})

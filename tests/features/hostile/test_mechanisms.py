@@ -156,6 +156,21 @@ def test_sort_with_one_large_value_can_be_interrupted(client: Client, operator: 
         client.hostile.command("update", "items", updates=[statement], maxTimeMS=300)
 
 
+def test_listing_of_many_sessions_can_be_interrupted(server: Server, client: Client) -> None:
+    for _ in range(20):
+        client.admin.command("refreshSessions", [{"id": Binary(os.urandom(16), UUID_SUBTYPE)} for _ in range(3000)])
+    listing = {"aggregate": 1, "pipeline": [{"$listLocalSessions": {}}, {"$count": "sessions"}], "cursor": {}}
+
+    def cpu_seconds_of(command: Document) -> float:
+        before = server.cpu_seconds()
+        for _ in range(20):
+            with suppress(ExecutionTimeout):
+                assert client.hostile.command(command)["cursor"]["firstBatch"][0]["sessions"] >= 60_000
+        return server.cpu_seconds() - before
+
+    assert cpu_seconds_of(listing | {"maxTimeMS": 2}) < cpu_seconds_of(listing) / 2
+
+
 def test_small_cursors_count_for_their_share(client: Client) -> None:
     client.hostile.items.insert_many([{}, {}])
     pipeline = [{"$project": {"x": {"$in": ["$a", {"$range": [0, 500]}]}}}]
@@ -326,6 +341,17 @@ def test_sleeping_scripts_leave_memory_and_threads_for_others(client: Client) ->
         (group,) = client.other.items.aggregate([{"$group": {"_id": None, "all": {"$push": "$text"}}}])
         assert len(group["all"]) == 1000
         assert client.other.command(script("return 7"))["cursor"]["firstBatch"] == [{"x": 7}]
+
+
+def test_scripts_of_a_joined_view_leave_workers_for_others() -> None:
+    with Server("--memoryLimitGB", "4") as server, server.client() as client:
+        client.hostile.items.insert_one({})
+        client.hostile.create_collection("view", viewOn="items", pipeline=script("sleep(50000)")["pipeline"][1:])
+        with running(client, {"aggregate": "items", "pipeline": [{"$unionWith": "view"}], "cursor": {}}, 90) as codes:
+            eventually(lambda: codes or len(hostile_operations(client)) == 90, "the scripts to start")
+            assert not codes
+            for _ in range(30):
+                assert client.other.command(script("return 7"), maxTimeMS=20_000)["cursor"]["firstBatch"] == [{"x": 7}]
 
 
 def test_scripts_count_towards_the_limit(server: Server, client: Client) -> None:

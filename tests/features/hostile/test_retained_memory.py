@@ -1,0 +1,140 @@
+"""Transactions, cursors, connections and statistics keep memory between requests, when no operation can be cancelled to free it."""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from functools import reduce
+from uuid import uuid4
+
+import bson
+import pytest
+from attacker import error_of, read_reply
+from bson import Binary, Int64
+from bson.raw_bson import RawBSONDocument
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, status_mib
+from operands import Document
+
+from harness.scaling_requests import fields
+from harness.server import Server
+from harness.wire import op_msg
+
+pytestmark = pytest.mark.tier2
+
+IDLE_STATE_EVICTED = 7148004
+
+# Returns the commands of the round with this number.
+Round = Callable[[int], list[Document]]
+
+WILDCARD_INDEX = {"key": {"$**": 1}, "name": "wildcard", "wildcardProjection": {"a": 1, "p" * 1000: fields(400)}}
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    """Afterwards, checks that the memory stayed within the limit, and that another database is served."""
+    with Server(*LIMIT) as server, server.client(retryReads=False, retryWrites=False) as client:
+        client.hostile.unique.create_index("a", unique=True, collation={"locale": "en", "strength": 5})
+        client.hostile.items.insert_many({"a": 1} for _ in range(9))
+        client.hostile.large.insert_one({"a": [1, 2, 3, "x" * 4_000_000]})
+        bystander = Bystander(client.bystander)
+        cursor = bystander.items.find(batch_size=2)
+        next(cursor)
+
+        yield server
+
+        bystander.work()
+        assert len(list(cursor)) == Bystander.DOCUMENTS - 1
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+def evictions(server: Server) -> int:
+    return sum(f'"id":{IDLE_STATE_EVICTED}' in line for line in server.lines)
+
+
+def first_error(server: Server, held: ExitStack, rounds: int, commands: Round) -> str | None:
+    """Sends the rounds on a new connection, until a command fails."""
+    connection = held.enter_context(socket.create_connection(("127.0.0.1", server.port)))
+    replies = held.enter_context(connection.makefile("rb"))
+    for number in range(rounds):
+        for command in commands(number):
+            connection.sendall(op_msg(command | {"$db": "hostile"}))
+            if error := error_of(read_reply(replies)):
+                return error["errmsg"]
+        assert status_mib(server.pid, "VmRSS") <= TOLERATED_MIB
+    return None
+
+
+def transaction(first: Document, *others: Document) -> list[Document]:
+    options = {"lsid": {"id": Binary.from_uuid(uuid4())}, "txnNumber": Int64(1), "autocommit": False}
+    return [statement | options for statement in [first | {"startTransaction": True}, *others]]
+
+
+def insert(collection: str, value: object) -> Document:
+    return {"insert": collection, "documents": [{"a": value}]}
+
+
+RESERVED: dict[str, Round] = {
+    "uncommitted options": lambda _: transaction({"create": "new", "validator": {"$comment": "x" * 500_000}}),
+    "uncommitted wildcard paths": lambda _: transaction({"createIndexes": "new", "indexes": [WILDCARD_INDEX]}),
+    "many locked keys": lambda number: transaction(insert("unique", list(range(1000 * number, 1000 * (number + 1))))),
+    "long locked keys": lambda number: transaction(insert("unique", str(number) + "\ufdfa" * 400)),
+    "unwound document": lambda _: [{"aggregate": "large", "pipeline": [{"$unwind": "$a"}], "cursor": {"batchSize": 1}}],
+    "dropped index": lambda _: [
+        {"createIndexes": "items", "indexes": [WILDCARD_INDEX]},
+        {"find": "items", "filter": {"a": 1}, "batchSize": 1},
+        {"dropIndexes": "items", "index": "wildcard"},
+    ],
+}
+
+
+@pytest.mark.parametrize("kind", RESERVED)
+def test_state_counts_for_its_share(server: Server, kind: str) -> None:
+    with ExitStack() as held:
+        assert "memory.requestsGB" in first_error(server, held, 5000, RESERVED[kind])
+
+    # The share is 128 MiB.
+    assert status_mib(server.pid, "RssAnon") < 300
+    assert not evictions(server)
+
+
+def test_caches_of_uncommitted_collections_are_cleared(server: Server) -> None:
+    create = {"create": "new", "validator": {"$expr": {"$in": ["$a", {"$range": [0, 600]}]}}}
+    with ExitStack() as held:
+        assert not first_error(server, held, 7000, lambda _: transaction(create, insert("new", 1)))
+    assert not evictions(server)
+
+
+def test_transactions_without_a_reservation_are_evicted(server: Server) -> None:
+    # A transaction keeps its read concern as it was sent.
+    levels = bson.encode({"level": "local"})[4:-1] * 30_000
+    concern = RawBSONDocument(struct.pack("<i", len(levels) + 5) + levels + b"\0")
+
+    # The eviction may include the connection.
+    with ExitStack() as held, suppress(ConnectionError):
+        first_error(server, held, 1100, lambda _: transaction({"find": "items", "readConcern": concern}))
+    assert evictions(server)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"compression": ["zlib"] * 250_000},
+        {"speculativeAuthenticate": {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=user,r=nonce", "db": "d" * 4_000_000}},
+    ],
+)
+def test_connections_keep_little_of_their_handshake(server: Server, options: Document) -> None:
+    with ExitStack() as held:
+        for _ in range(60):
+            first_error(server, held, 1, lambda _: [{"hello": 1} | options])
+        assert status_mib(server.pid, "RssAnon") < 200
+
+
+def test_statistics_keep_nested_shapes_encoded(server: Server) -> None:
+    chain = reduce(lambda inner, _: {"a": inner}, range(90), 1)
+    with server.client() as client, ExitStack() as held:
+        client.admin.command("setParameter", internalQueryStatsRateLimit=-1)
+        assert not first_error(server, held, 400, lambda number: [{"find": f"c{number}", "projection": dict.fromkeys("abcdefghijklmnop", chain)}])
+        assert len(list(client.admin.aggregate([{"$queryStats": {}}, {"$project": {"keyHash": 1}}]))) >= 400
+    assert status_mib(server.pid, "RssAnon") < 200
