@@ -203,7 +203,7 @@ def test_password_derivation_uses_few_threads() -> None:
     with Server(*LIMIT) as server, ExitStack() as held:
         connections = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(400)]
         with suspended(server):
-            send_to_all(connections, encode({"updateUser": "nobody", "pwd": "secret"}))
+            send_to_all(connections, encode({"updateUser": "missing", "pwd": "secret"}))
 
         assert all(connection.recv(1) for connection in connections)
         assert len(os.listdir(f"/proc/{server.pid}/task")) < 50 + 4 * os.cpu_count()
