@@ -6,7 +6,7 @@
 
 use super::interruption::{CpuLease, Supervisor, current_supervisor, supervised};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::{MemoryAccount, MemoryBudget};
+use quire_memory::{MemoryAccount, MemoryBudget, Tenant};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -50,9 +50,11 @@ impl<'scope> Helpers<'scope, '_> {
         let is_over = Arc::clone(&self.is_over);
         let helper = Arc::new(Helper { cpu, is_over, ticks: AtomicU32::new(0) });
         let account = MemoryAccount::current().unwrap_or_default();
+        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
         let _ = thread.spawn_scoped(self.scope, move || {
             let mut supervisor = Some(Arc::clone(&helper) as Arc<dyn Supervisor>);
-            while account.enter(|| supervised(&mut supervisor, &mut step)).is_continue()
+            let mut measured_step = || account.enter(|| supervised(&mut supervisor, &mut step));
+            while tenant.enter(&mut measured_step).is_continue()
                 && !helper.is_over.load(Ordering::Relaxed)
                 && !helper.cpu.lease.is_recalled()
             {}
@@ -100,5 +102,48 @@ impl Supervisor for Helper {
 
     fn memory(&self) -> Option<&Arc<MemoryBudget>> {
         self.cpu.request.memory()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Unlimited;
+
+    impl CpuLease for Unlimited {
+        fn is_recalled(&self) -> bool {
+            false
+        }
+
+        fn thread(&self) -> thread::Builder {
+            thread::Builder::new()
+        }
+    }
+
+    impl Supervisor for Unlimited {
+        fn on_start(&self) -> Result<()> {
+            Ok(())
+        }
+
+        fn on_tick(&self) -> Result<()> {
+            Ok(())
+        }
+
+        fn on_end(&self) {}
+    }
+
+    #[test]
+    fn helper_works_for_the_tenant_of_its_request() {
+        let tenant = Tenant::of_database("shop");
+        let cpu = IdleCpu { lease: Box::new(Unlimited), request: Arc::new(Unlimited) };
+        let mut observed = None;
+        let step = || {
+            observed = Tenant::current();
+            ControlFlow::Break(())
+        };
+
+        tenant.enter(|| with_helpers(|helpers| helpers.start(cpu, step)));
+        assert_eq!(observed, Some(tenant));
     }
 }
