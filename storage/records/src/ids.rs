@@ -11,6 +11,12 @@ pub struct CollectionId(pub u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct IndexId(pub u32);
 
+impl IndexId {
+    /// The first id in the `local` database. Index builds are tracked by id, so the ids of replicated
+    /// indexes must stay below it.
+    pub const FIRST_LOCAL: IndexId = IndexId(1 << 31);
+}
+
 impl std::fmt::Display for CollectionId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.0.fmt(f)

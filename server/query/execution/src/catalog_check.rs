@@ -1,11 +1,12 @@
 //! Validates a catalog change before it is proposed.
 
 use crate::collection_cache::charge_until_freed;
-use quire_documents::{Catalog, CatalogError, Collection, Effect};
+use quire_documents::{Catalog, CatalogError, Collection, Effect, IndexId};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryCharge, MemoryUser};
 use quire_query::interruption::current_budget;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The definitions of one database, and of all databases, may use the memory limit divided by these.
@@ -26,9 +27,24 @@ pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Res
         CatalogError::TooLarge => CommandError::new(Code::BSONObjectTooLarge, error.to_string()),
         _ => CommandError::internal(format!("invalid catalog change: {error}")),
     })?;
+    check_index_ids(catalog.next_ids().index..changed.next_ids().index)?;
 
     let Some(budget) = current_budget() else { return Ok(()) };
     check_growth(catalog, &changed, budget.process.limit_bytes())
+}
+
+/// Fails if assigning these ids would take the replicated indexes into the range of the `local` database.
+pub(crate) fn check_index_ids(assigned: Range<IndexId>) -> Result<()> {
+    if assigned.start < IndexId::FIRST_LOCAL && assigned.end >= IndexId::FIRST_LOCAL {
+        return Err(CommandError::new(
+            Code::CannotCreateIndex,
+            format!(
+                "all {} index ids have been used; move the data to a new deployment with mongodump",
+                IndexId::FIRST_LOCAL.0
+            ),
+        ));
+    }
+    Ok(())
 }
 
 /// The current tenant's reservations for the large entries that a change replaces, which the readers of

@@ -12,10 +12,6 @@ use std::sync::OnceLock;
 
 pub const LOCAL: &str = "local";
 
-/// The first index id in the `local` database. Index builds are tracked by id, so ids must not
-/// overlap those of replicated indexes.
-const FIRST_INDEX: IndexId = IndexId(1 << 31);
-
 type OpenGroup = dyn Fn() -> Result<RaftGroup> + Send;
 
 /// Runs blocking work without stalling other connections.
@@ -88,7 +84,7 @@ impl LocalGroup {
         }
         check()?;
         let group = (*open)()?;
-        group.sequencer.start_index_ids_at(FIRST_INDEX);
+        group.sequencer.start_index_ids_at(IndexId::FIRST_LOCAL);
         let group = self.group.get_or_init(|| group);
         self.ready.notify();
         Ok(group)

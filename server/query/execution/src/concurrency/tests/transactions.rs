@@ -1,14 +1,15 @@
 //! Tests of transaction locking and commit at the concurrency control level.
 
 use super::{NOW, Primary, delete, insert, key, names, record_id, replace};
+use crate::catalog_check::check_catalog_change;
 use crate::concurrency::{
     BatchMode, BatchRejection, CurrentRow, EntrySizes, Lookup, RowChange, Transaction,
     TransactionId,
 };
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{
-    Direction, Effect, Layout, Namespace, Range, ReadView, RowLogging, SessionKey, StatementResult,
-    UncommittedState,
+    Direction, Effect, IndexId, Layout, Namespace, Range, ReadView, RowLogging, SessionKey,
+    StatementResult, UncommittedState,
 };
 use quire_errors::Code;
 use std::ops::ControlFlow;
@@ -422,6 +423,29 @@ fn created_collection_gets_reserved_ids() {
     primary.commit(&mut transaction).unwrap();
     primary.apply();
     assert_eq!(primary.doc("made", 1), Some(doc! { "_id": 1 }));
+}
+
+#[test]
+fn index_ids_end_before_those_of_the_local_database() {
+    let mut primary = Primary::with_rows();
+    let catalog = primary.documents.catalog();
+    primary.control.start_index_ids_at(IndexId(IndexId::FIRST_LOCAL.0 - 3));
+
+    assert!(primary.control.reserve_ids(&catalog, 64).is_err());
+    primary.control.reserve_ids(&catalog, 2).unwrap();
+    assert!(primary.control.reserve_ids(&catalog, 1).is_err());
+
+    let exhausted = primary.control.with_reserved_ids(catalog);
+    let create = Effect::CreateCollection {
+        id: exhausted.next_ids().collection,
+        namespace: Namespace::new("db", "new").unwrap(),
+        uuid: [9; 16],
+        options: DocBuf::new(),
+        layout: Layout::ByRecordId,
+        id_index: exhausted.next_ids().index,
+    };
+    let error = check_catalog_change(&exhausted, &[create]).unwrap_err();
+    assert_eq!(error.code(), Code::CannotCreateIndex);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Write conflict detection for transactions, and building of their commit log entries.
 
 use super::{PROVISIONAL_BASE, Transaction, UncommittedChange};
-use crate::catalog_check::check_catalog_change;
+use crate::catalog_check::{check_catalog_change, check_index_ids};
 use crate::concurrency::batch::Draft;
 use crate::concurrency::unique::PreparedChange;
 use crate::concurrency::{
@@ -59,9 +59,13 @@ impl ConcurrencyControl {
         let mut next = catalog.next_ids();
         next.collection = next.collection.max(self.reserved.collection);
         next.index = next.index.max(self.reserved.index);
-        self.reserved = next;
-        self.reserved.collection.0 = next.collection.0.saturating_add(1);
-        self.reserved.index.0 = next.index.0.saturating_add(indexes);
+
+        let end = NextIds {
+            collection: CollectionId(next.collection.0.saturating_add(1)),
+            index: IndexId(next.index.0.saturating_add(indexes)),
+        };
+        check_index_ids(next.index..end.index)?;
+        self.reserved = end;
         Ok(next)
     }
 
