@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import random
 import socket
 import struct
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import reduce
 from uuid import uuid4
@@ -12,13 +14,15 @@ from uuid import uuid4
 import bson
 import pytest
 from attacker import error_of, read_reply
-from bson import Binary, Int64
+from bson import Binary, Int64, Regex
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, status_mib
 from operands import Document
+from pymongo.errors import ConnectionFailure, PyMongoError
 
 from harness.scaling_requests import fields
 from harness.server import Server
+from harness.waiting import eventually
 from harness.wire import op_msg
 
 pytestmark = pytest.mark.tier2
@@ -106,7 +110,26 @@ def test_caches_of_uncommitted_collections_are_cleared(server: Server) -> None:
     assert not evictions(server)
 
 
-def test_transactions_without_a_reservation_are_evicted(server: Server) -> None:
+def test_caches_of_a_profiler_filter_are_cleared(server: Server) -> None:
+    # The lazy DFA of each pattern gains a state for nearly every character.
+    pattern = "[ab]*a[ab]{20}[^abdfhjlnprtvxzACEGIKMOQSUWY02468]"
+    branches = [{"ns": f"hostile.c{number}", "command.comment": Regex(f"{pattern}|{number}")} for number in range(300)]
+    letters = random.Random(1)
+
+    with server.client() as client:
+        client.hostile.command("profile", 1, filter={"$or": [*branches, {"command.comment": "last"}]})
+
+        for number in range(len(branches)):
+            for _ in range(4):
+                # An eviction closes the connection if its request is using the filter at that moment.
+                with suppress(ConnectionFailure):
+                    client.hostile[f"c{number}"].find_one(comment="".join(letters.choices("ab", k=900)))
+
+        client.hostile.items.find_one(comment="last")
+        eventually(lambda: client.hostile.system.profile.find_one({"command.comment": "last"}), "the filter still matches")
+
+
+def provoke_eviction(server: Server) -> None:
     # A transaction keeps its read concern as it was sent.
     levels = bson.encode({"level": "local"})[4:-1] * 30_000
     concern = RawBSONDocument(struct.pack("<i", len(levels) + 5) + levels + b"\0")
@@ -114,7 +137,22 @@ def test_transactions_without_a_reservation_are_evicted(server: Server) -> None:
     # The eviction may include the connection.
     with ExitStack() as held, suppress(ConnectionError):
         first_error(server, held, 1100, lambda _: transaction({"find": "items", "readConcern": concern}))
-    assert evictions(server)
+
+
+def test_transactions_without_a_reservation_are_evicted(server: Server) -> None:
+    provoke_eviction(server)
+    eventually(lambda: evictions(server), "the eviction is logged")
+
+
+def test_eviction_includes_a_waiting_cursor(server: Server) -> None:
+    with server.client() as client, client.start_session() as session, ThreadPoolExecutor() as pool:
+        client.hostile.create_collection("log", capped=True, size=4096).insert_one({})
+        cursor = client.hostile.command("find", "log", tailable=True, awaitData=True, session=session)["cursor"]
+        waiting = pool.submit(client.hostile.command, "getMore", cursor["id"], collection="log", maxTimeMS=120_000, session=session)
+        eventually(lambda: client.admin.command("currentOp", op="getmore")["inprog"], "the cursor waits")
+
+        provoke_eviction(server)
+        assert isinstance(waiting.exception(), PyMongoError)
 
 
 @pytest.mark.parametrize(

@@ -38,15 +38,17 @@ impl ProfilingLevel {
 /// A query filter over profiler or audit records.
 #[derive(Debug)]
 pub struct ProfileFilter {
-    filter: Filter,
+    /// Dropped under memory pressure, because the caches of its regular expressions grow with use.
+    parsed: RwLock<Option<Arc<Filter>>>,
     source: DocBuf,
+    constants: Arc<Constants>,
     /// A filter that a client has set counts against its tenant's share.
     _memory: Option<MemoryCharge>,
 }
 
 impl ProfileFilter {
     pub fn parse(source: RawDoc<'_>, constants: &Arc<Constants>) -> Result<ProfileFilter> {
-        let filter = Filter::parse(source, constants)?;
+        let parsed = RwLock::new(Some(Arc::new(Filter::parse(source, constants)?)));
         let source = source.into();
 
         let mut memory =
@@ -54,7 +56,7 @@ impl ProfileFilter {
         if let (Some(memory), Some(account)) = (&mut memory, MemoryAccount::current()) {
             memory.hold(account.bytes())?;
         }
-        Ok(ProfileFilter { filter, source, _memory: memory })
+        Ok(ProfileFilter { parsed, source, constants: constants.clone(), _memory: memory })
     }
 
     pub fn source(&self) -> RawDoc<'_> {
@@ -63,7 +65,17 @@ impl ProfileFilter {
 
     /// Returns whether a record matches. An evaluation error counts as no match.
     pub fn matches(&self, record: RawDoc<'_>) -> bool {
-        self.filter.matches(record).unwrap_or(false)
+        self.parsed().and_then(|filter| filter.matches(record)).unwrap_or(false)
+    }
+
+    fn parsed(&self) -> Result<Arc<Filter>> {
+        if let Some(filter) = self.parsed.read().clone() {
+            return Ok(filter);
+        }
+
+        let filter = Arc::new(Filter::parse(self.source(), &self.constants)?);
+        *self.parsed.write() = Some(filter.clone());
+        Ok(filter)
     }
 }
 
@@ -135,6 +147,17 @@ impl Profiling {
             return DatabaseSettings::default();
         }
         self.databases.read().get(database).unwrap_or(&self.default).clone()
+    }
+
+    /// Frees the parsed filters. Each is parsed again at its next use.
+    pub fn clear_parsed_filters(&self) {
+        let databases = self.databases.read();
+        let filters = databases.values().filter_map(|settings| settings.filter.as_ref());
+        let parsed: Vec<_> = filters.map(|filter| filter.parsed.write().take()).collect();
+
+        // Every command takes this lock, and freeing can be slow.
+        drop(databases);
+        drop(parsed);
     }
 
     /// Updates a database's level and filter; `None` leaves a setting unchanged.

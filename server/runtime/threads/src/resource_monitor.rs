@@ -80,7 +80,7 @@ impl MemoryMonitor {
         }
 
         if process.pressure() >= MemoryPressure::Spill && self.cleared_at.elapsed() >= CLEAR_EVERY {
-            clear_collection_caches();
+            clear_parsed_definitions(&self.server);
             self.cleared_at = Instant::now();
         }
 
@@ -92,6 +92,11 @@ impl MemoryMonitor {
 
         Next::After(check_interval(process))
     }
+}
+
+fn clear_parsed_definitions(server: &Server) {
+    clear_collection_caches();
+    server.profiling().clear_parsed_filters();
 }
 
 fn check_interval(process: &ProcessMemory) -> Duration {

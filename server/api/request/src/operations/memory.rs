@@ -53,6 +53,15 @@ impl Operation {
         true
     }
 
+    /// Cancels the operation if it continues a cursor or a transaction, which then ends too.
+    pub fn cancel_if_holding_state(&self) {
+        let holds_state =
+            self.stats.originating.get().is_some() || self.stats.transaction.get().is_some();
+        if holds_state && self.command.admission != Admission::Ahead && !self.is_stopped() {
+            self.cancel();
+        }
+    }
+
     /// Enforces the memory limit after this operation has allocated. Fails if it must stop.
     pub(super) fn check_growth(&self) -> Result<()> {
         let Some(budget) = &self.memory else { return Ok(()) };

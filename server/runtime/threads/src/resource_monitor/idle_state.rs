@@ -4,8 +4,7 @@
 //! is the fallback for memory that no reservation covers. It frees the cheapest kind of state first, and
 //! measures again before the next.
 
-use super::{CHECK_EVERY, check_interval};
-use quire_execution::clear_collection_caches;
+use super::{CHECK_EVERY, check_interval, clear_parsed_definitions};
 use quire_memory::{MemoryPressure, Tenant};
 use quire_server_state::Server;
 use quire_tasks::Next;
@@ -34,12 +33,18 @@ pub(super) fn limit(server: &Server) -> Next {
 /// Frees state until the tenant retains at most `bytes_max`. Connections are closed only to free more than `tolerance`.
 fn evict(server: &Server, tenant: Tenant, bytes_max: usize, tolerance: usize) {
     let retained = &server.operations().retained;
-    clear_collection_caches();
+    clear_parsed_definitions(server);
     let bytes = retained.bytes_of(tenant);
     if bytes <= bytes_max {
         return;
     }
 
+    // A waiting request would otherwise hide its cursor or transaction for as long as the client likes.
+    for operation in server.operations().list() {
+        if operation.tenant == tenant {
+            operation.cancel_if_holding_state();
+        }
+    }
     let cursors = server.cursors().close_idle_of(tenant);
     let transactions = server
         .transactions()
