@@ -2,7 +2,7 @@
 //!
 //! A script blocks its thread, so it must not share one with other clients. Detection searches the
 //! request, its views and its cursor for JavaScript operator names. A script that it misses, as in a
-//! joined view, hands off its Tokio worker once it has to wait.
+//! joined view, hands off its Tokio worker when it starts.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_execution::view_has_scripts;

@@ -115,6 +115,8 @@ impl Session {
     fn start_worker(&self, limits: &CallLimits) -> Result<ActiveWorker> {
         static WARNING: Once = Once::new();
         let start = || -> io::Result<(ActiveWorker, ScriptFrame)> {
+            // The request may still be on a Tokio worker, as with a script in a joined view.
+            limits.keep_waiting()?;
             let permit = limits.wait_for_permit()?;
             let handle = loop {
                 match self.launcher.take(POLL_INTERVAL)? {
