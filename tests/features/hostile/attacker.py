@@ -82,6 +82,10 @@ class Connection:
     def run(self, command: Document) -> RawBSONDocument:
         return self.exchange(encode(command))
 
+    def send(self, command: Document) -> None:
+        """Does not wait for the reply."""
+        self._socket.sendall(encode(command))
+
     def exchange(self, message: bytes) -> RawBSONDocument:
         self._socket.sendall(message)
         return read_reply(self._input)

@@ -15,8 +15,9 @@ from bson import Binary
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from pymongo.database import Database
-from pymongo.errors import OperationFailure
-from test_mechanisms import endless, running, spare_connections
+from pymongo.errors import OperationFailure, PyMongoError
+from test_mechanisms import endless, endless_loop, running, spare_connections
+from test_retained_memory import evictions, fill_caches, growing_branches
 
 from harness.server import Server
 from harness.waiting import eventually
@@ -188,7 +189,8 @@ def test_sessions_are_left_for_others(tenant: Tenant) -> None:
 
 
 @pytest.mark.tier2
-def test_connections_with_many_copies_of_their_privileges_are_evicted(tenant: Tenant) -> None:
+@pytest.mark.parametrize("resolved_by_login", [False, True])
+def test_connections_with_many_copies_of_their_privileges_are_evicted(tenant: Tenant, resolved_by_login: bool) -> None:
     # Each copy is too small to be reserved.
     privileges = [{"resource": {"db": "hostile", "collection": f"{number:0200}"}, "actions": ["find"]} for number in range(120)]
     tenant.root.hostile.command("createRole", "medium", roles=[], privileges=privileges)
@@ -201,4 +203,44 @@ def test_connections_with_many_copies_of_their_privileges_are_evicted(tenant: Te
             for connection in connections * 2:
                 # A catalog change invalidates the cached privileges.
                 tenant.root.other.command("collMod", "changed")
+                if resolved_by_login:
+                    # The connection that allocates the copy is not the one that keeps it. An eviction can end its login.
+                    with suppress(ConnectionError):
+                        Connection(tenant.server).close()
                 connection.run({"find": f"{0:0200}"})
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("holder", ["hostile", "accomplice"])
+def test_running_requests_do_not_accumulate_old_profiler_filters(tenant: Tenant, holder: str) -> None:
+    """The eviction does not reach the requests of another database, so only the suspension limits what they hold."""
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=[{"role": "read", "db": holder}])
+    database = tenant.new_user("owner", ["dbOwner"])
+    slow_branch = {"$expr": {"$cond": [{"$eq": ["$command.comment", "hold"]}, endless_loop({"$add": ["$millis", 10_000]}), False]}}
+
+    with ExitStack() as held:
+        for _ in range(30):
+            with suppress(PyMongoError, ConnectionError):
+                database.command("profile", 1, filter={"$or": [*growing_branches(10), slow_branch]})
+                held.enter_context(closing(Connection(tenant.server))).send({"ping": 1, "comment": "hold"})
+                fill_caches(database, 10)
+        assert evictions(tenant.server)
+        Bystander(tenant.root.bystander).work()
+
+    def is_served() -> bool:
+        with suppress(PyMongoError):
+            return database.items.find_one() is None
+        return False
+
+    eventually(is_served, "the suspension ends")
+
+
+def test_unauthenticated_requests_do_not_run_a_profiler_filter(tenant: Tenant) -> None:
+    database = tenant.new_user("owner", ["dbOwner"])
+    database.command("profile", 1, filter={"command.ping": 1})
+    with tenant.server.client() as stranger:
+        stranger.hostile.command("ping", comment="from a stranger")
+    database.command("ping", comment="from the owner")
+
+    eventually(lambda: any("from the owner" in line for line in tenant.server.lines), "the owner's request is logged")
+    assert not any("from a stranger" in line for line in tenant.server.lines)

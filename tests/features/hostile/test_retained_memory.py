@@ -18,7 +18,8 @@ from bson import Binary, Int64, Regex
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, status_mib
 from operands import Document
-from pymongo.errors import ConnectionFailure, PyMongoError
+from pymongo.database import Database
+from pymongo.errors import PyMongoError
 
 from harness.scaling_requests import fields
 from harness.server import Server
@@ -63,7 +64,7 @@ def first_error(server: Server, held: ExitStack, rounds: int, commands: Round) -
     replies = held.enter_context(connection.makefile("rb"))
     for number in range(rounds):
         for command in commands(number):
-            connection.sendall(op_msg(command | {"$db": "hostile"}))
+            connection.sendall(op_msg({**command, "$db": command.get("$db", "hostile")}))
             if error := error_of(read_reply(replies)):
                 return error["errmsg"]
         assert status_mib(server.pid, "VmRSS") <= TOLERATED_MIB
@@ -110,37 +111,52 @@ def test_caches_of_uncommitted_collections_are_cleared(server: Server) -> None:
     assert not evictions(server)
 
 
-def test_caches_of_a_profiler_filter_are_cleared(server: Server) -> None:
-    # The lazy DFA of each pattern gains a state for nearly every character.
+def growing_branches(count: int) -> list[Document]:
+    """Returns conditions for a profiler filter. The lazy DFA of each gains a state for nearly every character."""
     pattern = "[ab]*a[ab]{20}[^abdfhjlnprtvxzACEGIKMOQSUWY02468]"
-    branches = [{"ns": f"hostile.c{number}", "command.comment": Regex(f"{pattern}|{number}")} for number in range(300)]
+    return [{"ns": f"hostile.c{number}", "command.comment": Regex(f"{pattern}|{number}")} for number in range(count)]
+
+
+def fill_caches(database: Database, branches: int) -> None:
+    """Makes each branch keep over 2 MiB."""
     letters = random.Random(1)
+    for number in range(branches):
+        for _ in range(4):
+            # An eviction can refuse the request, or close its connection.
+            with suppress(PyMongoError):
+                database[f"c{number}"].find_one(comment="".join(letters.choices("ab", k=900)))
 
+
+def test_caches_of_a_profiler_filter_are_cleared(server: Server) -> None:
     with server.client() as client:
-        client.hostile.command("profile", 1, filter={"$or": [*branches, {"command.comment": "last"}]})
+        client.hostile.command("profile", 1, filter={"$or": [*growing_branches(300), {"command.comment": "last"}]})
+        fill_caches(client.hostile, 300)
 
-        for number in range(len(branches)):
-            for _ in range(4):
-                # An eviction closes the connection if its request is using the filter at that moment.
-                with suppress(ConnectionFailure):
-                    client.hostile[f"c{number}"].find_one(comment="".join(letters.choices("ab", k=900)))
+        def is_profiled() -> bool:
+            with suppress(PyMongoError):
+                client.hostile.items.find_one(comment="last")
+                return bool(client.hostile.system.profile.find_one({"command.comment": "last"}))
+            return False
 
-        client.hostile.items.find_one(comment="last")
-        eventually(lambda: client.hostile.system.profile.find_one({"command.comment": "last"}), "the filter still matches")
+        eventually(is_profiled, "the filter still matches")
 
 
-def provoke_eviction(server: Server) -> None:
+def provoke_eviction(server: Server, databases: int = 1) -> None:
     # A transaction keeps its read concern as it was sent.
     levels = bson.encode({"level": "local"})[4:-1] * 30_000
     concern = RawBSONDocument(struct.pack("<i", len(levels) + 5) + levels + b"\0")
 
+    def start(number: int) -> list[Document]:
+        return transaction({"find": "items", "readConcern": concern, "$db": f"hostile{number % databases or ''}"})
+
     # The eviction may include the connection.
     with ExitStack() as held, suppress(ConnectionError):
-        first_error(server, held, 1100, lambda _: transaction({"find": "items", "readConcern": concern}))
+        first_error(server, held, 1100, start)
 
 
-def test_transactions_without_a_reservation_are_evicted(server: Server) -> None:
-    provoke_eviction(server)
+@pytest.mark.parametrize("databases", [1, 8])
+def test_transactions_without_a_reservation_are_evicted(server: Server, databases: int) -> None:
+    provoke_eviction(server, databases)
     eventually(lambda: evictions(server), "the eviction is logged")
 
 

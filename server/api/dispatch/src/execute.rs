@@ -59,6 +59,8 @@ async fn run_statement(
 
 /// Runs the command's handler, moving it to the compute pool if it runs long.
 async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    context.server.operations().retained.admit(context.operation)?;
+
     let supervisor = context.operation.clone();
     match run {
         Handler::Sync(run) => compute(supervisor, || run(context)),

@@ -255,11 +255,12 @@ impl Operation {
     }
 
     /// Returns whether the operation may have changed data or advanced a cursor. A cancelled catalog
-    /// change can still commit.
+    /// change can still commit, and the primary does not report how far a forwarded write got.
     pub fn may_have_had_effect(&self) -> bool {
         let has_used_cursor =
             self.command.name == "getMore" && self.stats.originating.get().is_some();
-        self.wrote() || has_used_cursor || (self.is_write && self.is_stopped())
+        let is_uncertain = self.is_stopped() || self.survives_step_down.load(Ordering::Relaxed);
+        self.wrote() || has_used_cursor || (self.is_write && is_uncertain)
     }
 
     pub fn time_left(&self) -> Option<Duration> {
@@ -408,7 +409,7 @@ impl Operations {
         if operation.client.is_closed() {
             operation.on_disconnect();
         }
-        Running { operations: self.clone(), operation }
+        Running { retaining_tenant: operation.tenant, operations: self.clone(), operation }
     }
 
     pub fn list(&self) -> Vec<Arc<Operation>> {
@@ -494,14 +495,15 @@ impl Operations {
 pub struct Running {
     operations: Arc<Operations>,
     pub operation: Arc<Operation>,
+    /// The tenant that is charged for the memory that the operation leaves behind.
+    pub retaining_tenant: Tenant,
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         self.operations.running.lock().remove(&self.operation.id);
         self.operation.release_memory();
-        let Operation { tenant, client, account, .. } = self.operation.as_ref();
-        self.operations.retained.record(*tenant, client.id, account);
+        self.operations.retained.record(self.retaining_tenant, &self.operation.account);
         self.operations.notify_waiters();
     }
 }
@@ -628,6 +630,14 @@ mod tests {
         assert!(work.as_mut().poll(&mut cx).is_ready() && end.as_mut().poll(&mut cx).is_pending());
         drop(write);
         assert!(end.as_mut().poll(&mut cx).is_ready());
+    }
+
+    #[test]
+    fn forwarded_write_may_have_had_effect() {
+        let write = begin(&Arc::default(), true);
+        assert!(!write.operation.may_have_had_effect());
+        write.operation.survive_step_down();
+        assert!(write.operation.may_have_had_effect());
     }
 
     #[test]

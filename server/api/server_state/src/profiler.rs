@@ -100,6 +100,15 @@ async fn report_operation(
     interest: ReportTrigger,
 ) {
     let server = context.server;
+
+    // A filter can be expensive. It must not use the share of all logins, or add to a suspended tenant's memory.
+    let tenant = context.operation.tenant;
+    if interest.has_filter()
+        && (tenant.is_anonymous() || server.operations().retained.is_suspended(tenant))
+    {
+        return;
+    }
+
     let (profiling, host) = (server.profiling(), server.host().as_ref());
     if interest.report(reported, context.client, profiling, server.parameters(), host) {
         write(context, reported).await;

@@ -36,6 +36,10 @@ impl ReportTrigger {
         self.slow
     }
 
+    pub fn has_filter(&self) -> bool {
+        self.settings.filter.is_some()
+    }
+
     /// Logs the operation if it qualifies as slow. Returns whether the profiler should record it.
     pub fn report(
         self,

@@ -393,6 +393,8 @@ impl<S: Socket> ServedConnection<S> {
             .run(&client, pin!(links.accept(&mut stream, &mut frames, first, &remote)))
             .await;
         if let Ok(Some(link)) = accepted {
+            // A slow handshake changes the tenant to one whose connections can be evicted.
+            client.note_tenant(Tenant::CONNECTING);
             let caller = client.remote.map(|remote| remote.ip());
             links.serve(link, stream, frames, (&remote, caller)).await;
         }

@@ -120,6 +120,11 @@ impl MemoryBudget {
         self.used.load(Ordering::Relaxed)
     }
 
+    /// Returns the tenant's reserved bytes, without those that exceed its share.
+    pub fn reserved_within_share(&self, tenant: Tenant) -> usize {
+        self.quota.held_within_share(tenant)
+    }
+
     /// Returns true if idle operations should free memory, and running ones should use less.
     pub fn is_tight(&self) -> bool {
         self.used() > self.bytes_max / 2 || self.consumers.is_filling() || self.is_under_pressure()

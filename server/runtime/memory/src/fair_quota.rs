@@ -56,6 +56,11 @@ impl FairQuota {
         QuotaClaim { quota: self.clone(), tenant, amount: 0 }
     }
 
+    pub(crate) fn held_within_share(&self, tenant: Tenant) -> usize {
+        let state = self.0.lock();
+        state.held_by(tenant).min(state.limit)
+    }
+
     pub(crate) fn is_exceeded_by(&self, tenant: Tenant) -> bool {
         let state = self.0.lock();
         state.held_by(tenant) > state.allowed_for(tenant)

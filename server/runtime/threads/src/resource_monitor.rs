@@ -19,7 +19,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The interval between memory checks once half of the limit is in use.
 const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
 
-/// The minimum interval at which the collections' caches are cleared, because refilling them costs CPU time.
+/// The minimum interval at which parsed definitions are cleared, because parsing them costs CPU time.
 const CLEAR_EVERY: Duration = Duration::from_millis(500);
 
 pub fn start(server: &Arc<Server>) -> io::Result<()> {
@@ -79,7 +79,9 @@ impl MemoryMonitor {
             self.cache_bytes = cache_bytes;
         }
 
-        if process.pressure() >= MemoryPressure::Spill && self.cleared_at.elapsed() >= CLEAR_EVERY {
+        let is_short = process.pressure() >= MemoryPressure::Spill
+            || self.server.operations().retained.has_suspended();
+        if is_short && self.cleared_at.elapsed() >= CLEAR_EVERY {
             clear_parsed_definitions(&self.server);
             self.cleared_at = Instant::now();
         }
@@ -97,6 +99,7 @@ impl MemoryMonitor {
 fn clear_parsed_definitions(server: &Server) {
     clear_collection_caches();
     server.profiling().clear_parsed_filters();
+    server.security().shrink_rights_cache();
 }
 
 fn check_interval(process: &ProcessMemory) -> Duration {

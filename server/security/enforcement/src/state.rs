@@ -34,6 +34,11 @@ impl SecurityState {
         self.access.is_enforced()
     }
 
+    /// Frees the cached privileges of users that have no connection.
+    pub fn shrink_rights_cache(&self) {
+        self.access.shrink_rights_cache();
+    }
+
     /// The signing keys of the OIDC identity providers.
     pub fn provider_keys(&self) -> &ProviderKeys {
         self.access.provider_keys(&self.parameters)

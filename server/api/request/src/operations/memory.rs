@@ -53,11 +53,12 @@ impl Operation {
         true
     }
 
-    /// Cancels the operation if it continues a cursor or a transaction, which then ends too.
-    pub fn cancel_if_holding_state(&self) {
-        let holds_state =
-            self.stats.originating.get().is_some() || self.stats.transaction.get().is_some();
-        if holds_state && self.command.admission != Admission::Ahead && !self.is_stopped() {
+    /// Ends the operation, because it may hold memory that earlier ones have allocated. A commit or abort
+    /// only stops waiting for its write concern.
+    pub fn evict(&self) {
+        if self.is_executed.load(Ordering::SeqCst) {
+            self.stop(Stop::Killed);
+        } else if self.command.admission != Admission::Ahead && !self.is_stopped() {
             self.cancel();
         }
     }

@@ -1,64 +1,76 @@
 //! Measures the memory that finished operations have left behind, wherever it is kept (design record 0022).
 
+use super::Operation;
+use crate::command::{Admission, DatabaseScope, OperationClass};
 use parking_lot::Mutex;
+use quire_errors::{CommandError, Result};
 use quire_memory::{MemoryAccount, Tenant, unattributed};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The accounts of finished operations, until all their allocations are freed. The allocator samples, so
-/// there is about one account for every 64 KiB at most.
 #[derive(Debug, Default)]
-pub struct RetainedMemory(Mutex<BTreeMap<Tenant, Vec<FinishedOperation>>>);
-
-#[derive(Debug)]
-struct FinishedOperation {
-    account: MemoryAccount,
-    connection: i64,
-}
-
-fn total_bytes(operations: &[FinishedOperation]) -> usize {
-    operations.iter().map(|operation| operation.account.bytes()).sum()
+pub struct RetainedMemory {
+    /// The accounts of finished operations, until all their allocations are freed. The allocator samples, so
+    /// there is about one account for every 64 KiB at most.
+    accounts: Mutex<BTreeMap<Tenant, Vec<MemoryAccount>>>,
+    /// The tenants that retain too much, and whose requests are refused.
+    suspended: Mutex<BTreeSet<Tenant>>,
+    /// Lets requests skip the lock of `suspended`.
+    has_suspended: AtomicBool,
 }
 
 impl RetainedMemory {
-    pub(super) fn record(&self, tenant: Tenant, connection: i64, account: &MemoryAccount) {
+    pub(super) fn record(&self, tenant: Tenant, account: &MemoryAccount) {
         if account.bytes() > 0 {
-            let finished = FinishedOperation { account: account.clone(), connection };
-            unattributed(|| self.0.lock().entry(tenant).or_default().push(finished));
+            unattributed(|| self.accounts.lock().entry(tenant).or_default().push(account.clone()));
         }
     }
 
-    /// Removes the empty accounts. Must be called periodically.
-    pub fn prune(&self) {
-        self.0.lock().retain(|_, operations| {
-            operations.retain(|operation| operation.account.bytes() > 0);
-            !operations.is_empty()
+    /// Returns the bytes of each tenant. Must be called periodically, because it also removes the empty accounts.
+    pub fn measure(&self) -> BTreeMap<Tenant, usize> {
+        let mut tenants = self.accounts.lock();
+        tenants.retain(|_, accounts| {
+            accounts.retain(|account| account.bytes() > 0);
+            !accounts.is_empty()
         });
-    }
 
-    /// Returns the tenant that retains the most.
-    pub fn heaviest(&self) -> Option<Tenant> {
-        let tenants = self.0.lock();
         tenants
             .iter()
-            .max_by_key(|(_, operations)| total_bytes(operations))
-            .map(|(tenant, _)| *tenant)
+            .map(|(tenant, accounts)| (*tenant, accounts.iter().map(MemoryAccount::bytes).sum()))
+            .collect()
     }
 
-    pub fn bytes_of(&self, tenant: Tenant) -> usize {
-        self.0.lock().get(&tenant).map_or(0, |operations| total_bytes(operations))
+    /// Replaces the set of suspended tenants, and returns the previous one.
+    pub fn set_suspended(&self, tenants: BTreeSet<Tenant>) -> BTreeSet<Tenant> {
+        let mut suspended = self.suspended.lock();
+        self.has_suspended.store(!tenants.is_empty(), Ordering::Relaxed);
+        std::mem::replace(&mut suspended, tenants)
     }
 
-    /// Returns a tenant's memory by the id of the connection that allocated it.
-    pub fn bytes_by_connection(&self, tenant: Tenant) -> HashMap<i64, usize> {
-        let mut bytes = HashMap::new();
-        for operation in self.0.lock().get(&tenant).into_iter().flatten() {
-            *bytes.entry(operation.connection).or_default() += operation.account.bytes();
+    pub fn has_suspended(&self) -> bool {
+        self.has_suspended.load(Ordering::Relaxed)
+    }
+
+    pub fn is_suspended(&self, tenant: Tenant) -> bool {
+        self.has_suspended() && self.suspended.lock().contains(&tenant)
+    }
+
+    /// Fails if the operation's tenant is suspended, unless the command is exempt.
+    pub fn admit(&self, operation: &Operation) -> Result<()> {
+        if self.is_suspended(operation.tenant) && !is_exempt(operation) {
+            return Err(CommandError::overloaded(
+                "this database keeps too much memory between requests; close cursors, transactions \
+                 and connections, or raise memory.limitGB",
+            ));
         }
-        bytes
+        Ok(())
     }
+}
 
-    /// Stops counting the memory that a tenant has retained so far.
-    pub fn forget(&self, tenant: Tenant) {
-        self.0.lock().remove(&tenant);
-    }
+/// An operator needs commands such as `killOp`. A `getMore` must report its closed cursor, so that a change stream resumes.
+fn is_exempt(operation: &Operation) -> bool {
+    let command = operation.command;
+    command.admission != Admission::Ordinary
+        || command.class == OperationClass::GetMore
+        || (command.scope == DatabaseScope::Admin && !operation.is_write)
 }

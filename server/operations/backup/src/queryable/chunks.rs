@@ -12,6 +12,7 @@ use quire_documents::BaseChunk;
 use quire_engine::{
     BatchOperation, Direction, DiskScheduler, EngineError, EngineResult, EntryVisitor, Space,
 };
+use quire_memory::unattributed;
 use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
@@ -158,7 +159,8 @@ impl BaseReader {
             return Ok(chunk);
         }
 
-        let chunk = Arc::new(self.repository.read_chunk(&handle.object)?);
+        // The cache has its own limit, and belongs to no tenant.
+        let chunk = Arc::new(unattributed(|| self.repository.read_chunk(&handle.object))?);
         let bytes = chunk.batch().bytes() + chunk.batch().len() * ENTRY_OVERHEAD_BYTES;
         self.cache.insert(number, chunk.clone(), bytes);
         Ok(chunk)

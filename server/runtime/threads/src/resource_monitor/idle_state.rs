@@ -1,89 +1,169 @@
-//! Evicts the idle state of a tenant whose finished operations have left too much memory behind.
+//! Evicts the state of tenants whose finished operations have left too much memory behind.
 //!
 //! Cursors, transactions and connections should reserve what they keep, so that a request is refused in time. This
-//! is the fallback for memory that no reservation covers. It frees the cheapest kind of state first, and
-//! measures again before the next.
+//! is the fallback for memory that no reservation covers. The allocator knows which tenant allocated that memory, but not
+//! which object holds it. The eviction therefore escalates, and measures again after each step:
+//!
+//! 1. Caches are cleared.
+//! 2. The tenant is suspended, and loses its operations, cursors and transactions.
+//! 3. Its connections are closed.
+//!
+//! The suspension lasts as long as the excess, so even memory that no step frees stops growing.
 
 use super::{CHECK_EVERY, check_interval, clear_parsed_definitions};
-use quire_memory::{MemoryPressure, Tenant};
+use quire_memory::{MemoryBudget, MemoryPressure, Tenant};
+use quire_request::client::Client;
+use quire_security::access_control::tenant_of;
 use quire_server_state::Server;
 use quire_tasks::Next;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-/// A tenant may retain its share plus the memory limit divided by this, for shared caches and errors of estimates.
+/// The memory limit divided by this may be retained without a reservation, for shared caches and errors of estimates.
 const TOLERANCE_DIVISOR: usize = 8;
 
-pub(super) fn limit(server: &Server) -> Next {
-    let budget = &server.workspace().memory;
-    let retained = &server.operations().retained;
-    retained.prune();
+/// The default share of requests. A smaller one leaves more room for caches, so it does not lower the threshold.
+const SHARE_MIN_DIVISOR: usize = 4;
 
-    let tolerance = budget.process.limit_bytes() / TOLERANCE_DIVISOR;
-    let bytes_max = budget.bytes_max().saturating_add(tolerance);
-    if budget.process.pressure() >= MemoryPressure::ShrinkCaches
-        && let Some(tenant) = retained.heaviest()
-        && retained.bytes_of(tenant) > bytes_max
-    {
-        evict(server, tenant, bytes_max, tolerance);
-        return Next::After(CHECK_EVERY);
+pub(super) fn limit(server: &Server) -> Next {
+    let retained = &server.operations().retained;
+    let mut victims = current_victims(server);
+    if victims.iter().any(|tenant| !retained.is_suspended(*tenant)) {
+        clear_parsed_definitions(server);
+        victims = current_victims(server);
     }
-    Next::After(check_interval(&budget.process))
+
+    let suspended_before = retained.set_suspended(victims.clone());
+    if victims.is_empty() {
+        return Next::After(check_interval(&server.workspace().memory.process));
+    }
+
+    for tenant in victims {
+        evict(server, tenant, suspended_before.contains(&tenant));
+    }
+    Next::After(CHECK_EVERY)
 }
 
-/// Frees state until the tenant retains at most `bytes_max`. Connections are closed only to free more than `tolerance`.
-fn evict(server: &Server, tenant: Tenant, bytes_max: usize, tolerance: usize) {
-    let retained = &server.operations().retained;
-    clear_parsed_definitions(server);
-    let bytes = retained.bytes_of(tenant);
-    if bytes <= bytes_max {
-        return;
+fn current_victims(server: &Server) -> BTreeSet<Tenant> {
+    let budget = &server.workspace().memory;
+    let retained = server.operations().retained.measure();
+    if budget.process.pressure() < MemoryPressure::ShrinkCaches {
+        return BTreeSet::new();
     }
+    select_victims(&retained, budget, budget.process.limit_bytes())
+}
 
-    // A waiting request would otherwise hide its cursor or transaction for as long as the client likes.
+/// Returns the tenants with the most unreserved memory, as many as account for the excess of all tenants together.
+fn select_victims(
+    retained: &BTreeMap<Tenant, usize>,
+    budget: &MemoryBudget,
+    limit_bytes: usize,
+) -> BTreeSet<Tenant> {
+    // All tenants together can reserve four thirds of the share (see `FairQuota`), or more by force.
+    let share = budget.bytes_max().max(limit_bytes / SHARE_MIN_DIVISOR);
+    let reserved = retained.keys().map(|tenant| budget.reserved_within_share(*tenant)).sum();
+    let reservable = share.saturating_add(share / 3).max(reserved);
+    let bytes_max = reservable.saturating_add(limit_bytes / TOLERANCE_DIVISOR);
+    let mut excess = retained.values().sum::<usize>().saturating_sub(bytes_max);
+
+    let mut unreserved: BinaryHeap<_> = retained
+        .iter()
+        .map(|(&tenant, bytes)| {
+            (bytes.saturating_sub(budget.reserved_within_share(tenant)), tenant)
+        })
+        .collect();
+    let mut victims = BTreeSet::new();
+    while excess > 0
+        && let Some((bytes, tenant)) = unreserved.pop()
+    {
+        victims.insert(tenant);
+        excess = excess.saturating_sub(bytes);
+    }
+    victims
+}
+
+fn evict(server: &Server, tenant: Tenant, is_repeated: bool) {
     for operation in server.operations().list() {
         if operation.tenant == tenant {
-            operation.cancel_if_holding_state();
+            operation.evict();
         }
     }
     let cursors = server.cursors().close_idle_of(tenant);
     let transactions = server
         .transactions()
         .end_transactions(|_, transaction| transaction.claim.tenant() == tenant);
+    let connections = if is_repeated { close_connections(server, tenant) } else { 0 };
 
-    let is_enough = retained.bytes_of(tenant) <= bytes_max;
-    let closed_connections = !is_enough && close_connections(server, tenant, tolerance);
-    if !is_enough && !closed_connections {
-        // Memory that nothing here can free must not lock the tenant out.
-        retained.forget(tenant);
+    if !is_repeated || connections > 0 {
+        tracing::warn!(
+            target: "CONTROL",
+            id = 7_148_004,
+            cursors,
+            transactions,
+            connections,
+            "Evicted the state of a database that kept too much memory between requests"
+        );
     }
-
-    tracing::warn!(
-        target: "CONTROL",
-        id = 7_148_004,
-        bytes,
-        cursors,
-        transactions,
-        closedConnections = closed_connections,
-        "Evicted the idle state of a database that kept too much memory between requests"
-    );
 }
 
-/// Closes connections that allocated the tenant's memory, if they account for more than `bytes_min`. Returns whether
-/// they did.
-///
-/// A connection can change its tenant, and all logins share one. Connections are therefore grouped by their
-/// current tenant, and only the heaviest group is closed.
-fn close_connections(server: &Server, tenant: Tenant, bytes_min: usize) -> bool {
-    let allocated = server.operations().retained.bytes_by_connection(tenant);
-    let mut groups = BTreeMap::<Tenant, usize>::new();
-    for client in server.host().clients() {
-        *groups.entry(client.last_tenant()).or_default() += allocated.get(&client.id).unwrap_or(&0);
+/// Closes the connections that belong to the tenant by their last request or by their user. Returns their number.
+fn close_connections(server: &Server, tenant: Tenant) -> usize {
+    // Users with privileges in `admin` usually work for other databases.
+    let is_its_user = |client: &Client| {
+        tenant != Tenant::of_database("admin")
+            && client.login.current().is_some()
+            && tenant_of(server.security(), client, "admin") == tenant
+    };
+
+    // Searching privileges is too slow for the lock that `close_connections` holds.
+    let ids: BTreeSet<_> = server
+        .host()
+        .clients()
+        .iter()
+        .filter(|client| client.last_tenant() == tenant || is_its_user(client))
+        .map(|client| client.id)
+        .collect();
+    server.host().close_connections(&|client| ids.contains(&client.id));
+    ids.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_memory::{MemoryCharge, MemoryUser};
+    use std::sync::Arc;
+
+    /// With a share of 120, all tenants together may retain 220.
+    const LIMIT: usize = 480;
+
+    /// Returns the positions of the victims, given the retained and the reserved bytes of each tenant.
+    fn victims(retained: &[usize], reserved: &[usize]) -> Vec<usize> {
+        let budget = Arc::new(MemoryBudget::new(120));
+        let tenant = |position: usize| Tenant::of_database(&position.to_string());
+
+        let mut charges = Vec::new();
+        for (position, bytes) in reserved.iter().enumerate() {
+            let mut charge =
+                tenant(position).enter(|| MemoryCharge::new(&budget, MemoryUser::Cursors));
+            charge.hold_anyway(*bytes);
+            charges.push(charge);
+        }
+
+        let by_tenant = (0..).map(tenant).zip(retained.iter().copied()).collect();
+        let selected = select_victims(&by_tenant, &budget, LIMIT);
+        (0..retained.len()).filter(|position| selected.contains(&tenant(*position))).collect()
     }
 
-    let heavy = groups.into_iter().filter(|(_, bytes)| *bytes > bytes_min);
-    let Some((heaviest, _)) = heavy.max_by_key(|(_, bytes)| *bytes) else { return false };
-    server.host().close_connections(&|client| {
-        client.last_tenant() == heaviest && allocated.contains_key(&client.id)
-    });
-    true
+    #[test]
+    fn threshold_applies_to_the_sum() {
+        assert!(victims(&[200, 20], &[]).is_empty());
+        assert_eq!(victims(&[70, 80, 75, 5], &[]), [1]);
+        assert_eq!(victims(&[100, 120, 130, 5], &[]), [1, 2]);
+    }
+
+    #[test]
+    fn reservation_protects_only_within_the_share() {
+        assert_eq!(victims(&[120, 60, 50], &[120]), [1]);
+        assert_eq!(victims(&[300, 20], &[300]), [0]);
+        assert!(victims(&[120, 120, 20], &[120, 120]).is_empty());
+    }
 }

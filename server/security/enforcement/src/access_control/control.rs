@@ -46,6 +46,10 @@ impl ExpectedUser {
 }
 
 impl AccessControl {
+    pub(crate) fn shrink_rights_cache(&self) {
+        self.rights.shrink();
+    }
+
     /// `is_enforced` is false during `transitionToAuth`, when logins work but are optional.
     pub fn new(is_enforced: bool, members: MemberKeys) -> AccessControl {
         AccessControl { is_enforced, members, ..AccessControl::default() }

@@ -141,9 +141,25 @@ impl RightsCache {
         Ok(Some(credentials))
     }
 
+    /// Frees the rights that no connection uses. The others stay cached, so that new connections need no copy.
+    pub(super) fn shrink(&self) {
+        let is_unused = |_: &UserName, rights: &mut Option<Arc<AccessRights>>| {
+            rights.as_ref().is_none_or(|rights| Arc::strong_count(rights) == 1)
+        };
+
+        // Free them after releasing the lock.
+        let unused: Vec<_> = self.rights.0.lock().1.extract_if(is_unused).collect();
+        drop(unused);
+        self.release_unused_reservations();
+    }
+
+    fn release_unused_reservations(&self) {
+        self.reservations.lock().retain(|reserved| reserved.rights.strong_count() > 0);
+    }
+
     /// Resolves a user's roles. Each user gets a copy of them, so this fails if memory is short.
     fn resolve(&self, documents: &Documents, user: UserRecord) -> Result<Arc<AccessRights>> {
-        self.reservations.lock().retain(|reserved| reserved.rights.strong_count() > 0);
+        self.release_unused_reservations();
 
         let tenant = Tenant::of_database(&user.name.database);
         let account = MemoryAccount::current().unwrap_or_default();
