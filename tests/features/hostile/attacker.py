@@ -60,15 +60,15 @@ def error_of(reply: RawBSONDocument) -> RawBSONDocument | None:
 
 
 class Connection:
-    def __init__(self, server: Server, user: str = USER) -> None:
+    def __init__(self, server: Server, user: str = USER, completes_login: bool = True) -> None:
         self._socket = socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS)
         self._input = self._socket.makefile("rb")
-        self._log_in(user)
+        self._log_in(user, completes_login)
 
-    def _log_in(self, user: str) -> None:
-        """SCRAM-SHA-256, as in RFC 7677."""
+    def _log_in(self, user: str, completes: bool) -> None:
+        """SCRAM-SHA-256, as in RFC 7677. An incomplete login lacks only the final empty message."""
         first = f"n={user},r=nonce"
-        start = {"mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode(), "options": {"skipEmptyExchange": True}}
+        start = {"mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode(), "options": {"skipEmptyExchange": completes}}
         challenge = self.run({"saslStart": 1} | start)["payload"].decode()
         fields = dict(part.split("=", 1) for part in challenge.split(","))
 
@@ -77,7 +77,7 @@ class Connection:
         final = f"c=biws,r={fields['r']}"
         signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{final}".encode(), "sha256")
         proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature, strict=True)))
-        assert self.run({"saslContinue": 1, "conversationId": 1, "payload": f"{final},p=".encode() + proof})["done"]
+        assert self.run({"saslContinue": 1, "conversationId": 1, "payload": f"{final},p=".encode() + proof})["done"] == completes
 
     def run(self, command: Document) -> RawBSONDocument:
         return self.exchange(encode(command))

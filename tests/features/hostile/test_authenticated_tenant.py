@@ -206,7 +206,7 @@ def test_connections_with_many_copies_of_their_privileges_are_evicted(tenant: Te
                 if resolved_by_login:
                     # The connection that allocates the copy is not the one that keeps it. An eviction can end its login.
                     with suppress(ConnectionError):
-                        Connection(tenant.server).close()
+                        Connection(tenant.server, completes_login=False).close()
                 connection.run({"find": f"{0:0200}"})
 
 

@@ -81,7 +81,7 @@ async fn respond(
     }
     let new = new_operation(server, client, command, request, &generic);
     client.note_tenant(new.tenant);
-    let mut running = server.operations().begin(new);
+    let running = server.operations().begin(new);
     let operation = &running.operation;
     let injected = match server.failpoints().fail_command.is_on() {
         true => Box::pin(fault_injection::before_command(server, client, command, operation)).await,
@@ -118,10 +118,6 @@ async fn respond(
     };
     if operation.wrote() {
         client.note_written();
-    }
-    if operation.tenant.is_anonymous() {
-        // A login leaves its user's privileges behind.
-        running.retaining_tenant = tenant_of(server.security(), client, "admin");
     }
     if let Some(audited) = audited {
         audited.end(outcome.as_ref().err());

@@ -48,6 +48,7 @@ pub struct Client {
     streamed: Mutex<Option<i64>>,
     closed: AtomicBool,
     last_tenant: Mutex<Tenant>,
+    user_tenant: Mutex<Option<Tenant>>,
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// Set once the client has left, if its connection may continue.
     lingering: Mutex<Option<QuotaClaim>>,
@@ -80,6 +81,7 @@ impl Client {
             streamed: Mutex::new(None),
             closed: AtomicBool::new(false),
             last_tenant: Mutex::new(Tenant::ANONYMOUS),
+            user_tenant: Mutex::default(),
             remote_end: OnceLock::new(),
             lingering: Mutex::new(None),
             tls: OnceLock::new(),
@@ -102,6 +104,15 @@ impl Client {
 
     pub fn note_tenant(&self, tenant: Tenant) {
         *self.last_tenant.lock() = tenant;
+    }
+
+    /// Returns the tenant of the user whose credential was verified last. The login may be incomplete or rejected.
+    pub fn user_tenant(&self) -> Option<Tenant> {
+        *self.user_tenant.lock()
+    }
+
+    pub fn note_user_tenant(&self, tenant: Tenant) {
+        *self.user_tenant.lock() = Some(tenant);
     }
 
     /// Returns the client's tenant until it authenticates.

@@ -409,7 +409,7 @@ impl Operations {
         if operation.client.is_closed() {
             operation.on_disconnect();
         }
-        Running { retaining_tenant: operation.tenant, operations: self.clone(), operation }
+        Running { operations: self.clone(), operation }
     }
 
     pub fn list(&self) -> Vec<Arc<Operation>> {
@@ -495,15 +495,13 @@ impl Operations {
 pub struct Running {
     operations: Arc<Operations>,
     pub operation: Arc<Operation>,
-    /// The tenant that is charged for the memory that the operation leaves behind.
-    pub retaining_tenant: Tenant,
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
         self.operations.running.lock().remove(&self.operation.id);
         self.operation.release_memory();
-        self.operations.retained.record(self.retaining_tenant, &self.operation.account);
+        self.operations.retained.record(&self.operation);
         self.operations.notify_waiters();
     }
 }

@@ -20,10 +20,18 @@ pub struct RetainedMemory {
 }
 
 impl RetainedMemory {
-    pub(super) fn record(&self, tenant: Tenant, account: &MemoryAccount) {
-        if account.bytes() > 0 {
-            unattributed(|| self.accounts.lock().entry(tenant).or_default().push(account.clone()));
+    pub(super) fn record(&self, operation: &Operation) {
+        let Operation { account, client, .. } = operation;
+        if account.bytes() == 0 {
+            return;
         }
+
+        // A login leaves its user's privileges behind, even if it does not complete.
+        let tenant = match client.user_tenant() {
+            Some(user_tenant) if operation.tenant.is_anonymous() => user_tenant,
+            _ => operation.tenant,
+        };
+        unattributed(|| self.accounts.lock().entry(tenant).or_default().push(account.clone()));
     }
 
     /// Returns the bytes of each tenant. Must be called periodically, because it also removes the empty accounts.

@@ -13,7 +13,6 @@
 use super::{CHECK_EVERY, check_interval, clear_parsed_definitions};
 use quire_memory::{MemoryBudget, MemoryPressure, Tenant};
 use quire_request::client::Client;
-use quire_security::access_control::tenant_of;
 use quire_server_state::Server;
 use quire_tasks::Next;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -53,6 +52,7 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
 }
 
 /// Returns the tenants with the most unreserved memory, as many as account for the excess of all tenants together.
+/// Their memory may never be freed, so any other tenant that exceeds the tolerance by itself is included.
 fn select_victims(
     retained: &BTreeMap<Tenant, usize>,
     budget: &MemoryBudget,
@@ -62,8 +62,12 @@ fn select_victims(
     let share = budget.bytes_max().max(limit_bytes / SHARE_MIN_DIVISOR);
     let reserved = retained.keys().map(|tenant| budget.reserved_within_share(*tenant)).sum();
     let reservable = share.saturating_add(share / 3).max(reserved);
-    let bytes_max = reservable.saturating_add(limit_bytes / TOLERANCE_DIVISOR);
+    let tolerance = limit_bytes / TOLERANCE_DIVISOR;
+    let bytes_max = reservable.saturating_add(tolerance);
     let mut excess = retained.values().sum::<usize>().saturating_sub(bytes_max);
+    if excess == 0 {
+        return BTreeSet::new();
+    }
 
     let mut unreserved: BinaryHeap<_> = retained
         .iter()
@@ -72,8 +76,8 @@ fn select_victims(
         })
         .collect();
     let mut victims = BTreeSet::new();
-    while excess > 0
-        && let Some((bytes, tenant)) = unreserved.pop()
+    while let Some((bytes, tenant)) = unreserved.pop()
+        && (excess > 0 || bytes > tolerance)
     {
         victims.insert(tenant);
         excess = excess.saturating_sub(bytes);
@@ -108,22 +112,14 @@ fn evict(server: &Server, tenant: Tenant, is_repeated: bool) {
 /// Closes the connections that belong to the tenant by their last request or by their user. Returns their number.
 fn close_connections(server: &Server, tenant: Tenant) -> usize {
     // Users with privileges in `admin` usually work for other databases.
-    let is_its_user = |client: &Client| {
-        tenant != Tenant::of_database("admin")
-            && client.login.current().is_some()
-            && tenant_of(server.security(), client, "admin") == tenant
+    let includes_users = tenant != Tenant::of_database("admin");
+    let belongs = |client: &Client| {
+        client.last_tenant() == tenant || (includes_users && client.user_tenant() == Some(tenant))
     };
 
-    // Searching privileges is too slow for the lock that `close_connections` holds.
-    let ids: BTreeSet<_> = server
-        .host()
-        .clients()
-        .iter()
-        .filter(|client| client.last_tenant() == tenant || is_its_user(client))
-        .map(|client| client.id)
-        .collect();
-    server.host().close_connections(&|client| ids.contains(&client.id));
-    ids.len()
+    let count = server.host().clients().iter().filter(|client| belongs(client)).count();
+    server.host().close_connections(&belongs);
+    count
 }
 
 #[cfg(test)]
@@ -156,8 +152,13 @@ mod tests {
     #[test]
     fn threshold_applies_to_the_sum() {
         assert!(victims(&[200, 20], &[]).is_empty());
-        assert_eq!(victims(&[70, 80, 75, 5], &[]), [1]);
-        assert_eq!(victims(&[100, 120, 130, 5], &[]), [1, 2]);
+        assert_eq!(victims(&[50, 58, 55, 45, 20], &[]), [1]);
+        assert_eq!(victims(&[50, 58, 55, 45, 40, 40], &[]), [1, 2]);
+    }
+
+    #[test]
+    fn large_victim_hides_no_other() {
+        assert_eq!(victims(&[300, 70, 20], &[]), [0, 1]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use quire_log::{Completeness, StateMachine};
 use quire_memory::Tenant;
 use quire_privileges::{
     AccessRights, AccessTarget, ActionSet, EXTERNAL, PrivilegeAction, Privileges,
-    RequiredPrivileges, ResourcePattern,
+    RequiredPrivileges, ResourcePattern, UserName,
 };
 use quire_protocol::Request;
 use quire_replset::MemberState;
@@ -67,6 +67,10 @@ pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> T
     let Some(user) = client.login.current() else { return client.anonymous_tenant() };
 
     let (_, rights) = &*user.rights.lock();
+    tenant_of_user(&user.name, rights, database)
+}
+
+pub(super) fn tenant_of_user(user: &UserName, rights: &AccessRights, database: &str) -> Tenant {
     if rights.privileges.covers_any_in(database) {
         return Tenant::of_database(database);
     }
@@ -78,8 +82,8 @@ pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> T
     });
     match own_database {
         Some(name) => Tenant::of_database(name),
-        None if user.name.database == "admin" => Tenant::WITHOUT_DATABASE,
-        None => Tenant::of_database(&user.name.database),
+        None if user.database == "admin" => Tenant::WITHOUT_DATABASE,
+        None => Tenant::of_database(&user.database),
     }
 }
 

@@ -3,6 +3,7 @@
 //! An authentication mechanism can obtain a user's rights, or report a failure, only through a
 //! [`LoginAttempt`]. Every mechanism is therefore throttled by the login queue, logged and audited.
 
+use super::authorization::tenant_of_user;
 use super::first_user::current_rights;
 use super::login_queue::{LoginQueue, LoginSource, LoginTurn, WaiterId};
 use crate::SecurityState;
@@ -83,6 +84,10 @@ impl<'a> LoginAttempt<'a> {
         // share may be exhausted, so its logins have a separate one. No database has a dot in its name.
         let tenant = Tenant::of_database(&format!("{}.logins", user.database));
         let (version, rights) = tenant.enter(|| current_rights(self.security, user, granted))?;
+        if let Some(rights) = &rights {
+            self.client.note_user_tenant(tenant_of_user(user, rights, "admin"));
+        }
+
         let rights = rights
             .filter(|rights| rights.admit(peer_addresses(self.client)))
             .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;
