@@ -238,9 +238,9 @@ def test_running_requests_do_not_accumulate_old_profiler_filters(tenant: Tenant,
 def test_unauthenticated_requests_do_not_run_a_profiler_filter(tenant: Tenant) -> None:
     database = tenant.new_user("owner", ["dbOwner"])
     database.command("profile", 1, filter={"command.ping": 1})
-    with tenant.server.client() as stranger:
-        stranger.hostile.command("ping", comment="from a stranger")
+    with tenant.server.client() as anonymous:
+        anonymous.hostile.command("ping", comment="from an anonymous client")
     database.command("ping", comment="from the owner")
 
     eventually(lambda: any("from the owner" in line for line in tenant.server.lines), "the owner's request is logged")
-    assert not any("from a stranger" in line for line in tenant.server.lines)
+    assert not any("from an anonymous client" in line for line in tenant.server.lines)
