@@ -24,8 +24,8 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-time-series"]),
     ("storage", &["quire-documents"]),
     ("server", &["quire-analysis", "quire-vectors"]),
-    ("server", &["quire-memory", "quire-privileges", "quire-failpoints"]),
-    ("server", &["quire-thread-clock"]),
+    ("server", &["quire-memory", "quire-failpoints"]),
+    ("server", &["quire-thread-clock", "quire-privileges"]),
     ("server", &["quire-tasks"]),
     ("server", &["quire-query", "quire-consensus"]),
     (

@@ -82,8 +82,8 @@ pub struct Documents {
     counts: Mutex<BTreeMap<CollectionId, CollectionCounts>>,
     /// The progress of the Raft snapshot being installed.
     installation: Mutex<Option<SnapshotInstallState>>,
-    /// Incremented when the catalog or an `admin.system.*` collection changes.
-    server_data_version: AtomicU64,
+    catalog_version: AtomicU64,
+    user_data_version: AtomicU64,
     written_bytes: AtomicU64,
     apply_time: Mutex<Duration>,
     /// Set after a storage write returned an error, since the write may nevertheless have taken
@@ -143,7 +143,8 @@ impl Documents {
             store_state: RwLock::new(stored.store_state),
             counts: Mutex::new(stored.counts),
             installation: Mutex::new(None),
-            server_data_version: AtomicU64::new(0),
+            catalog_version: AtomicU64::new(0),
+            user_data_version: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
             apply_time: Mutex::default(),
             is_write_uncertain: AtomicBool::new(false),
@@ -257,14 +258,15 @@ impl Documents {
         }
     }
 
-    /// Returns a counter of changes to the catalog and `admin.system.*` collections (users, roles).
-    /// Caches must read the counter before loading, and stay valid until it changes.
-    pub fn server_data_version(&self) -> u64 {
-        self.server_data_version.load(Ordering::Acquire)
+    /// Returns a counter of changes to the catalog. A cache must read the counter before loading,
+    /// and stays valid until it changes.
+    pub fn catalog_version(&self) -> u64 {
+        self.catalog_version.load(Ordering::Acquire)
     }
 
-    fn bump_server_data_version(&self) {
-        self.server_data_version.fetch_add(1, Ordering::Release);
+    /// Like [`Self::catalog_version`], for the `admin.system.*` collections, which hold users and roles.
+    pub fn user_data_version(&self) -> u64 {
+        self.user_data_version.load(Ordering::Acquire)
     }
 
     /// Compacts a collection and its indexes, to reclaim disk space.
@@ -385,7 +387,8 @@ impl Documents {
         *visible = VisibleState::of(stored.catalog, stored.deferred_layers);
         self.journals.invalidate();
         *self.store_state.write() = stored.store_state;
-        self.bump_server_data_version();
+        self.catalog_version.fetch_add(1, Ordering::Release);
+        self.user_data_version.fetch_add(1, Ordering::Release);
     }
 
     /// Writes the batch produced by applying log entries to the storage engine, and makes it
@@ -568,10 +571,14 @@ impl Documents {
         outcome.batch.append(&merged);
         self.compress_time_series(&mut outcome, &visible).map_err(fatal)?;
         let changed_counts = std::mem::take(&mut outcome.counts);
-        let changes_server_data = outcome.changes_server_data;
+        let changes_catalog = outcome.catalog.is_some();
+        let changes_user_data = outcome.changes_user_data;
         self.publish(outcome, after, rows)?;
-        if changes_server_data {
-            self.bump_server_data_version();
+        if changes_catalog {
+            self.catalog_version.fetch_add(1, Ordering::Release);
+        }
+        if changes_user_data {
+            self.user_data_version.fetch_add(1, Ordering::Release);
         }
         for (collection, changed) in changed_counts {
             match changed {

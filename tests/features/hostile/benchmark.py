@@ -21,6 +21,7 @@ LOADS = {
     "short computations": endless(1000) | {"maxTimeMS": 5},
     "large allocations": endless(1_500_000),
     "scripts": script("while (true) {}"),
+    "scripts in a joined view": {"aggregate": "items", "pipeline": [{"$unionWith": "scripted"}], "cursor": {}},
 }
 
 
@@ -38,6 +39,8 @@ def test_point_reads(load: str) -> None:
     # The attackers are processes, so that they do not share the reader's interpreter lock.
     with get_context("fork").Pool(CONNECTIONS) as attackers, Server(*LIMIT) as server, server.client() as client:
         client.bystander.items.insert_one({"_id": 1})
+        client.hostile.items.insert_one({})
+        client.hostile.create_collection("scripted", viewOn="items", pipeline=LOADS["scripts"]["pipeline"][1:])
         if LOADS[load]:
             attackers.starmap_async(repeat, [(server.uri, LOADS[load])] * CONNECTIONS, chunksize=1)
             time.sleep(3)

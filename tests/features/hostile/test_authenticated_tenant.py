@@ -2,23 +2,29 @@
 
 from __future__ import annotations
 
+import base64
+import json
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from threading import Barrier
+from urllib.error import HTTPError
 
 import pytest
 from attacker import PASSWORD, REPLY_TIMEOUT_SECONDS, USER, Connection
 from bson import Binary
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
+from operands import Document
 from pymongo.database import Database
 from pymongo.errors import OperationFailure, PyMongoError
 from test_mechanisms import endless, endless_loop, running, spare_connections
 from test_retained_memory import evictions, fill_caches, growing_branches
 
+from harness.programs import http, reserve_port
+from harness.replica_set import ReplicaSet
 from harness.server import Server
 from harness.waiting import eventually
 
@@ -60,13 +66,132 @@ def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
                 database.command("aggregate", 1, pipeline=pipeline, cursor={"batchSize": 0})
 
 
+def long_privileges(count: int, first: int = 0) -> list[Document]:
+    """Each takes about 600 bytes in a user's resolved privileges."""
+    return [{"resource": {"db": "hostile", "collection": f"{number:0200}"}, "actions": ["find"]} for number in range(first, first + count)]
+
+
+def create_large_roles(database: Database, count: int) -> list[Document]:
+    """Each takes about 12 MB in a user's resolved privileges."""
+    for number in range(count):
+        database.command("createRole", f"large{number}", roles=[], privileges=long_privileges(20_000, 20_000 * number))
+    return [{"role": f"large{number}", "db": database.name} for number in range(count)]
+
+
 @pytest.mark.tier2
 def test_copies_of_a_large_role_are_limited(tenant: Tenant) -> None:
-    privileges = [{"resource": {"db": "hostile", "collection": f"{n:0200}"}, "actions": ["find"]} for n in range(20_000)]
-    tenant.root.hostile.command("createRole", "large", roles=[], privileges=privileges)
-    for database in [tenant.new_user(f"user{number}", ["large"]) for number in range(40)]:
+    create_large_roles(tenant.root.hostile, 1)
+    for database in [tenant.new_user(f"user{number}", ["large0"]) for number in range(40)]:
         with suppress(OperationFailure):
             database.command("ping")
+
+
+@pytest.mark.tier2
+def test_changes_in_another_database_cost_connections_no_memory(tenant: Tenant) -> None:
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=create_large_roles(tenant.root.hostile, 1))
+
+    # A copy of the privileges for each connection would exceed the share, even a temporary one.
+    with ExitStack() as held, ThreadPoolExecutor(30) as threads:
+        connections = [held.enter_context(closing(Connection(tenant.server))) for _ in range(30)]
+        while connections:
+            name = f"new{len(connections)}"
+            tenant.root.other.create_collection(name)
+            tenant.root.other.command("createRole", name, roles=[], privileges=[])
+
+            for reply in threads.map(lambda connection: connection.run({"find": f"{0:0200}"}), connections):
+                assert reply["ok"], reply["errmsg"]
+            connections.pop()
+
+
+@pytest.mark.tier2
+def test_idle_connections_keep_no_outdated_privileges(tenant: Tenant) -> None:
+    database = tenant.root.hostile
+    database.command("createRole", "changed", roles=[], privileges=[])
+    database.command("createRole", "parent", roles=["changed", *create_large_roles(database, 1)], privileges=[])
+    database.command("createUser", USER, pwd=PASSWORD, roles=["parent"])
+
+    with ExitStack() as held:
+        connections = [held.enter_context(closing(Connection(tenant.server))) for _ in range(20)]
+        for number, connection in enumerate(connections):
+            privilege = {"resource": {"db": "hostile", "collection": f"c{number}"}, "actions": ["find"]}
+            database.command("updateRole", "changed", privileges=[privilege])
+
+            assert connection.run({"find": f"c{number}"})["ok"]
+            assert not connection.run({"find": f"c{number - 1}"})["ok"]
+
+
+def test_privileges_follow_a_role_that_is_deleted_and_restored(tenant: Tenant) -> None:
+    tenant.root.hostile.command("createRole", "reader", roles=["read"], privileges=[])
+    items = tenant.new_user("user", ["reader"]).items
+    items.find_one()
+
+    # Unlike `dropRole`, this leaves the user's document unchanged.
+    tenant.root.admin.command("grantRolesToUser", "root", roles=["__system"])
+    roles = tenant.root.admin.system.roles
+    deleted = roles.find_one_and_delete({})
+    with pytest.raises(OperationFailure, match="not authorized"):
+        items.find_one()
+
+    roles.insert_one(deleted)
+    items.find_one()
+
+
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_shared_privileges_do_not_keep_a_connection_logged_in(tenant: Tenant, is_recreated: bool) -> None:
+    database = tenant.root.hostile
+    database.command("createUser", USER, pwd=PASSWORD, roles=["read"])
+
+    with closing(Connection(tenant.server)) as first, closing(Connection(tenant.server)) as second:
+        if is_recreated:
+            database.command("dropUser", USER)
+            database.command("createUser", USER, pwd=PASSWORD, roles=["read"])
+            Connection(tenant.server).close()
+        else:
+            database.command("updateUser", USER, authenticationRestrictions=[{"clientSource": ["192.0.2.1"]}])
+
+        for connection in [first, second]:
+            assert "requires authentication" in connection.run({"find": "items"})["errmsg"]
+
+
+@pytest.mark.tier2
+def test_metrics_login_resolves_roles_within_the_limit() -> None:
+    port = reserve_port()
+    with Server(*LIMIT, "--auth", "--httpPort", str(port)) as server, ExitStack() as clients:
+        root = Tenant(server, clients).root
+        root.admin.command("createUser", "large", pwd="secret", roles=["clusterMonitor"])
+        for role in create_large_roles(root.hostile, 20):
+            root.admin.command("grantRolesToUser", "large", roles=[role])
+
+        def read_metrics(user: bytes) -> bytes:
+            return http(f"http://127.0.0.1:{port}/metrics", Authorization="Basic " + base64.b64encode(user + b":secret").decode())
+
+        with pytest.raises(HTTPError):
+            read_metrics(b"large")
+        assert read_metrics(b"root")
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.mark.tier2
+def test_forwarded_requests_reserve_their_privileges() -> None:
+    with ReplicaSet(auth=True).start(2, *LIMIT) as cluster, ExitStack() as held:
+        primary = cluster.primary()
+        (secondary,) = cluster.secondaries()
+        database = cluster.direct(primary).hostile
+        roles = create_large_roles(database, 1)
+
+        for number in range(20):
+            user = f"user{number}"
+            database.command("createUser", user, pwd=PASSWORD, roles=[*roles, "readWrite"], writeConcern={"w": 2})
+            eventually(lambda user=user: cluster.direct(secondary).hostile.command("usersInfo", user)["users"], "the user is replicated")
+
+            # The forwarded request makes the primary's copy, and the second connection keeps it.
+            with closing(Connection(secondary, user)) as connection:
+                reply = connection.run({"aggregate": "items", "pipeline": [{"$merge": "copies"}], "cursor": {}})
+            if not reply["ok"]:
+                break
+            held.enter_context(closing(Connection(primary, user)))
+
+        assert "memory.requestsGB" in reply["errmsg"]
 
 
 @pytest.mark.tier2
@@ -133,6 +258,18 @@ def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path
             database.command(command)
 
 
+def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:
+    roles = [f"{number:010000}" for number in range(20)]
+    for role in roles:
+        tenant.root.hostile.command("createRole", role, roles=[], privileges=[])
+    with pytest.raises(OperationFailure, match="not authorized"):
+        tenant.new_user("user", roles).items.find_one()
+
+    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    (denied,) = [record for record in records if record["atype"] == "authCheck"]
+    assert (len(denied["roles"]), denied["omittedRoles"]) == (3, 17)
+
+
 def test_long_password_is_not_normalised(tenant: Tenant) -> None:
     database = tenant.new_user("owner", ["dbOwner"])
     with pytest.raises(OperationFailure, match="password is longer"):
@@ -190,24 +327,28 @@ def test_sessions_are_left_for_others(tenant: Tenant) -> None:
 
 @pytest.mark.tier2
 @pytest.mark.parametrize("resolved_by_login", [False, True])
-def test_connections_with_many_copies_of_their_privileges_are_evicted(tenant: Tenant, resolved_by_login: bool) -> None:
-    # Each copy is too small to be reserved.
-    privileges = [{"resource": {"db": "hostile", "collection": f"{number:0200}"}, "actions": ["find"]} for number in range(120)]
-    tenant.root.hostile.command("createRole", "medium", roles=[], privileges=privileges)
+def test_connections_of_many_users_with_medium_roles_are_evicted(tenant: Tenant, resolved_by_login: bool) -> None:
+    tenant.root.hostile.command("createRole", "medium", roles=[], privileges=[])
     tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=["medium"])
-    tenant.root.other.create_collection("changed")
+
+    # Copy the user, because deriving thousands of credentials is slow.
+    users = [f"user{number}" for number in range(spare_connections(tenant.root))]
+    stored = tenant.root.admin.system.users
+    original = stored.find_one({"user": USER})
+    stored.insert_many(original | {"_id": f"hostile.{user}", "user": user} for user in users)
 
     with ExitStack() as held:
-        connections = [held.enter_context(closing(Connection(tenant.server))) for _ in range(spare_connections(tenant.root))]
+        connections = {user: held.enter_context(closing(Connection(tenant.server, user))) for user in users}
+        # Each user's copy is too small to be reserved.
+        tenant.root.hostile.command("updateRole", "medium", privileges=long_privileges(120))
+
         with pytest.raises(ConnectionError):
-            for connection in connections * 2:
-                # A catalog change invalidates the cached privileges.
-                tenant.root.other.command("collMod", "changed")
+            for user in users * 2:
                 if resolved_by_login:
                     # The connection that allocates the copy is not the one that keeps it. An eviction can end its login.
                     with suppress(ConnectionError):
-                        Connection(tenant.server, completes_login=False).close()
-                connection.run({"find": f"{0:0200}"})
+                        Connection(tenant.server, user, completes_login=False).close()
+                connections[user].run({"find": f"{0:0200}"})
 
 
 @pytest.mark.tier2

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import socket
 import struct
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -22,13 +23,13 @@ from pymongo.database import Database
 from pymongo.errors import PyMongoError
 
 from harness.scaling_requests import fields
-from harness.server import Server
+from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
 from harness.wire import op_msg
 
 pytestmark = pytest.mark.tier2
 
-IDLE_STATE_EVICTED = 7148004
+STATE_EVICTED = 7148004
 
 # Returns the commands of the round with this number.
 Round = Callable[[int], list[Document]]
@@ -39,7 +40,7 @@ WILDCARD_INDEX = {"key": {"$**": 1}, "name": "wildcard", "wildcardProjection": {
 @pytest.fixture
 def server() -> Iterator[Server]:
     """Afterwards, checks that the memory stayed within the limit, and that another database is served."""
-    with Server(*LIMIT) as server, server.client(retryReads=False, retryWrites=False) as client:
+    with Server(*LIMIT, *TEST_COMMANDS) as server, server.client(retryReads=False, retryWrites=False) as client:
         client.hostile.unique.create_index("a", unique=True, collation={"locale": "en", "strength": 5})
         client.hostile.items.insert_many({"a": 1} for _ in range(9))
         client.hostile.large.insert_one({"a": [1, 2, 3, "x" * 4_000_000]})
@@ -55,7 +56,7 @@ def server() -> Iterator[Server]:
 
 
 def evictions(server: Server) -> int:
-    return sum(f'"id":{IDLE_STATE_EVICTED}' in line for line in server.lines)
+    return sum(f'"id":{STATE_EVICTED}' in line for line in server.lines)
 
 
 def first_error(server: Server, held: ExitStack, rounds: int, commands: Round) -> str | None:
@@ -141,23 +142,44 @@ def test_caches_of_a_profiler_filter_are_cleared(server: Server) -> None:
         eventually(is_profiled, "the filter still matches")
 
 
-def provoke_eviction(server: Server, databases: int = 1) -> None:
-    # A transaction keeps its read concern as it was sent.
-    levels = bson.encode({"level": "local"})[4:-1] * 30_000
-    concern = RawBSONDocument(struct.pack("<i", len(levels) + 5) + levels + b"\0")
+def test_transactions_keep_no_repeated_fields_of_their_read_concern(server: Server) -> None:
+    def with_repeated_level(level: str | None) -> Round:
+        levels = bson.encode({"level": level})[4:-1] * 70_000
+        concern = RawBSONDocument(struct.pack("<i", len(levels) + 5) + levels + b"\0")
+        return lambda _: transaction({"find": "items", "readConcern": concern})
 
-    def start(number: int) -> list[Document]:
-        return transaction({"find": "items", "readConcern": concern, "$db": f"hostile{number % databases or ''}"})
+    # Like MongoDB, the server ignores null fields.
+    with ExitStack() as held:
+        assert first_error(server, held, 1, with_repeated_level("local")) == "BSON field 'readConcern.level' is a duplicate field"
+        assert not first_error(server, held, 400, with_repeated_level(None))
+    assert status_mib(server.pid, "RssAnon") < 200
+
+
+def provoke_eviction(server: Server, databases: int = 1) -> None:
+    def leak(number: int) -> list[Document]:
+        # The server measures periodically, and never frees what is leaked in between.
+        time.sleep(0.005)
+        return [{"quireDefect": "leak", "$db": f"hostile{number % databases or ''}"}]
 
     # The eviction may include the connection.
     with ExitStack() as held, suppress(ConnectionError):
-        first_error(server, held, 1100, start)
-
-
-@pytest.mark.parametrize("databases", [1, 8])
-def test_transactions_without_a_reservation_are_evicted(server: Server, databases: int) -> None:
-    provoke_eviction(server, databases)
+        first_error(server, held, 1100, leak)
     eventually(lambda: evictions(server), "the eviction is logged")
+
+
+def test_leaking_database_is_suspended_and_loses_its_transactions(server: Server) -> None:
+    with server.client() as client, ExitStack() as held:
+        assert not first_error(server, held, 3, lambda _: transaction({"find": "items"}))
+        assert not first_error(server, held, 1, lambda _: transaction({"find": "items", "$db": "other"}))
+
+        # A database that keeps trying must not leak any further.
+        for _ in range(5):
+            provoke_eviction(server)
+        assert client.admin.command("serverStatus")["transactions"]["currentOpen"] == 1
+
+
+def test_small_leaks_of_several_databases_add_up(server: Server) -> None:
+    provoke_eviction(server, databases=8)
 
 
 def test_eviction_includes_a_waiting_cursor(server: Server) -> None:

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug)]
 pub struct TransactionInfo {
-    /// The read concern as sent by the client.
+    /// The read concern as sent by the client, without null fields.
     pub read_concern: Option<DocBuf>,
     /// The transaction's read timestamp, or a slightly earlier one.
     pub read_at: Timestamp,

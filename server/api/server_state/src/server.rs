@@ -24,7 +24,7 @@ use quire_request::operations::{Operation, Operations};
 use quire_request::query_randomness::QueryRandomness;
 use quire_search::SearchService;
 use quire_security::SecurityState;
-use quire_security::access_control::AccessControl;
+use quire_security::access_control::{AccessControl, LoginOperations};
 use quire_security::audit::AuditLog;
 use quire_security::secrets::{Keyring, Secrets};
 use quire_tasks::TaskSupervisor;
@@ -141,12 +141,20 @@ impl Server {
         ));
         let parameters = Arc::new(parts.parameters);
         let counters = Arc::new(Counters::default());
+        let operations = Arc::new(Operations::default());
+        let login_operations = LoginOperations {
+            registry: operations.clone(),
+            pool: parts.compute_pool.clone(),
+            memory: workspace.memory.clone(),
+            host: host.clone(),
+        };
         let security = SecurityState::new(
             parts.access,
             parts.audit_log,
             groups.clone(),
             parameters.clone(),
             host.clone(),
+            login_operations,
             info.process,
         );
         let secrets = Secrets::new(parts.keyring, groups.clone(), host.clone());
@@ -179,7 +187,7 @@ impl Server {
             security: Arc::new(security),
             secrets,
             ingress: Ingress::default(),
-            operations: Arc::default(),
+            operations,
             cursors: Cursors::default(),
             sessions,
             transactions,

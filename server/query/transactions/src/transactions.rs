@@ -14,7 +14,8 @@ use crate::SessionContext;
 use crate::checkouts::{
     CheckedOutSession, SessionTransaction, TransactionStatement, TxnNumberUse, too_old,
 };
-use quire_bson::Timestamp;
+use quire_bson::fields::is_absent;
+use quire_bson::{DocBuf, DocBuilder, Timestamp};
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{CommitDeadline, OpenTransaction, SessionStatus};
@@ -112,10 +113,20 @@ fn begin(
     let times = (now, now.saturating_add(lifetime.unwrap_or(i64::MAX)));
     let at = open.read_at();
     let read_at = Timestamp { time: at.seconds(), increment: at.increment() };
-    let info = TransactionInfo::new(context.generic.read_concern.clone(), read_at, times);
+    let read_concern = context.generic.read_concern.as_ref().map(without_null_fields);
+    let info = TransactionInfo::new(read_concern, read_at, times);
     let transaction = SessionTransaction::new((number, open), info, context.client, stats, claim);
     context.operation.stats.belongs_to(&transaction.info);
     Ok(transaction)
+}
+
+/// Copies a validated read concern. Only its null fields can repeat, so the copy is small.
+fn without_null_fields(concern: &DocBuf) -> DocBuf {
+    let mut copy = DocBuilder::new();
+    for element in concern.as_raw().iter().filter(|element| !is_absent(element.value())) {
+        copy.append_element(element);
+    }
+    copy.finish()
 }
 
 fn find(

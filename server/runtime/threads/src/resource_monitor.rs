@@ -2,8 +2,8 @@
 //!
 //! They have their own threads, so they keep working while all Tokio workers are blocked.
 
-mod idle_state;
 mod old_catalogs;
+mod retained_memory;
 
 use quire_execution::clear_collection_caches;
 use quire_memory::{MemoryPressure, ProcessMemory};
@@ -32,9 +32,9 @@ pub fn start(server: &Arc<Server>) -> io::Result<()> {
         .spawn_thread(Task::new("old-catalogs"), move || Ok(old_catalogs::limit(&limited)))?;
 
     let evicting = server.clone();
-    server
-        .tasks()
-        .spawn_thread(Task::new("idle-state"), move || Ok(idle_state::limit(&evicting)))?;
+    server.tasks().spawn_thread(Task::new("retained-memory"), move || {
+        Ok(retained_memory::limit(&evicting))
+    })?;
 
     let mut detector = CpuStallDetector::default();
     let watched = server.clone();

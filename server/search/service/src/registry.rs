@@ -52,7 +52,7 @@ impl IndexRegistry {
     /// Adds the catalog's indexes, and removes all others with their files below `root`.
     pub fn synchronise(&self, documents: &Documents, root: Option<&Path>) {
         let inputs = Inputs {
-            catalog_version: documents.server_data_version(),
+            catalog_version: documents.catalog_version(),
             built: self.all().iter().map(|index| (index.key, index.is_built())).collect(),
         };
         if self.synchronised.lock().as_ref() == Some(&inputs) {

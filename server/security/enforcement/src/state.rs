@@ -1,6 +1,6 @@
 //! The state that authentication, authorization and auditing share.
 
-use crate::access_control::{AccessControl, ProviderKeys};
+use crate::access_control::{AccessControl, LoginOperations, ProviderKeys};
 use crate::audit::AuditLog;
 use quire_bson::ObjectId;
 use quire_compat::parameters::Parameters;
@@ -14,6 +14,7 @@ pub struct SecurityState {
     pub(crate) groups: Arc<GroupRouter>,
     pub(crate) parameters: Arc<Parameters>,
     pub(crate) host: Arc<dyn Host>,
+    pub(crate) login_operations: LoginOperations,
     /// Identifies this process in audit records.
     pub(crate) process: ObjectId,
 }
@@ -25,9 +26,10 @@ impl SecurityState {
         groups: Arc<GroupRouter>,
         parameters: Arc<Parameters>,
         host: Arc<dyn Host>,
+        login_operations: LoginOperations,
         process: ObjectId,
     ) -> SecurityState {
-        SecurityState { access, audit_log, groups, parameters, host, process }
+        SecurityState { access, audit_log, groups, parameters, host, login_operations, process }
     }
 
     pub fn is_enforced(&self) -> bool {

@@ -39,7 +39,7 @@ pub use pattern::{AccessTarget, ResourcePattern};
 pub use privileges::{Privilege, Privileges, append_privileges};
 pub use required_privileges::RequiredPrivileges;
 pub use restrictions::{PeerAddresses, Restrictions};
-pub use rights::AccessRights;
+pub use rights::{AccessRights, LoginRights, RightsSources, SharedRights};
 pub use role_record::RoleRecord;
 pub use user_record::{UserRecord, append_credentials};
 

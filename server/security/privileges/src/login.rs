@@ -1,6 +1,6 @@
 //! The authentication state of a connection.
 
-use crate::{AccessRights, MemberKeys, RoleName, UserName, digest_of};
+use crate::{AccessRights, LoginRights, MemberKeys, RoleName, UserName, digest_of};
 use parking_lot::Mutex;
 use quire_sasl::ScramServerChallenge;
 use std::fmt;
@@ -27,25 +27,28 @@ pub struct LoggedIn {
     /// The roles granted by a certificate or token. If `None`, the roles come from the user
     /// document.
     pub granted: Option<Vec<RoleName>>,
-    /// The user's cached privileges and roles, with the version of the user and role data from
-    /// which they were read.
-    pub rights: Mutex<(u64, Arc<AccessRights>)>,
+    pub rights: Mutex<LoginRights>,
     /// When a token-based login expires and needs reauthentication, in milliseconds since the Unix
     /// epoch.
     expires: Option<i64>,
 }
 
 impl LoggedIn {
+    /// Returns the user's latest known rights, which may be too old to authorise a request.
+    pub fn cached_rights(&self) -> Arc<AccessRights> {
+        self.rights.lock().shared.get()
+    }
+
     /// Returns the cached roles in the format of `$$USER_ROLES`.
     pub fn role_documents(&self) -> Arc<[quire_bson::Bson]> {
-        self.rights.lock().1.role_documents.clone()
+        self.cached_rights().role_documents.clone()
     }
 
     pub fn new(
         name: UserName,
         mechanism: &'static str,
         granted: Option<Vec<RoleName>>,
-        rights: (u64, Arc<AccessRights>),
+        rights: LoginRights,
     ) -> LoggedIn {
         let digest = digest_of(&name.user, &name.database);
         LoggedIn { name, mechanism, digest, granted, rights: Mutex::new(rights), expires: None }
@@ -58,10 +61,6 @@ impl LoggedIn {
     /// Returns whether the user must reauthenticate.
     pub fn has_expired(&self, now: i64) -> bool {
         self.expires.is_some_and(|expires| now >= expires)
-    }
-
-    pub fn roles(&self) -> Vec<RoleName> {
-        self.rights.lock().1.roles.clone()
     }
 }
 
@@ -116,7 +115,7 @@ impl LoginState {
 
     /// Logs the connection in as the server's internal user, which has all privileges.
     pub fn log_in_as_server(&self) {
-        let rights = (u64::MAX, MemberKeys::rights());
+        let rights = LoginRights::permanent(MemberKeys::rights());
         self.log_in(Arc::new(LoggedIn::new(MemberKeys::name(), "", None, rights)));
     }
 

@@ -67,8 +67,8 @@ pub(super) struct StepOutcome {
     /// The new document counts of changed collections; `None` for a dropped collection.
     pub(super) counts: BTreeMap<CollectionId, Option<CollectionCounts>>,
     pub(super) sessions: WrittenSessions,
-    /// Whether users, roles or the catalog changed.
-    pub(super) changes_server_data: bool,
+    /// Whether users or roles may have changed.
+    pub(super) changes_user_data: bool,
 }
 
 impl<'a> Step<'a> {
@@ -233,16 +233,19 @@ impl<'a> Step<'a> {
         }
         put_applied(&mut self.batch, position);
         let changed = !Arc::ptr_eq(&self.catalog, &self.before);
-        let changes_server_data = changed || self.counts.keys().any(|id| self.is_server_data(*id));
+        let changes_user_data =
+            self.counts.keys().chain(&self.edited).any(|id| self.may_hold_user_data(*id));
         let Step { batch, catalog, counts, sessions, .. } = self;
         let catalog = changed.then_some(catalog);
-        StepOutcome { batch, catalog, counts, sessions, changes_server_data }
+        StepOutcome { batch, catalog, counts, sessions, changes_user_data }
     }
 
-    /// Returns whether the collection is one of `admin.system.*`.
-    fn is_server_data(&self, id: CollectionId) -> bool {
-        let found = self.catalog.collection(id).map(|collection| &collection.namespace);
-        found.is_some_and(|namespace| namespace.is_system() && namespace.database() == "admin")
+    /// Returns whether the collection is one of `admin.system.*`, or was before this batch.
+    fn may_hold_user_data(&self, id: CollectionId) -> bool {
+        let versions = [&self.before, &self.catalog].map(|catalog| catalog.collection(id));
+        versions.into_iter().flatten().any(|collection| {
+            collection.namespace.is_system() && collection.namespace.database() == "admin"
+        })
     }
 
     fn change_catalog(&mut self, effect: &Effect) -> Result<(), EngineError> {

@@ -835,7 +835,7 @@ fn counts_use_prior_row_metadata() {
 }
 
 #[test]
-fn user_changes_bump_server_data_version() {
+fn catalog_and_user_data_have_separate_versions() {
     let users = CollectionId(2);
     let create_users = Effect::CreateCollection {
         id: users,
@@ -853,10 +853,19 @@ fn user_changes_bump_server_data_version() {
     };
     let created = vec![create(COLLECTION, "c", Layout::ById), create_users];
     let (_, documents) = applied(created);
-    let version = || documents.server_data_version();
-    let before = version();
-    documents.apply(&[entry(3, vec![insert(300, doc! {"_id": 1})])]).unwrap();
-    assert_eq!(version(), before);
-    documents.apply(&[entry(4, vec![user(400)])]).unwrap();
-    assert!(version() > before);
+    // Each effect, and whether it changes the catalog and the user data.
+    let cases = [
+        (insert(300, doc! {"_id": 1}), false, false),
+        (user(400), false, true),
+        (Effect::DropCollection { id: COLLECTION }, true, false),
+        (Effect::DropCollection { id: users }, true, true),
+    ];
+    for (index, (effect, changes_catalog, changes_users)) in (3..).zip(cases) {
+        let catalog_version = documents.catalog_version();
+        let user_data_version = documents.user_data_version();
+        documents.apply(&[entry(index, vec![effect])]).unwrap();
+
+        assert_eq!(documents.catalog_version() > catalog_version, changes_catalog, "{index}");
+        assert_eq!(documents.user_data_version() > user_data_version, changes_users, "{index}");
+    }
 }

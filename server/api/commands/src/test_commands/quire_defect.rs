@@ -11,27 +11,35 @@ use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::hint::black_box;
 
+const LEAK_BYTES: usize = 512 << 10;
+
 pub const COMMAND: Command = Command::new(
     "quireDefect",
-    "With 'allocate', allocates without accounting; with 'spin', computes without yielding until it is killed",
+    "With 'allocate', allocates without accounting; with 'leak', leaks 512 KiB; with 'spin', computes without yielding until it is killed",
     OVER_ALL_DATABASES,
     Audit::None,
     DataUse::Inspects,
     Handler::Sync(run),
 )
-.in_admin()
 .for_tests();
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     match context.target() {
         RawValue::String("allocate") => allocate(),
+        RawValue::String("leak") => {
+            black_box(vec![1_u8; LEAK_BYTES].leak());
+        }
         RawValue::String("spin") => {
             while context.operation.check().is_ok() {
                 black_box((0..100_000_u64).map(black_box).sum::<u64>());
             }
         }
-        _ => return Err(CommandError::bad_value(r#"quireDefect must be "allocate" or "spin""#)),
+        _ => {
+            return Err(CommandError::bad_value(
+                r#"quireDefect must be "allocate", "leak" or "spin""#,
+            ));
+        }
     }
     Ok(Reply::with(|_| {}))
 }

@@ -72,8 +72,16 @@ impl ReadConcern {
 
     pub fn parse(concern: RawDoc<'_>) -> Result<ReadConcern> {
         let mut read = ReadConcern::default();
+        let mut seen = Vec::new();
         for element in concern {
             let value = element.value();
+            if !is_absent(value) {
+                if seen.contains(&element.key()) {
+                    return Err(fields::duplicate(&format!("readConcern.{}", element.key())));
+                }
+                seen.push(element.key());
+            }
+
             match element.key() {
                 "level" if is_absent(value) => {}
                 "level" => read.level = Some(ReadConcernLevel::parse(value)?),

@@ -59,15 +59,14 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
 }
 
 /// Returns the tenant whose share of memory and CPUs a client's request to `database` uses. It
-/// depends on the rights that the client had at its last request.
+/// depends on the user's cached rights.
 pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> Tenant {
     if !security.access.is_enforced() {
         return Tenant::of_database(database);
     }
     let Some(user) = client.login.current() else { return client.anonymous_tenant() };
 
-    let (_, rights) = &*user.rights.lock();
-    tenant_of_user(&user.name, rights, database)
+    tenant_of_user(&user.name, &user.cached_rights(), database)
 }
 
 pub(super) fn tenant_of_user(user: &UserName, rights: &AccessRights, database: &str) -> Tenant {
@@ -102,41 +101,51 @@ pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc
     let Some(user) = client.login.current() else {
         return unauthenticated_rights(security, client);
     };
-    let (version, before) = user.rights.lock().clone();
-    if version >= documents.server_data_version() {
+
+    // Read the current version last. If another connection has replaced the rights, it is then newer
+    // than `validated_at`, and this connection checks the new restrictions.
+    let (validated_at, before) = {
+        let rights = user.rights.lock();
+        (rights.validated_at, rights.shared.get())
+    };
+    if validated_at >= documents.user_data_version() {
         return Ok(Some(before));
     }
     // During a resynchronisation the users are missing, but have not been dropped.
-    let is_resynchronising = || documents.completeness() == Completeness::Partial;
-    if is_resynchronising() {
+    let keeps_cached_rights = || {
+        documents.completeness() == Completeness::Partial && before.admit(peer_addresses(client))
+    };
+    if keeps_cached_rights() {
         return Ok(Some(before));
     }
-    let (version, rights) = current_rights(security, &user.name, user.granted.as_deref())?;
-    let is_still_valid = |now: &Arc<AccessRights>| {
+    let found = current_rights(security, &user.name, user.granted.as_deref())?;
+    let is_still_valid = |now: &AccessRights| {
         let is_same = match before.is_expected {
             true => now.is_expected || security.access.expected.is_created_here(),
             false => now.are_of_same_user(&before),
         };
         is_same && now.admit(peer_addresses(client))
     };
-    match rights.filter(is_still_valid) {
-        Some(now) => {
-            *user.rights.lock() = (version, now.clone());
-            Ok(Some(now))
-        }
-        None if is_resynchronising() => Ok(Some(before)),
-        None => {
-            tracing::info!(
-                target: "ACCESS",
-                id = 20245,
-                ctx = client.name(),
-                user = %user.name,
-                "Removed deleted user from session cache of user information"
-            );
-            client.login.log_out();
-            unauthenticated_rights(security, client)
+    if let Some(rights) = found {
+        let now = rights.shared.get();
+        if is_still_valid(&now) {
+            *user.rights.lock() = rights;
+            return Ok(Some(now));
         }
     }
+    if keeps_cached_rights() {
+        return Ok(Some(before));
+    }
+
+    tracing::info!(
+        target: "ACCESS",
+        id = 20245,
+        ctx = client.name(),
+        user = %user.name,
+        "Removed deleted user from session cache of user information"
+    );
+    client.login.log_out();
+    unauthenticated_rights(security, client)
 }
 
 /// Localhost exception: while no user exists, a local client may create the first user and initiate

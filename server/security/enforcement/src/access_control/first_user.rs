@@ -8,7 +8,9 @@ use super::sasl::salt;
 use crate::SecurityState;
 use quire_errors::{CommandError, Result};
 use quire_log::{Completeness, StateMachine};
-use quire_privileges::{AccessRights, Restrictions, RoleName, UserName, UserRecord};
+use quire_privileges::{
+    AccessRights, LoginRights, Restrictions, RoleName, SharedRights, UserName, UserRecord,
+};
 use quire_sasl::{ScramCredentials, ScramMechanism};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -69,20 +71,20 @@ pub(super) fn expected_record(
     Ok(is_initial_user.then_some(record))
 }
 
-/// Returns a user's current privileges, and the version of the user data that they were read from.
+/// Returns a user's current rights, or `None` for an unknown user.
 /// The initial user's privileges come from memory until its user document exists.
 pub(super) fn current_rights(
     security: &SecurityState,
     name: &UserName,
     granted: Option<&[RoleName]>,
-) -> Result<(u64, Option<Arc<AccessRights>>)> {
+) -> Result<Option<LoginRights>> {
     let documents = &security.groups.metadata().documents;
     // Read the version first, so that a concurrent change to users or roles triggers another
     // lookup.
-    let version = documents.server_data_version();
+    let version = documents.user_data_version();
     let Some(record) = expected_record(security, name)? else {
         return security.access.rights.lookup(documents, name, granted);
     };
     let expected = AccessRights { is_expected: true, ..rights(documents, record)? };
-    Ok((version, Some(Arc::new(expected))))
+    Ok(Some(LoginRights { validated_at: version, shared: SharedRights::fixed(Arc::new(expected)) }))
 }

@@ -29,14 +29,15 @@ pub async fn authorize_http_request(
     }
     let Some((user, password)) = authorization.and_then(parse_basic_auth) else { return false };
 
-    let rights = authenticate(security, &Client::new(0, remote), user, password).await;
+    let client = Arc::new(Client::new(0, remote));
+    let rights = authenticate(security, &client, user, password).await;
     let status = ActionSet::of(&[PrivilegeAction::ServerStatus]);
     rights.is_ok_and(|rights| rights.privileges.allow(&AccessTarget::Cluster, status))
 }
 
 async fn authenticate(
     security: &Arc<SecurityState>,
-    client: &Client,
+    client: &Arc<Client>,
     user: UserName,
     password: Zeroizing<String>,
 ) -> Result<Arc<AccessRights>> {
@@ -52,8 +53,8 @@ async fn authenticate(
         return Err(attempt.reject("wrong password"));
     }
 
-    let (_, rights) = attempt.accept(&user, None)?;
-    Ok(rights)
+    let rights = security.login_operations.run(client, &user, || attempt.accept(&user, None))?;
+    Ok(rights.shared.get())
 }
 
 /// Parses a Basic `Authorization` header into a user of `admin` and a password.

@@ -7,7 +7,9 @@
 use crate::SecurityState;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_privileges::{LoggedIn, MemberKeys, UserName, append_role_names, role_names};
+use quire_privileges::{
+    LoggedIn, LoginRights, MemberKeys, UserName, append_role_names, role_names,
+};
 use quire_request::client::Client;
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ const USER_ID: &str = "$impersonatedUserId";
 /// Adds the client's authenticated user, if any, to a forwarded command.
 pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     let Some(user) = client.login.current() else { return };
-    let rights = user.rights.lock().1.clone();
+    let rights = user.cached_rights();
     command.append_with(IMPERSONATION_ARGUMENT, |audit| {
         audit.append_with(USER, |name| user.name.append(name));
         audit.append_array(ROLES, |list| append_role_names(list, &rights.roles));
@@ -47,7 +49,7 @@ impl Drop for Impersonation<'_> {
 /// the returned guard is dropped.
 pub fn impersonate<'a>(
     security: &SecurityState,
-    client: &'a Client,
+    client: &'a Arc<Client>,
     command: RawDoc<'_>,
 ) -> Result<Option<Impersonation<'a>>> {
     if !client.is_internal() {
@@ -73,17 +75,16 @@ pub fn impersonate<'a>(
             (None, Some(role_names(roles, &name.database)?))
         }
     };
-    let (_, rights) = security.access.rights.lookup(
-        &security.groups.metadata().documents,
-        &name,
-        granted.as_deref(),
-    )?;
-    let rights = rights.filter(|rights| rights.id == id).ok_or_else(|| {
-        CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"))
-    })?;
+    let documents = &security.groups.metadata().documents;
+    let lookup = || security.access.rights.lookup(documents, &name, granted.as_deref());
+    let found = security.login_operations.run(client, &name, lookup)?;
+    let rights =
+        found.map(|found| found.shared.get()).filter(|rights| rights.id == id).ok_or_else(
+            || CommandError::new(Code::Unauthorized, format!("User {name} no longer exists")),
+        )?;
     // Never refresh the user's privileges. A refresh would check the user's address restrictions
     // against the forwarding member's address instead of the client's.
-    let user = LoggedIn::new(name, member.mechanism, granted, (u64::MAX, rights));
+    let user = LoggedIn::new(name, member.mechanism, granted, LoginRights::permanent(rights));
     client.login.log_in(Arc::new(user));
     Ok(Some(Impersonation { client, member }))
 }

@@ -13,7 +13,7 @@ use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Signal, in_shared_queue, race};
 use quire_memory::Tenant;
-use quire_privileges::{AccessRights, MemberKeys, PeerAddresses, RoleName, UserName};
+use quire_privileges::{LoginRights, MemberKeys, PeerAddresses, RoleName, UserName};
 use quire_request::client::Client;
 use std::sync::Arc;
 use std::time::Instant;
@@ -67,13 +67,13 @@ impl<'a> LoginAttempt<'a> {
         Ok(LoginAttempt { security, client, user, mechanism, source, is_accepted: false })
     }
 
-    /// Accepts a verified credential, and returns the version of the user data with the user's
-    /// rights. Fails if the user does not exist or its `authenticationRestrictions` are not met.
+    /// Accepts a verified credential, and returns the user's rights. Fails if the user does not exist
+    /// or its `authenticationRestrictions` are not met.
     pub(super) fn accept(
         mut self,
         user: &UserName,
         granted: Option<&[RoleName]>,
-    ) -> Result<(u64, Arc<AccessRights>)> {
+    ) -> Result<LoginRights> {
         if self.security.access.is_member(user) {
             return Ok(self.accept_member());
         }
@@ -83,23 +83,23 @@ impl<'a> LoginAttempt<'a> {
         // Large roles take long to resolve, and must not use the CPU share of the other logins. The database's own
         // share may be exhausted, so its logins have a separate one. No database has a dot in its name.
         let tenant = Tenant::of_database(&format!("{}.logins", user.database));
-        let (version, rights) = tenant.enter(|| current_rights(self.security, user, granted))?;
+        let rights = tenant.enter(|| current_rights(self.security, user, granted))?;
         if let Some(rights) = &rights {
-            self.client.note_user_tenant(tenant_of_user(user, rights, "admin"));
+            self.client.note_user_tenant(tenant_of_user(user, &rights.shared.get(), "admin"));
         }
 
         let rights = rights
-            .filter(|rights| rights.admit(peer_addresses(self.client)))
+            .filter(|rights| rights.shared.get().admit(peer_addresses(self.client)))
             .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;
 
         self.is_accepted = true;
-        Ok((version, rights))
+        Ok(rights)
     }
 
     /// Accepts the verified credential of a replica set member, whose rights never change.
-    pub(super) fn accept_member(mut self) -> (u64, Arc<AccessRights>) {
+    pub(super) fn accept_member(mut self) -> LoginRights {
         self.is_accepted = true;
-        (u64::MAX, MemberKeys::rights())
+        LoginRights::permanent(MemberKeys::rights())
     }
 
     /// Logs and audits a failure, and returns a generic error that does not reveal the reason.

@@ -1,23 +1,27 @@
 //! Loads users and roles from the `admin` database, and caches each user's resolved privileges.
 //!
-//! The cache is invalidated when any user or role changes. Each member reads its own replicated
-//! copy of the documents.
+//! The cache is invalidated when any user or role changes, in any database. A user's roles are only
+//! resolved again if its own documents have changed. Each member reads its own replicated copy of them.
 
+use super::authorization::tenant_of_user;
+use super::rights_registry::{Principal, RightsRegistry};
 use parking_lot::Mutex;
-use quire_bson::{Bson, RawValue, bson};
+use quire_bson::{Bson, RawDoc, RawValue, bson};
 use quire_documents::Documents;
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use quire_execution::{local_failure, thread_cpu_time};
+use quire_log::{Completeness, StateMachine};
 use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser, Tenant};
 use quire_privileges::{
-    AccessRights, Restrictions, RoleName, RoleRecord, UserName, UserRecord, resolve,
+    AccessRights, EXTERNAL, LoginRights, Restrictions, RightsSources, RoleName, RoleRecord,
+    SharedRights, UserName, UserRecord, resolve,
 };
 use quire_query::abort::on_long_step;
 use quire_query::interruption::{checkpoint, current_budget};
 use quire_sasl::ScramCredentials;
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Parsing a larger role takes milliseconds.
@@ -32,7 +36,7 @@ const ROLES: &str = "system.roles";
 /// Maximum number of cached users. When it is reached, the cache is cleared.
 const CACHED_USERS_MAX: usize = 1000;
 
-/// Larger rights count against the memory share of the database that defines the user.
+/// Larger rights count against the memory share of the user's tenant.
 const UNRESERVED_BYTES_MAX: usize = 128 << 10;
 
 /// Values by user name, which are valid for one version of the user and role data.
@@ -53,7 +57,10 @@ impl<V> fmt::Debug for UserCache<V> {
 impl<V: Clone> UserCache<V> {
     fn get(&self, version: u64, name: &UserName) -> Option<V> {
         let mut cache = self.0.lock();
-        if cache.0 != version || cache.1.len() >= CACHED_USERS_MAX {
+        if cache.0 > version {
+            return None;
+        }
+        if cache.0 < version || cache.1.len() >= CACHED_USERS_MAX {
             *cache = (version, HashMap::new());
         }
         cache.1.get(name).cloned()
@@ -71,30 +78,26 @@ impl<V: Clone> UserCache<V> {
 /// A cache of users' resolved privileges and credentials, valid until any user or role changes.
 #[derive(Debug, Default)]
 pub(super) struct RightsCache {
-    rights: UserCache<Option<Arc<AccessRights>>>,
+    rights: UserCache<Option<Arc<SharedRights>>>,
     credentials: UserCache<Arc<[ScramCredentials]>>,
-    reservations: Mutex<Vec<ReservedRights>>,
-}
-
-/// Connections keep their rights, also after the cache has dropped them.
-#[derive(Debug)]
-struct ReservedRights {
-    rights: Weak<AccessRights>,
-    _memory: MemoryCharge,
+    registry: RightsRegistry,
 }
 
 impl RightsCache {
-    /// Returns the version of the user and role data, and the user's privileges (`None` for an
-    /// unknown user). Roles from a certificate or token need no stored user document.
+    /// Returns the user's current rights, or `None` for an unknown user. Roles from a certificate or
+    /// token need no stored user document. The caller must check the authentication restrictions.
     pub(super) fn lookup(
         &self,
         documents: &Documents,
         name: &UserName,
         granted: Option<&[RoleName]>,
-    ) -> Result<(u64, Option<Arc<AccessRights>>)> {
+    ) -> Result<Option<LoginRights>> {
         // Read the version of the user data before the data itself, so that any later change
         // triggers another lookup.
-        let version = documents.server_data_version();
+        let version = documents.user_data_version();
+        let for_login = |shared| LoginRights { validated_at: version, shared };
+        let refresh = |user| self.refresh(documents, version, user, granted);
+
         if let Some(roles) = granted {
             let user = UserRecord {
                 name: name.clone(),
@@ -103,16 +106,15 @@ impl RightsCache {
                 roles: roles.to_vec(),
                 restrictions: Restrictions::default(),
             };
-            return Ok((version, Some(self.resolve(documents, user)?)));
+            return Ok(Some(for_login(refresh(user)?)));
         }
         if let Some(known) = self.rights.get(version, name) {
-            return Ok((version, known));
+            return Ok(known.map(for_login));
         }
 
-        let found =
-            read_user(documents, name)?.map(|user| self.resolve(documents, user)).transpose()?;
+        let found = read_user(documents, name)?.map(refresh).transpose()?;
         self.rights.insert(version, name, found.clone());
-        Ok((version, found))
+        Ok(found.map(for_login))
     }
 
     /// Returns a stored user's credentials. They are cached because any client can request them before it
@@ -122,7 +124,7 @@ impl RightsCache {
         documents: &Documents,
         name: &UserName,
     ) -> Result<Option<Arc<[ScramCredentials]>>> {
-        let version = documents.server_data_version();
+        let version = documents.user_data_version();
         if let Some(known) = self.credentials.get(version, name) {
             return Ok(Some(known));
         }
@@ -133,7 +135,9 @@ impl RightsCache {
         }
 
         let stored = look_up(documents, USERS, &name.id(), UserRecord::read_credentials)?;
-        let Some((_, credentials)) = stored.filter(|(owner, _)| owner == name) else {
+        let Some((_, credentials)) =
+            stored.map(|stored| stored.value).filter(|(owner, _)| owner == name)
+        else {
             return Ok(None);
         };
         let credentials: Arc<[ScramCredentials]> = credentials.into();
@@ -141,54 +145,109 @@ impl RightsCache {
         Ok(Some(credentials))
     }
 
-    /// Frees the rights that no connection uses. The others stay cached, so that new connections need no copy.
+    /// Frees the rights that no connection uses.
     pub(super) fn shrink(&self) {
-        let is_unused = |_: &UserName, rights: &mut Option<Arc<AccessRights>>| {
+        let is_unused = |_: &UserName, rights: &mut Option<Arc<SharedRights>>| {
             rights.as_ref().is_none_or(|rights| Arc::strong_count(rights) == 1)
         };
 
         // Free them after releasing the lock.
         let unused: Vec<_> = self.rights.0.lock().1.extract_if(is_unused).collect();
         drop(unused);
-        self.release_unused_reservations();
+        self.registry.shrink();
     }
 
-    fn release_unused_reservations(&self) {
-        self.reservations.lock().retain(|reserved| reserved.rights.strong_count() > 0);
-    }
+    /// Brings the user's shared rights up to `version`. Each user gets a copy of its roles, so this
+    /// fails if memory is short. Must be called within an operation, whose limits bound the work.
+    fn refresh(
+        &self,
+        documents: &Documents,
+        version: u64,
+        user: UserRecord,
+        granted: Option<&[RoleName]>,
+    ) -> Result<Arc<SharedRights>> {
+        let unsupervised = || CommandError::internal("cannot resolve roles outside an operation");
+        let budget = current_budget().ok_or_else(unsupervised)?;
 
-    /// Resolves a user's roles. Each user gets a copy of them, so this fails if memory is short.
-    fn resolve(&self, documents: &Documents, user: UserRecord) -> Result<Arc<AccessRights>> {
-        self.release_unused_reservations();
+        // Roles can be missing during a resynchronisation, which must not affect other connections.
+        let name = user.name.clone();
+        let principal =
+            Principal { name: name.clone(), id: user.id, granted: granted.map(Vec::from) };
+        let shared = match documents.completeness() {
+            Completeness::Partial => Arc::default(),
+            Completeness::Complete | Completeness::Installed => self.registry.entry(principal),
+        };
+        if shared.has_reached(version) {
+            return Ok(shared);
+        }
 
-        let tenant = Tenant::of_database(&user.name.database);
+        let known = shared.get();
+        if are_unchanged(documents, &user, &known)? {
+            shared.advance(version, known);
+            return Ok(shared);
+        }
+
         let account = MemoryAccount::current().unwrap_or_default();
         let bytes_before = account.bytes();
-        let resolved = Arc::new(account.enter(|| rights(documents, user))?);
+        let mut resolved = account.enter(|| rights(documents, user))?;
         let bytes = account.bytes().saturating_sub(bytes_before);
 
-        if bytes > UNRESERVED_BYTES_MAX
-            && let Some(budget) = current_budget()
-        {
+        // This copy is discarded if another connection was faster.
+        if bytes > UNRESERVED_BYTES_MAX && !shared.has_reached(version) {
+            let tenant = paying_tenant(&name, &resolved);
             let mut memory = tenant.enter(|| MemoryCharge::new(&budget, MemoryUser::Connections));
             memory.hold(bytes)?;
-            self.reservations
-                .lock()
-                .push(ReservedRights { rights: Arc::downgrade(&resolved), _memory: memory });
+            resolved.memory = Some(memory);
         }
-        Ok(resolved)
+        shared.advance(version, Arc::new(resolved));
+        Ok(shared)
+    }
+}
+
+/// Returns the database that defines the user, unless that holds the users of all tenants.
+fn paying_tenant(user: &UserName, rights: &AccessRights) -> Tenant {
+    match user.database.as_str() {
+        DATABASE | EXTERNAL => tenant_of_user(user, rights, DATABASE),
+        database => Tenant::of_database(database),
+    }
+}
+
+/// Returns whether resolving the user's roles would give `known` again. Parses none of them.
+fn are_unchanged(documents: &Documents, user: &UserRecord, known: &AccessRights) -> Result<bool> {
+    let Some(sources) = &known.sources else { return Ok(false) };
+    if known.roles != user.roles || sources.user_restrictions != user.restrictions {
+        return Ok(false);
+    }
+
+    let started = thread_cpu_time();
+    for (name, revision) in &sources.role_revisions {
+        leave_worker_if_long(started);
+        checkpoint()?;
+        let stored = look_up(documents, ROLES, &name.id(), |_| Ok(()))?;
+        if stored.map(|stored| stored.revision) != *revision {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// A login that leaves the login queue skips admission control, so it must not stay on its worker for long.
+fn leave_worker_if_long(started: Duration) {
+    if thread_cpu_time().saturating_sub(started) > SHORT_RESOLUTION_MAX {
+        on_long_step();
     }
 }
 
 pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
-    // A login that leaves the login queue skips admission control, so it must not stay on its worker for long.
     let started = thread_cpu_time();
+    let mut role_revisions = Vec::new();
     let granted = resolve(&user.roles, &mut |name| {
-        if thread_cpu_time().saturating_sub(started) > SHORT_RESOLUTION_MAX {
-            on_long_step();
-        }
-        read_role(documents, name)
+        leave_worker_if_long(started);
+        let stored = stored_role(documents, name)?;
+        role_revisions.push((name.clone(), stored.as_ref().map(|stored| stored.revision)));
+        Ok(stored.and_then(|stored| stored.value))
     })?;
+    let sources = RightsSources { user_restrictions: user.restrictions.clone(), role_revisions };
 
     // Warn about missing roles only for users stored in the database. An externally authenticated
     // user often has many identity provider groups that are not roles here.
@@ -210,6 +269,8 @@ pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRi
         role_documents: granted.roles.iter().map(role_document).collect(),
         all_roles: granted.roles,
         restrictions: granted.restrictions.into_iter().chain(own).collect(),
+        sources: Some(sources),
+        memory: None,
     })
 }
 
@@ -219,37 +280,55 @@ fn role_document(name: &RoleName) -> Bson {
 }
 
 pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRecord>> {
-    let record = look_up(documents, USERS, &name.id(), UserRecord::read)?;
+    let record =
+        look_up(documents, USERS, &name.id(), UserRecord::read)?.map(|stored| stored.value);
     // Check the name as well as the `_id`, since user `a.b` of database `c` and user `b` of a
     // database `c.a` would have the same `_id`.
     Ok(record.filter(|record| record.name == *name))
 }
 
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
+    Ok(stored_role(documents, name)?.and_then(|stored| stored.value))
+}
+
+/// Reads the document with the role's `_id`. Its value is `None` if it defines another role (see `read_user`).
+fn stored_role(
+    documents: &Documents,
+    name: &RoleName,
+) -> Result<Option<Stored<Option<RoleRecord>>>> {
     checkpoint()?;
-    let record = look_up(documents, ROLES, &name.id(), |role| {
+    look_up(documents, ROLES, &name.id(), |role| {
         if role.as_bytes().len() > SHORT_ROLE_BYTES_MAX {
             on_long_step();
         }
-        RoleRecord::read(role)
-    })?;
-    Ok(record.filter(|record| record.name == *name))
+        let record = RoleRecord::read(role)?;
+        Ok((record.name == *name).then_some(record))
+    })
+}
+
+/// A value that was read from a user or role document.
+struct Stored<T> {
+    value: T,
+    /// The timestamp of the document's last write.
+    revision: u64,
 }
 
 fn look_up<T>(
     documents: &Documents,
     collection: &str,
     id: &str,
-    read: fn(quire_bson::RawDoc<'_>) -> Result<T>,
-) -> Result<Option<T>> {
+    read: impl Fn(RawDoc<'_>) -> Result<T>,
+) -> Result<Option<Stored<T>>> {
     let view = documents.view();
     let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
         return Ok(None);
     };
     let mut found = None;
     let key = collection.id_key(RawValue::String(id));
-    view.get_by_id(collection, &key, &mut |row| found = Some(read(row.doc)))
-        .map_err(local_failure)?;
+    view.get_by_id(collection, &key, &mut |row| {
+        found = Some(read(row.doc).map(|value| Stored { value, revision: row.revision.0 }));
+    })
+    .map_err(local_failure)?;
     found.transpose()
 }
 

@@ -3,9 +3,29 @@
 use super::AuditEvent;
 use crate::SecurityState;
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
-use quire_privileges::UserName;
+use quire_privileges::{RoleName, UserName};
 use quire_request::client::Client;
 use std::net::SocketAddr;
+
+/// Bounds the list of roles in a record, which is built outside the limits of an operation.
+const ROLES_BYTES_MAX: usize = 32 << 10;
+
+/// The encoded size of a listed role, without its names.
+const ROLE_OVERHEAD_BYTES: usize = 24;
+
+/// Returns the first of the roles, as many as fit into a record.
+fn role_documents(roles: &[RoleName]) -> Vec<Document> {
+    let mut documents = Vec::new();
+    let mut bytes = 0;
+    for role in roles {
+        bytes += ROLE_OVERHEAD_BYTES + role.role.len() + role.database.len();
+        if bytes > ROLES_BYTES_MAX {
+            break;
+        }
+        documents.push(doc! { "role": &role.role, "db": &role.database });
+    }
+    documents
+}
 
 pub(super) fn user_document(user: &UserName) -> Document {
     doc! { "user": &*user.user, "db": &*user.database }
@@ -28,10 +48,11 @@ impl SecurityState {
         };
         let user = client.and_then(|client| client.login.current());
         let users: Vec<Document> = user.iter().map(|user| user_document(&user.name)).collect();
-        let roles = user.iter().flat_map(|user| user.roles());
-        let roles: Vec<Document> =
-            roles.map(|role| doc! { "role": role.role, "db": role.database }).collect();
-        let record = doc! {
+        let rights = user.map(|user| user.cached_rights()).unwrap_or_default();
+        let roles = role_documents(&rights.roles);
+        let omitted_roles = rights.roles.len() - roles.len();
+
+        let mut record = doc! {
             "atype": event.kind,
             "ts": DateTime::from_millis(self.host.now_millis()),
             "uuid": Binary { subtype: BinarySubtype::Uuid, bytes: connection.to_vec() },
@@ -42,6 +63,9 @@ impl SecurityState {
             "param": event.param,
             "result": event.result,
         };
+        if omitted_roles > 0 {
+            record.insert("omittedRoles", omitted_roles as i64);
+        }
         log.write(record, &connection);
     }
 
