@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import base64
 import json
+import time
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from threading import Barrier
+from threading import Barrier, Event
 from urllib.error import HTTPError
 
 import pytest
@@ -27,6 +28,8 @@ from harness.programs import http, reserve_port
 from harness.replica_set import ReplicaSet
 from harness.server import Server
 from harness.waiting import eventually
+
+MERGE = {"aggregate": "items", "pipeline": [{"$merge": "copies"}], "cursor": {}}
 
 
 class Tenant:
@@ -57,13 +60,24 @@ def tenant(tmp_path: Path) -> Iterator[Tenant]:
         assert memory_mib(server) <= TOLERATED_MIB
 
 
-def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
+def fill_share(database: Database) -> None:
     pipeline = [{"$documents": [{}]}, {"$set": {"x": {"$range": [0, 20_000]}}}]
+    with pytest.raises(OperationFailure, match="memory.requestsGB"):
+        for _ in range(1000):
+            database.command("aggregate", 1, pipeline=pipeline, cursor={"batchSize": 0})
+
+
+def create_replicated_owner(cluster: ReplicaSet, roles: list[Document]) -> Server:
+    """Returns the secondary, once it has the user."""
+    (secondary,) = cluster.secondaries()
+    cluster.direct(cluster.primary()).hostile.command("createUser", USER, pwd=PASSWORD, roles=[*roles, "dbOwner"])
+    eventually(lambda: cluster.direct(secondary).hostile.command("usersInfo", USER)["users"], "the user is replicated")
+    return secondary
+
+
+def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
     for number in range(5):
-        database = tenant.new_user(f"user{number}", []).client[f"invented{number}"]
-        with pytest.raises(OperationFailure, match="memory.requestsGB"):
-            for _ in range(1000):
-                database.command("aggregate", 1, pipeline=pipeline, cursor={"batchSize": 0})
+        fill_share(tenant.new_user(f"user{number}", []).client[f"invented{number}"])
 
 
 def long_privileges(count: int, first: int = 0) -> list[Document]:
@@ -173,25 +187,78 @@ def test_metrics_login_resolves_roles_within_the_limit() -> None:
 
 @pytest.mark.tier2
 def test_forwarded_requests_reserve_their_privileges() -> None:
-    with ReplicaSet(auth=True).start(2, *LIMIT) as cluster, ExitStack() as held:
-        primary = cluster.primary()
-        (secondary,) = cluster.secondaries()
-        database = cluster.direct(primary).hostile
-        roles = create_large_roles(database, 1)
+    with ReplicaSet(auth=True).start(2, *LIMIT) as cluster:
+        database = cluster.direct(cluster.primary()).hostile
+        secondary = create_replicated_owner(cluster, create_large_roles(database, 1))
+        with closing(Connection(secondary)) as connection:
+            assert connection.run(MERGE)["ok"]
+            fill_share(database)
+            assert "memory.requestsGB" in connection.run(MERGE)["errmsg"]
 
-        for number in range(20):
-            user = f"user{number}"
-            database.command("createUser", user, pwd=PASSWORD, roles=[*roles, "readWrite"], writeConcern={"w": 2})
-            eventually(lambda user=user: cluster.direct(secondary).hostile.command("usersInfo", user)["users"], "the user is replicated")
 
-            # The forwarded request makes the primary's copy, and the second connection keeps it.
-            with closing(Connection(secondary, user)) as connection:
-                reply = connection.run({"aggregate": "items", "pipeline": [{"$merge": "copies"}], "cursor": {}})
-            if not reply["ok"]:
-                break
-            held.enter_context(closing(Connection(primary, user)))
+@pytest.mark.tier2
+def test_forwarded_requests_are_small_and_limited_in_number() -> None:
+    with ReplicaSet(auth=True).start(2, *LIMIT) as cluster, ThreadPoolExecutor(100) as threads, ExitStack() as held:
+        root = cluster.direct(cluster.primary())
+        roles = [{"role": f"{number:020000}", "db": "hostile"} for number in range(20)]
+        for role in roles:
+            root.hostile.command("createRole", role["role"], roles=[], privileges=[])
+        secondary = create_replicated_owner(cluster, roles)
 
-        assert "memory.requestsGB" in reply["errmsg"]
+        connections = [held.enter_context(closing(Connection(secondary))) for _ in range(100)]
+        before = root.admin.command("serverStatus")
+        replies = [threads.submit(connection.run, MERGE) for connection in connections]
+        while not all(reply.done() for reply in replies):
+            assert root.admin.command("serverStatus")["connections"]["current"] < before["connections"]["current"] + 70
+
+        assert all(reply.result()["ok"] for reply in replies)
+        assert root.admin.command("serverStatus")["network"]["bytesIn"] < before["network"]["bytesIn"] + 20_000_000
+
+
+def test_privileges_of_a_disconnected_user_reserve_nothing(tenant: Tenant) -> None:
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=create_large_roles(tenant.root.hostile, 1))
+
+    def has_reservation() -> bool:
+        return tenant.root.admin.command("serverStatus")["requestMemory"]["bytes"] > 4_000_000
+
+    with closing(Connection(tenant.server)):
+        assert has_reservation()
+    eventually(lambda: not has_reservation(), "the reservation ends")
+
+
+def test_full_share_does_not_lock_out_the_owner_of_many_databases(tenant: Tenant) -> None:
+    roles = [*create_large_roles(tenant.root.hostile, 1), {"role": "dbOwner", "db": "other"}]
+    tenant.root.admin.command("createUser", "operator", pwd="secret", roles=roles)
+    fill_share(tenant.root.hostile)
+    with tenant.server.client(username="operator", password="secret") as client:
+        client.other.command("ping")
+
+
+def test_user_and_roles_are_read_from_one_snapshot(tenant: Tenant) -> None:
+    database, admin = tenant.root.hostile, tenant.root.admin
+    # Resolving these roles separates the reads of the user and of `staff`.
+    padding = create_large_roles(database, 1)
+    staff = {"role": "staff", "db": "admin"}
+    admin.command("createRole", "staff", roles=[], privileges=[])
+    database.command("createUser", USER, pwd=PASSWORD, roles=[])
+    is_done = Event()
+
+    def read_secrets() -> None:
+        with closing(Connection(tenant.server)) as connection:
+            while not is_done.is_set():
+                assert not connection.run({"find": "secrets", "$db": "other"})["ok"]
+
+    with ThreadPoolExecutor() as threads, ExitStack() as cleanup:
+        cleanup.callback(is_done.set)
+        reader = threads.submit(read_secrets)
+        # The user never has the role while it permits the read.
+        for _ in range(20):
+            admin.command("updateRole", "staff", roles=[])
+            database.command("updateUser", USER, roles=[*padding, staff])
+            database.command("updateUser", USER, roles=[])
+            admin.command("updateRole", "staff", roles=["readAnyDatabase"])
+            time.sleep(0.1)
+    reader.result()
 
 
 @pytest.mark.tier2

@@ -85,6 +85,6 @@ pub(super) fn current_rights(
     let Some(record) = expected_record(security, name)? else {
         return security.access.rights.lookup(documents, name, granted);
     };
-    let expected = AccessRights { is_expected: true, ..rights(documents, record)? };
+    let expected = AccessRights { is_expected: true, ..rights(&documents.view(), record)? };
     Ok(Some(LoginRights { validated_at: version, shared: SharedRights::fixed(Arc::new(expected)) }))
 }

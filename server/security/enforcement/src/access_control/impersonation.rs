@@ -26,9 +26,12 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     let rights = user.cached_rights();
     command.append_with(IMPERSONATION_ARGUMENT, |audit| {
         audit.append_with(USER, |name| user.name.append(name));
-        audit.append_array(ROLES, |list| append_role_names(list, &rights.roles));
+
+        // The recipient reads a stored user's roles itself. Their names can take megabytes.
         if let Some(id) = &rights.id {
             audit.append(USER_ID, RawValue::Binary { subtype: 4, bytes: id });
+        } else {
+            audit.append_array(ROLES, |list| append_role_names(list, &rights.roles));
         }
     });
 }

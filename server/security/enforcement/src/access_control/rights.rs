@@ -3,18 +3,17 @@
 //! The cache is invalidated when any user or role changes, in any database. A user's roles are only
 //! resolved again if its own documents have changed. Each member reads its own replicated copy of them.
 
-use super::authorization::tenant_of_user;
 use super::rights_registry::{Principal, RightsRegistry};
 use parking_lot::Mutex;
 use quire_bson::{Bson, RawDoc, RawValue, bson};
-use quire_documents::Documents;
+use quire_documents::{Documents, ReadView};
 use quire_errors::{CommandError, Result};
 use quire_execution::{local_failure, thread_cpu_time};
 use quire_log::{Completeness, StateMachine};
 use quire_memory::{MemoryAccount, MemoryCharge, MemoryUser, Tenant};
 use quire_privileges::{
-    AccessRights, EXTERNAL, LoginRights, Restrictions, RightsSources, RoleName, RoleRecord,
-    SharedRights, UserName, UserRecord, resolve,
+    AccessRights, EXTERNAL, LoginRights, ResourcePattern, Restrictions, RightsSources, RoleName,
+    RoleRecord, SharedRights, UserName, UserRecord, resolve,
 };
 use quire_query::abort::on_long_step;
 use quire_query::interruption::{checkpoint, current_budget};
@@ -96,24 +95,33 @@ impl RightsCache {
         // triggers another lookup.
         let version = documents.user_data_version();
         let for_login = |shared| LoginRights { validated_at: version, shared };
-        let refresh = |user| self.refresh(documents, version, user, granted);
+        if granted.is_none()
+            && let Some(known) = self.rights.get(version, name)
+        {
+            return Ok(known.map(for_login));
+        }
 
-        if let Some(roles) = granted {
-            let user = UserRecord {
+        // Read the user and all roles from one snapshot. A mixture of versions could grant
+        // privileges that the user never had.
+        let view = documents.view();
+        let user = match granted {
+            Some(roles) => Some(UserRecord {
                 name: name.clone(),
                 id: None,
                 credentials: Vec::new(),
                 roles: roles.to_vec(),
                 restrictions: Restrictions::default(),
-            };
-            return Ok(Some(for_login(refresh(user)?)));
-        }
-        if let Some(known) = self.rights.get(version, name) {
-            return Ok(known.map(for_login));
-        }
+            }),
+            None => stored_user(&view, name)?,
+        };
+        let refresh = |user| self.refresh(documents, &view, version, user, granted);
+        let found = user.map(refresh).transpose()?;
 
-        let found = read_user(documents, name)?.map(refresh).transpose()?;
-        self.rights.insert(version, name, found.clone());
+        // A reservation must end with the user's last connection, so the cache may not keep it.
+        let is_reserved = found.as_ref().is_some_and(|shared| shared.get().memory.is_some());
+        if granted.is_none() && !is_reserved {
+            self.rights.insert(version, name, found.clone());
+        }
         Ok(found.map(for_login))
     }
 
@@ -129,12 +137,12 @@ impl RightsCache {
             return Ok(Some(known));
         }
 
-        // Such a name would read another user's document (see `read_user`), and would never be cached.
+        // Such a name would read another user's document (see `stored_user`), and would never be cached.
         if name.database.contains('.') {
             return Ok(None);
         }
 
-        let stored = look_up(documents, USERS, &name.id(), UserRecord::read_credentials)?;
+        let stored = look_up(&documents.view(), USERS, &name.id(), UserRecord::read_credentials)?;
         let Some((_, credentials)) =
             stored.map(|stored| stored.value).filter(|(owner, _)| owner == name)
         else {
@@ -162,6 +170,7 @@ impl RightsCache {
     fn refresh(
         &self,
         documents: &Documents,
+        view: &ReadView,
         version: u64,
         user: UserRecord,
         granted: Option<&[RoleName]>,
@@ -182,14 +191,14 @@ impl RightsCache {
         }
 
         let known = shared.get();
-        if are_unchanged(documents, &user, &known)? {
+        if are_unchanged(view, &user, &known)? {
             shared.advance(version, known);
             return Ok(shared);
         }
 
         let account = MemoryAccount::current().unwrap_or_default();
         let bytes_before = account.bytes();
-        let mut resolved = account.enter(|| rights(documents, user))?;
+        let mut resolved = account.enter(|| rights(view, user))?;
         let bytes = account.bytes().saturating_sub(bytes_before);
 
         // This copy is discarded if another connection was faster.
@@ -204,16 +213,25 @@ impl RightsCache {
     }
 }
 
-/// Returns the database that defines the user, unless that holds the users of all tenants.
+/// Returns the database that defines the user. `admin` and `$external` hold the users of all tenants,
+/// so those whose privileges name only one database count for that one.
 fn paying_tenant(user: &UserName, rights: &AccessRights) -> Tenant {
-    match user.database.as_str() {
-        DATABASE | EXTERNAL => tenant_of_user(user, rights, DATABASE),
-        database => Tenant::of_database(database),
+    let mut databases =
+        rights.privileges.iter().filter_map(|privilege| match &privilege.resource {
+            ResourcePattern::Database(name) | ResourcePattern::Collection(name, _) => Some(name),
+            _ => None,
+        });
+    if matches!(user.database.as_str(), DATABASE | EXTERNAL)
+        && let Some(first) = databases.next()
+        && databases.all(|database| database == first)
+    {
+        return Tenant::of_database(first);
     }
+    Tenant::of_database(&user.database)
 }
 
 /// Returns whether resolving the user's roles would give `known` again. Parses none of them.
-fn are_unchanged(documents: &Documents, user: &UserRecord, known: &AccessRights) -> Result<bool> {
+fn are_unchanged(view: &ReadView, user: &UserRecord, known: &AccessRights) -> Result<bool> {
     let Some(sources) = &known.sources else { return Ok(false) };
     if known.roles != user.roles || sources.user_restrictions != user.restrictions {
         return Ok(false);
@@ -223,7 +241,7 @@ fn are_unchanged(documents: &Documents, user: &UserRecord, known: &AccessRights)
     for (name, revision) in &sources.role_revisions {
         leave_worker_if_long(started);
         checkpoint()?;
-        let stored = look_up(documents, ROLES, &name.id(), |_| Ok(()))?;
+        let stored = look_up(view, ROLES, &name.id(), |_| Ok(()))?;
         if stored.map(|stored| stored.revision) != *revision {
             return Ok(false);
         }
@@ -238,12 +256,12 @@ fn leave_worker_if_long(started: Duration) {
     }
 }
 
-pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
+pub(super) fn rights(view: &ReadView, user: UserRecord) -> Result<AccessRights> {
     let started = thread_cpu_time();
     let mut role_revisions = Vec::new();
     let granted = resolve(&user.roles, &mut |name| {
         leave_worker_if_long(started);
-        let stored = stored_role(documents, name)?;
+        let stored = stored_role(view, name)?;
         role_revisions.push((name.clone(), stored.as_ref().map(|stored| stored.revision)));
         Ok(stored.and_then(|stored| stored.value))
     })?;
@@ -280,24 +298,24 @@ fn role_document(name: &RoleName) -> Bson {
 }
 
 pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRecord>> {
-    let record =
-        look_up(documents, USERS, &name.id(), UserRecord::read)?.map(|stored| stored.value);
+    stored_user(&documents.view(), name)
+}
+
+fn stored_user(view: &ReadView, name: &UserName) -> Result<Option<UserRecord>> {
+    let record = look_up(view, USERS, &name.id(), UserRecord::read)?.map(|stored| stored.value);
     // Check the name as well as the `_id`, since user `a.b` of database `c` and user `b` of a
     // database `c.a` would have the same `_id`.
     Ok(record.filter(|record| record.name == *name))
 }
 
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
-    Ok(stored_role(documents, name)?.and_then(|stored| stored.value))
+    Ok(stored_role(&documents.view(), name)?.and_then(|stored| stored.value))
 }
 
-/// Reads the document with the role's `_id`. Its value is `None` if it defines another role (see `read_user`).
-fn stored_role(
-    documents: &Documents,
-    name: &RoleName,
-) -> Result<Option<Stored<Option<RoleRecord>>>> {
+/// Reads the document with the role's `_id`. Its value is `None` if it defines another role (see `stored_user`).
+fn stored_role(view: &ReadView, name: &RoleName) -> Result<Option<Stored<Option<RoleRecord>>>> {
     checkpoint()?;
-    look_up(documents, ROLES, &name.id(), |role| {
+    look_up(view, ROLES, &name.id(), |role| {
         if role.as_bytes().len() > SHORT_ROLE_BYTES_MAX {
             on_long_step();
         }
@@ -314,12 +332,11 @@ struct Stored<T> {
 }
 
 fn look_up<T>(
-    documents: &Documents,
+    view: &ReadView,
     collection: &str,
     id: &str,
     read: impl Fn(RawDoc<'_>) -> Result<T>,
 ) -> Result<Option<Stored<T>>> {
-    let view = documents.view();
     let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
         return Ok(None);
     };

@@ -6,13 +6,22 @@
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::{Either, race};
+use quire_execution::wait::{Either, in_shared_queue, race};
+use quire_memory::{FairSemaphore, PermitDuration};
 use quire_replset::ReplicaSet;
 use quire_request::arguments::integer;
 use quire_request::reply::Reply;
 use quire_security::access_control::{IMPERSONATION_ARGUMENT, append_impersonation};
 use quire_server_state::Context;
+use std::sync::LazyLock;
 use std::time::Duration;
+
+/// Maximum number of concurrently forwarded commands. Each opens a connection and derives a login key.
+const FORWARDED_MAX: usize = 32;
+
+/// Shares that number between tenants. Further commands wait without a thread.
+static PERMITS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::new(FORWARDED_MAX, PermitDuration::Unbounded));
 
 /// How long to wait for this member to apply the primary's writes before replying.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,6 +32,9 @@ const LOCAL_REPLY_FIELDS: &[&str] =
 
 /// Runs the command on the primary and relays its reply.
 pub(super) async fn forward_to_primary(context: &Context<'_>) -> Result<Reply> {
+    // The primary can change during this wait, so it is determined afterwards.
+    let _permit = in_shared_queue(PERMITS.acquire(context.operation.tenant)).await;
+
     let not_primary = || CommandError::new(Code::NotWritablePrimary, "not primary");
     let set = context.server.replica_set().ok_or_else(not_primary)?;
     let local_status = set.local_status();
