@@ -179,17 +179,32 @@ def test_metrics_login_resolves_roles_within_the_limit() -> None:
         def read_metrics(user: bytes) -> bytes:
             return http(f"http://127.0.0.1:{port}/metrics", Authorization="Basic " + base64.b64encode(user + b":secret").decode())
 
-        with pytest.raises(HTTPError):
+        with pytest.raises(HTTPError, match="503"):
             read_metrics(b"large")
         assert read_metrics(b"root")
         assert memory_mib(server) <= TOLERATED_MIB
 
 
 @pytest.mark.tier2
-def test_forwarded_requests_reserve_their_privileges() -> None:
+def test_forwarded_requests_share_one_reservation_for_their_privileges() -> None:
     with ReplicaSet(auth=True).start(2, *LIMIT) as cluster:
         database = cluster.direct(cluster.primary()).hostile
         secondary = create_replicated_owner(cluster, create_large_roles(database, 1))
+        database.items.insert_one({"_id": 1})
+        database.copies.insert_one({"_id": 1})
+
+        def merges() -> int:
+            return len(database.client.admin.command({"currentOp": 1, "command.aggregate": "items"})["inprog"])
+
+        # The merges wait for the transaction.
+        with ExitStack() as held, database.client.start_session() as session, session.start_transaction():
+            database.copies.delete_one({}, session=session)
+            for count in range(1, 7):
+                held.enter_context(closing(Connection(secondary))).send(MERGE | {"pipeline": [{"$set": {"n": 1}}, *MERGE["pipeline"]]})
+                eventually(lambda count=count: merges() == count, "the merge waits")
+            assert database.client.admin.command("serverStatus")["requestMemory"]["bytes"] < 30_000_000
+        eventually(lambda: not merges(), "the merges end")
+
         with closing(Connection(secondary)) as connection:
             assert connection.run(MERGE)["ok"]
             fill_share(database)
@@ -197,13 +212,18 @@ def test_forwarded_requests_reserve_their_privileges() -> None:
 
 
 @pytest.mark.tier2
-def test_forwarded_requests_are_small_and_limited_in_number() -> None:
+@pytest.mark.parametrize("has_user_id", [True, False])
+def test_forwarded_requests_are_small_and_limited_in_number(has_user_id: bool) -> None:
     with ReplicaSet(auth=True).start(2, *LIMIT) as cluster, ThreadPoolExecutor(100) as threads, ExitStack() as held:
         root = cluster.direct(cluster.primary())
         roles = [{"role": f"{number:020000}", "db": "hostile"} for number in range(20)]
         for role in roles:
             root.hostile.command("createRole", role["role"], roles=[], privileges=[])
         secondary = create_replicated_owner(cluster, roles)
+        if not has_user_id:
+            # Dumps of old MongoDB versions contain such users.
+            root.admin.system.users.update_one({"user": USER}, {"$unset": {"userId": 1}})
+            eventually(lambda: "userId" not in cluster.direct(secondary).admin.system.users.find_one({"user": USER}), "the user is updated")
 
         connections = [held.enter_context(closing(Connection(secondary))) for _ in range(100)]
         before = root.admin.command("serverStatus")

@@ -51,7 +51,7 @@ pub trait HttpSource: Send + Sync + 'static {
         &'a self,
         remote: Option<SocketAddr>,
         authorization: Option<&'a str>,
-    ) -> BoxedFuture<'a, bool>;
+    ) -> BoxedFuture<'a, quire_errors::Result<bool>>;
 
     /// Returns whether a host name is this member's in the replica set.
     fn is_own_name(&self, name: &str) -> bool;

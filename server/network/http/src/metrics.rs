@@ -68,7 +68,7 @@ impl HttpSource for Metrics {
         &'a self,
         remote: Option<SocketAddr>,
         authorization: Option<&'a str>,
-    ) -> BoxedFuture<'a, bool> {
+    ) -> BoxedFuture<'a, quire_errors::Result<bool>> {
         Box::pin(authorize_http_request(self.server.security(), remote, authorization))
     }
 

@@ -45,16 +45,24 @@ pub(super) async fn check_access<B>(
         return Some(forbidden(&why));
     }
     let authorization = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-    if source.admit(Some(ends.remote), authorization).await {
-        return None;
+    match source.admit(Some(ends.remote), authorization).await {
+        Ok(true) => None,
+        Ok(false) => Some(authentication_required()),
+        Err(error) => {
+            let code = error.code().number();
+            let message = format!("The login failed with server error {code}; try again later\n");
+            Some(text(StatusCode::SERVICE_UNAVAILABLE, TEXT, message))
+        }
     }
+}
 
+fn authentication_required() -> Response<Full<Bytes>> {
     let message = "Authentication required: log in as a user of the admin database with the \
         serverStatus privilege\n";
     let mut response = text(StatusCode::UNAUTHORIZED, TEXT, message);
     let challenge = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
     response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
-    Some(response)
+    response
 }
 
 /// Builds the response to a request that has passed [`check_access`], ignoring its body.

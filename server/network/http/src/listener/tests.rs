@@ -38,11 +38,11 @@ impl HttpSource for Source {
         &'a self,
         remote: Option<SocketAddr>,
         authorization: Option<&'a str>,
-    ) -> BoxedFuture<'a, bool> {
+    ) -> BoxedFuture<'a, quire_errors::Result<bool>> {
         assert!(remote.is_some_and(|remote| remote.ip().is_loopback()));
         let admits =
             !self.is_secured.load(Ordering::Relaxed) || authorization == Some("Basic YTpi");
-        Box::pin(std::future::ready(admits))
+        Box::pin(std::future::ready(Ok(admits)))
     }
 
     fn is_own_name(&self, _: &str) -> bool {

@@ -8,7 +8,7 @@ use super::sasl::{credentials, mechanisms_of};
 use crate::SecurityState;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_errors::Result;
+use quire_errors::{Code, Result};
 use quire_privileges::{AccessRights, AccessTarget, ActionSet, PrivilegeAction, UserName};
 use quire_request::client::Client;
 use quire_request::host::BlockingWork;
@@ -18,21 +18,25 @@ use std::sync::Arc;
 
 const BASIC_SCHEME: &str = "Basic";
 
-/// Returns whether the `Authorization` header of a request permits reading the metrics.
+/// Returns whether the `Authorization` header of a request permits reading the metrics. Fails if the server
+/// cannot decide that, as when it is overloaded.
 pub async fn authorize_http_request(
     security: &Arc<SecurityState>,
     remote: Option<SocketAddr>,
     authorization: Option<&str>,
-) -> bool {
+) -> Result<bool> {
     if !security.access.is_enforced() {
-        return true;
+        return Ok(true);
     }
-    let Some((user, password)) = authorization.and_then(parse_basic_auth) else { return false };
+    let Some((user, password)) = authorization.and_then(parse_basic_auth) else { return Ok(false) };
 
     let client = Arc::new(Client::new(0, remote));
-    let rights = authenticate(security, &client, user, password).await;
     let status = ActionSet::of(&[PrivilegeAction::ServerStatus]);
-    rights.is_ok_and(|rights| rights.privileges.allow(&AccessTarget::Cluster, status))
+    match authenticate(security, &client, user, password).await {
+        Ok(rights) => Ok(rights.privileges.allow(&AccessTarget::Cluster, status)),
+        Err(error) if error.code() == Code::AuthenticationFailed => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 async fn authenticate(

@@ -8,13 +8,15 @@ use crate::SecurityState;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::{
-    LoggedIn, LoginRights, MemberKeys, UserName, append_role_names, role_names,
+    LoggedIn, LoginRights, MemberKeys, SharedRights, UserName, append_role_names, role_names,
 };
 use quire_request::client::Client;
 use std::sync::Arc;
 
 pub const IMPERSONATION_ARGUMENT: &str = "$audit";
 const USER: &str = "$impersonatedUser";
+
+/// The roles from a certificate or token. The recipient reads those of a stored user itself.
 const ROLES: &str = "$impersonatedRoles";
 
 /// The `userId` field, present only for users stored in `admin.system.users`.
@@ -27,11 +29,11 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     command.append_with(IMPERSONATION_ARGUMENT, |audit| {
         audit.append_with(USER, |name| user.name.append(name));
 
-        // The recipient reads a stored user's roles itself. Their names can take megabytes.
         if let Some(id) = &rights.id {
             audit.append(USER_ID, RawValue::Binary { subtype: 4, bytes: id });
-        } else {
-            audit.append_array(ROLES, |list| append_role_names(list, &rights.roles));
+        }
+        if let Some(roles) = &user.granted {
+            audit.append_array(ROLES, |list| append_role_names(list, roles));
         }
     });
 }
@@ -40,6 +42,8 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
 pub struct Impersonation<'a> {
     client: &'a Client,
     member: Arc<LoggedIn>,
+    /// Keeps the user's rights in the registry, so that concurrent commands share them.
+    _rights: Arc<SharedRights>,
 }
 
 impl Drop for Impersonation<'_> {
@@ -62,34 +66,42 @@ pub fn impersonate<'a>(
     let (Some(member), Some(audit)) = (member, command.get(IMPERSONATION_ARGUMENT)) else {
         return Ok(None);
     };
-    let malformed = || CommandError::bad_value(format!("$audit requires {USER} and {ROLES}"));
+
+    let malformed =
+        || CommandError::bad_value(format!("$audit has an invalid {USER}, {USER_ID} or {ROLES}"));
     let audit = audit.as_document().ok_or_else(malformed)?;
     let name = user_name(audit).ok_or_else(malformed)?;
     if MemberKeys::is_name(&name) {
         return Ok(None);
     }
-    // Look up the user's roles locally, since this member may have applied a revocation that the
-    // sender has not. Use forwarded roles only for certificate and token logins.
-    let (id, granted) = match audit.get(USER_ID) {
-        Some(RawValue::Binary { bytes, .. }) => (bytes.try_into().ok(), None),
+    let id = match audit.get(USER_ID) {
+        Some(RawValue::Binary { bytes, .. }) => Some(bytes.try_into().map_err(|_| malformed())?),
         Some(_) => return Err(malformed()),
-        None => {
-            let roles = audit.get(ROLES).and_then(RawValue::as_array).ok_or_else(malformed)?;
-            (None, Some(role_names(roles, &name.database)?))
-        }
+        None => None,
     };
+    let granted = match audit.get(ROLES) {
+        Some(roles) => Some(role_names(roles.as_array().ok_or_else(malformed)?, &name.database)?),
+        None => None,
+    };
+
+    // Look up the user's roles locally, since this member may have applied a revocation that the
+    // sender has not.
     let documents = &security.groups.metadata().documents;
     let lookup = || security.access.rights.lookup(documents, &name, granted.as_deref());
     let found = security.login_operations.run(client, &name, lookup)?;
-    let rights =
-        found.map(|found| found.shared.get()).filter(|rights| rights.id == id).ok_or_else(
-            || CommandError::new(Code::Unauthorized, format!("User {name} no longer exists")),
-        )?;
+
+    let dropped = || CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"));
+    let shared = found.ok_or_else(dropped)?.shared;
+    let rights = shared.get();
+    if rights.id != id {
+        return Err(dropped());
+    }
+
     // Never refresh the user's privileges. A refresh would check the user's address restrictions
     // against the forwarding member's address instead of the client's.
     let user = LoggedIn::new(name, member.mechanism, granted, LoginRights::permanent(rights));
     client.login.log_in(Arc::new(user));
-    Ok(Some(Impersonation { client, member }))
+    Ok(Some(Impersonation { client, member, _rights: shared }))
 }
 
 fn user_name(audit: RawDoc<'_>) -> Option<UserName> {

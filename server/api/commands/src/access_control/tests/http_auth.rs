@@ -14,7 +14,7 @@ fn metrics_require_server_status_privilege() {
         root.ok("admin", doc! {"createUser": user, "pwd": "p:q", "roles": roles});
     }
     let admits = |rig: &Rig, header: Option<&str>| {
-        block_on(authorize_http_request(rig.server.security(), None, header))
+        block_on(authorize_http_request(rig.server.security(), None, header)).unwrap()
     };
     for (credentials, expected) in [
         ("collector:p:q", true),
