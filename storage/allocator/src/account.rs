@@ -30,6 +30,7 @@ pub struct MemoryAccount(Arc<Counters>);
 struct Counters {
     bytes: AtomicUsize,
     peak: AtomicUsize,
+    pinned: AtomicUsize,
 }
 
 impl MemoryAccount {
@@ -52,6 +53,11 @@ impl MemoryAccount {
         self.0.bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns the live bytes plus the free memory that they pin, as a [`crate::FragmentationScan`] last measured it.
+    pub fn footprint_bytes(&self) -> usize {
+        self.bytes() + self.0.pinned.load(Ordering::Relaxed)
+    }
+
     /// Returns the greatest value that [`MemoryAccount::bytes`] has had.
     pub fn peak_bytes(&self) -> usize {
         self.0.peak.load(Ordering::Relaxed)
@@ -61,6 +67,11 @@ impl MemoryAccount {
         let before = self.0.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.0.peak.fetch_max(before.saturating_add(bytes), Ordering::Relaxed);
         ALLOCATED_IN_STEP.set(ALLOCATED_IN_STEP.get().saturating_add(bytes));
+    }
+
+    pub(crate) fn replace_pinned(&self, old_bytes: usize, new_bytes: usize) {
+        // The counter wraps, so adding the wrapped difference also subtracts.
+        self.0.pinned.fetch_add(new_bytes.wrapping_sub(old_bytes), Ordering::Relaxed);
     }
 
     pub(crate) fn subtract(&self, bytes: usize) {

@@ -10,10 +10,13 @@ mod account;
 #[cfg(feature = "jemalloc")]
 pub mod jemalloc;
 mod samples;
+mod slabs;
 mod tracking;
 
 pub use account::{
     ExternalMemory, MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook, start_step,
     unattributed,
 };
+pub use samples::FragmentationScan;
+pub use slabs::{SlabAllocator, SlabOccupancy};
 pub use tracking::TrackingAllocator;

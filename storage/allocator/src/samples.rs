@@ -6,6 +6,7 @@
 //! the allocations that were not sampled.
 
 use crate::account::{MemoryAccount, report_overrun};
+use crate::slabs::SlabOccupancy;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -14,14 +15,33 @@ const PERIOD_BITS: u32 = 16;
 const PERIOD_BYTES: usize = 1 << PERIOD_BITS;
 const SHARDS: usize = 64;
 
-/// The owners of sampled allocations, by address.
-type Owners = BTreeMap<usize, MemoryAccount>;
+/// [`crate::SlabAllocator::occupancy`] of the allocator that made an allocation.
+type OccupancyQuery = unsafe fn(usize) -> SlabOccupancy;
+
+struct Sample {
+    owner: MemoryAccount,
+    occupancy: OccupancyQuery,
+    /// The fragmentation for which the owner is charged.
+    pinned_bytes: usize,
+}
+
+impl Sample {
+    fn set_pinned_bytes(&mut self, bytes: usize) {
+        if bytes != self.pinned_bytes {
+            self.owner.replace_pinned(self.pinned_bytes, bytes);
+            self.pinned_bytes = bytes;
+        }
+    }
+}
+
+/// Sampled allocations by address.
+type Samples = BTreeMap<usize, Sample>;
 
 /// Aligned so that two locks never share a cache line.
 #[repr(align(64))]
-struct Shard(Mutex<Owners>);
+struct Shard(Mutex<Samples>);
 
-static TABLE: [Shard; SHARDS] = [const { Shard(Mutex::new(Owners::new())) }; SHARDS];
+static TABLE: [Shard; SHARDS] = [const { Shard(Mutex::new(Samples::new())) }; SHARDS];
 
 thread_local! {
     /// Set while this thread holds a shard's lock. The table's own nodes are not sampled.
@@ -41,11 +61,11 @@ pub(crate) fn is_sampled(address: usize, size: usize) -> bool {
 
 /// Charges a sampled allocation to this thread's account, if it has one.
 #[cold]
-pub(crate) fn insert(address: usize, size: usize) {
+pub(crate) fn insert(address: usize, size: usize, occupancy: OccupancyQuery) {
     let Some(owner) = MemoryAccount::current() else { return };
-    with_shard(address, |owners| {
+    Shard::of(address).update(|samples| {
         owner.add(size.max(PERIOD_BYTES));
-        owners.insert(address, owner)
+        samples.insert(address, Sample { owner, occupancy, pinned_bytes: 0 })
     });
 
     if !IN_TABLE.get() {
@@ -53,27 +73,72 @@ pub(crate) fn insert(address: usize, size: usize) {
     }
 }
 
-/// Credits a sampled allocation to its owner. Call it before the address can be reused.
+/// Credits a sampled allocation to its owner. Call it before the allocation is freed.
 #[cold]
 pub(crate) fn remove(address: usize, size: usize) {
     // The owner is dropped outside the lock, because its own allocation may be in the table.
-    if let Some(owner) = with_shard(address, |owners| owners.remove(&address)) {
-        owner.subtract(size.max(PERIOD_BYTES));
+    let removed = Shard::of(address).update(|samples| samples.remove(&address));
+    if let Some(mut sample) = removed.flatten() {
+        sample.set_pinned_bytes(0);
+        sample.owner.subtract(size.max(PERIOD_BYTES));
     }
 }
 
-/// Runs `update` on the shard for `address`, unless the table itself is allocating or freeing.
-fn with_shard(
-    address: usize,
-    update: impl FnOnce(&mut Owners) -> Option<MemoryAccount>,
-) -> Option<MemoryAccount> {
-    if IN_TABLE.get() {
-        return None;
+impl Shard {
+    fn of(address: usize) -> &'static Shard {
+        &TABLE[(hash(address) >> 32) as usize % SHARDS]
     }
-    let shard = &TABLE[(hash(address) >> 32) as usize % SHARDS];
 
-    IN_TABLE.set(true);
-    let previous_owner = update(&mut shard.0.lock().unwrap_or_else(PoisonError::into_inner));
-    IN_TABLE.set(false);
-    previous_owner
+    /// Runs `change` under the lock, unless the table itself is allocating or freeing.
+    fn update<T>(&self, change: impl FnOnce(&mut Samples) -> T) -> Option<T> {
+        if IN_TABLE.get() {
+            return None;
+        }
+
+        IN_TABLE.set(true);
+        let result = change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        IN_TABLE.set(false);
+        Some(result)
+    }
+}
+
+/// Charges accounts for the free memory that their allocations pin. The live allocations of a slab
+/// share its free slots equally. The scan is cyclic, and each step visits a part of the samples.
+#[derive(Debug, Default)]
+pub struct FragmentationScan {
+    step: usize,
+}
+
+impl FragmentationScan {
+    /// The number of steps that visit every sample once.
+    pub const STEPS: usize = 16;
+
+    /// Updates the charges of the next part.
+    pub fn measure_next(&mut self) {
+        self.visit_next(|address, sample| {
+            // SAFETY: the query belongs to the allocator of this address. The allocation is live, because
+            // `remove` precedes its deallocation, and needs the lock that this thread holds.
+            let occupancy = unsafe { (sample.occupancy)(address) };
+
+            // Allocations above the sampling period are too large for a slab, and pin nothing.
+            sample.set_pinned_bytes(occupancy.pinned_bytes(PERIOD_BYTES));
+        });
+    }
+
+    /// Removes the charges of the next part.
+    pub fn clear_next(&mut self) {
+        self.visit_next(|_, sample| sample.set_pinned_bytes(0));
+    }
+
+    /// Calls `visit` with the lock of the sample's shard held.
+    fn visit_next(&mut self, visit: impl Fn(usize, &mut Sample)) {
+        for shard in TABLE.iter().skip(self.step).step_by(Self::STEPS) {
+            shard.update(|samples| {
+                for (address, sample) in samples {
+                    visit(*address, sample);
+                }
+            });
+        }
+        self.step = (self.step + 1) % Self::STEPS;
+    }
 }

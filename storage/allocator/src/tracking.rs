@@ -1,15 +1,16 @@
 //! The allocator that reports allocations to the table of samples.
 
 use crate::samples;
+use crate::slabs::SlabAllocator;
 use std::alloc::{GlobalAlloc, Layout};
 
 /// Wraps an allocator, and attributes its memory to [`crate::MemoryAccount`]s.
 pub struct TrackingAllocator<A>(pub A);
 
 #[inline]
-fn track(pointer: *mut u8, size: usize) -> *mut u8 {
+fn track<A: SlabAllocator>(pointer: *mut u8, size: usize) -> *mut u8 {
     if samples::is_sampled(pointer.addr(), size) && !pointer.is_null() {
-        samples::insert(pointer.addr(), size);
+        samples::insert(pointer.addr(), size, A::occupancy);
     }
     pointer
 }
@@ -23,17 +24,17 @@ fn untrack(pointer: *mut u8, size: usize) {
 
 // SAFETY: each method passes its arguments to the inner allocator and returns its result unchanged.
 // Tracking never accesses the memory, and does not panic.
-unsafe impl<A: GlobalAlloc> GlobalAlloc for TrackingAllocator<A> {
+unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller upholds the same contract.
-        track(unsafe { self.0.alloc(layout) }, layout.size())
+        track::<A>(unsafe { self.0.alloc(layout) }, layout.size())
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller upholds the same contract.
-        track(unsafe { self.0.alloc_zeroed(layout) }, layout.size())
+        track::<A>(unsafe { self.0.alloc_zeroed(layout) }, layout.size())
     }
 
     #[inline]
@@ -50,8 +51,8 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for TrackingAllocator<A> {
         let resized = unsafe { self.0.realloc(pointer, layout, new_size) };
         if resized.is_null() {
             // The old allocation remains valid.
-            track(pointer, layout.size());
+            track::<A>(pointer, layout.size());
         }
-        track(resized, new_size)
+        track::<A>(resized, new_size)
     }
 }

@@ -112,6 +112,19 @@ def test_planted_allocation_is_cancelled(client: Client) -> None:
     assert isolation(client)["operationsCancelled"] == 10
 
 
+@pytest.mark.tier2
+def test_planted_allocation_before_a_wait_is_cancelled(server: Server, client: Client) -> None:
+    message = encode({"quireDefect": "hold"})
+    with ExitStack() as held:
+        sockets = [send_without_reading(server, held, {"ping": 1}) for _ in range(spare_connections(client))]
+        assert all(connection.recv(1) for connection in sockets)
+        for connection in sockets:
+            connection.sendall(message)
+
+        eventually(lambda: isolation(client)["operationsCancelled"] > len(sockets) - 500, "most requests to be cancelled")
+        Bystander(client.bystander).work()
+
+
 def test_planted_loop_is_reported_and_fails_the_test() -> None:
     flags = (*TEST_COMMANDS, "--setParameter", "quireCpuStallMillis=200")
     with pytest.raises(AssertionError, match="stalled a CPU"), Server(*flags) as server, server.client() as client:

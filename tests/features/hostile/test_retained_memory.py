@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 import socket
 import struct
@@ -38,9 +39,10 @@ WILDCARD_INDEX = {"key": {"$**": 1}, "name": "wildcard", "wildcardProjection": {
 
 
 @pytest.fixture
-def server() -> Iterator[Server]:
+def server(request: pytest.FixtureRequest) -> Iterator[Server]:
     """Afterwards, checks that the memory stayed within the limit, and that another database is served."""
-    with Server(*LIMIT, *TEST_COMMANDS) as server, server.client(retryReads=False, retryWrites=False) as client:
+    options = getattr(request, "param", ())
+    with Server(*LIMIT, *TEST_COMMANDS, *options) as server, server.client(retryReads=False, retryWrites=False) as client:
         client.hostile.unique.create_index("a", unique=True, collation={"locale": "en", "strength": 5})
         client.hostile.items.insert_many({"a": 1} for _ in range(9))
         client.hostile.large.insert_one({"a": [1, 2, 3, "x" * 4_000_000]})
@@ -180,6 +182,35 @@ def test_leaking_database_is_suspended_and_loses_its_transactions(server: Server
 
 def test_small_leaks_of_several_databases_add_up(server: Server) -> None:
     provoke_eviction(server, databases=8)
+
+
+def excluding(values: list[str]) -> Document:
+    """Returns a query whose cursor keeps the distinct values."""
+    return {"find": "items", "filter": {"a": {"$nin": values}}, "batchSize": 1}
+
+
+def test_fragmentation_counts_for_the_database_that_pins_it(server: Server) -> None:
+    def fragment(size: int) -> Round:
+        # All strings but one in each of the allocator's slabs are duplicates, which the parser frees.
+        slots = 4096 // math.gcd(4096, size)
+        return lambda _: [excluding(["x" * size if number % slots else str(number).zfill(size) for number in range(15_000_000 // (size + 14))])]
+
+    sizes = [48, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 640, 768, 896, 1280, 1792]
+    with ExitStack() as held:
+        for size in sizes * 6:
+            with suppress(ConnectionError):
+                first_error(server, held, 1, fragment(size))
+            if evictions(server):
+                break
+        eventually(lambda: evictions(server) and status_mib(server.pid, "RssAnon") < 250, "the cursors are evicted")
+
+
+@pytest.mark.parametrize("server", [("--requestMemoryGB", "0.5")], indirect=True)
+def test_lasting_shortage_evicts_a_database_within_its_share(server: Server) -> None:
+    with ExitStack() as held, suppress(ConnectionError):
+        assert "memory.limitGB" in first_error(server, held, 5000, lambda _: [excluding(["x" * 200_000])])
+        first_error(server, held, 60, lambda _: [{"quireDefect": "leak"}])
+    eventually(lambda: evictions(server) and status_mib(server.pid, "RssAnon") < 250, "the cursors are evicted")
 
 
 def test_eviction_includes_a_waiting_cursor(server: Server) -> None:

@@ -114,13 +114,18 @@ impl MemoryConsumers {
             process.pressure() >= MemoryPressure::Spill || process.bytes_to_cancel(largest) > 0
         });
 
+        let heavy_tenant_bytes = self.bytes_max / HEAVY_TENANT_DIVISOR;
+        let growing = growing.filter(|growing| {
+            growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
+                || small_operation_bytes(&running, growing.tenant()) > heavy_tenant_bytes
+        });
+
         let ending = running.extract_if(.., |measured| measured.consumer.is_ending());
         let mut freed: usize = ending.map(|measured| measured.bytes).sum();
 
         let excess = total.saturating_sub(self.bytes_max).max(process.bytes_to_cancel(largest));
         while freed < excess {
-            let Some(victim) = take_victim(&mut running, self.bytes_max / HEAVY_TENANT_DIVISOR)
-            else {
+            let Some(victim) = take_victim(&mut running, heavy_tenant_bytes) else {
                 break;
             };
             self.cancel(victim.consumer.as_ref());
@@ -133,7 +138,6 @@ impl MemoryConsumers {
         };
         if let Some(growing) = growing
             && (process.pressure() == MemoryPressure::OverLimit || has_backlog(growing))
-            && growing.memory_bytes() >= Some(LARGE_OPERATION_BYTES)
             && !growing.is_ending()
         {
             self.cancel(growing);
@@ -152,6 +156,15 @@ fn bytes_by_tenant(running: &[Measurement]) -> BTreeMap<Tenant, usize> {
         *tenant_bytes.entry(measured.consumer.tenant()).or_default() += measured.bytes;
     }
     tenant_bytes
+}
+
+fn small_operation_bytes(running: &[Measurement], tenant: Tenant) -> usize {
+    running
+        .iter()
+        .filter(|measured| measured.bytes < LARGE_OPERATION_BYTES)
+        .filter(|measured| measured.consumer.tenant() == tenant)
+        .map(|measured| measured.bytes)
+        .sum()
 }
 
 fn take_victim(running: &mut Vec<Measurement>, heavy_tenant_bytes: usize) -> Option<Measurement> {

@@ -73,7 +73,12 @@ impl ProcessMemory {
     }
 
     pub fn pressure(&self) -> MemoryPressure {
-        match self.used_bytes() {
+        self.pressure_without(0)
+    }
+
+    /// Returns the pressure that would remain if `bytes` were freed.
+    pub fn pressure_without(&self, bytes: usize) -> MemoryPressure {
+        match self.used_bytes().saturating_sub(bytes) {
             used if used <= self.part(SHRINK_CACHES_PERCENT) => MemoryPressure::None,
             used if used <= self.part(SPILL_PERCENT) => MemoryPressure::ShrinkCaches,
             used if used <= self.part(CANCEL_PERCENT) => MemoryPressure::Spill,

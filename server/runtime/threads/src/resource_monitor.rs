@@ -4,12 +4,14 @@
 
 mod old_catalogs;
 mod retained_memory;
+mod shortage;
 
 use quire_execution::clear_collection_caches;
-use quire_memory::{MemoryPressure, ProcessMemory};
+use quire_memory::{FragmentationScan, MemoryPressure, ProcessMemory};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{Activity, CpuStall, CpuStallDetector};
 use quire_tasks::{Next, Task};
+use retained_memory::RetainedMemoryLimit;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,10 +33,8 @@ pub fn start(server: &Arc<Server>) -> io::Result<()> {
         .tasks()
         .spawn_thread(Task::new("old-catalogs"), move || Ok(old_catalogs::limit(&limited)))?;
 
-    let evicting = server.clone();
-    server.tasks().spawn_thread(Task::new("retained-memory"), move || {
-        Ok(retained_memory::limit(&evicting))
-    })?;
+    let mut retained = RetainedMemoryLimit::new(server.clone());
+    server.tasks().spawn_thread(Task::new("retained-memory"), move || Ok(retained.check()))?;
 
     let mut detector = CpuStallDetector::default();
     let watched = server.clone();
@@ -52,6 +52,7 @@ struct MemoryMonitor {
     configured_cache_bytes: usize,
     cache_bytes: usize,
     cleared_at: Instant,
+    fragmentation: FragmentationScan,
 }
 
 impl MemoryMonitor {
@@ -63,6 +64,7 @@ impl MemoryMonitor {
             configured_cache_bytes: cache_bytes,
             cache_bytes,
             cleared_at: Instant::now(),
+            fragmentation: FragmentationScan::default(),
         }
     }
 
@@ -84,6 +86,13 @@ impl MemoryMonitor {
         if is_short && self.cleared_at.elapsed() >= CLEAR_EVERY {
             clear_parsed_definitions(&self.server);
             self.cleared_at = Instant::now();
+        }
+
+        // While memory is plentiful, fragmentation is no reason to spill or to cancel an operation.
+        if process.pressure() >= MemoryPressure::ShrinkCaches {
+            self.fragmentation.measure_next();
+        } else {
+            self.fragmentation.clear_next();
         }
 
         // Operations register at their checkpoints, but work on a blocking thread has none.

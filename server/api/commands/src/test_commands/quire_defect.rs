@@ -9,26 +9,32 @@ use quire_errors::{CommandError, Result};
 use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
+use std::future::pending;
 use std::hint::black_box;
 
-const LEAK_BYTES: usize = 512 << 10;
+/// Less than an operation may allocate between two checks of the memory limit.
+const BUFFER_BYTES: usize = 512 << 10;
 
 pub const COMMAND: Command = Command::new(
     "quireDefect",
-    "With 'allocate', allocates without accounting; with 'leak', leaks 512 KiB; with 'spin', computes without yielding until it is killed",
+    "With 'allocate', allocates without accounting; with 'hold', keeps 512 KiB until it is killed; with 'leak', leaks 512 KiB; with 'spin', computes without yielding until it is killed",
     OVER_ALL_DATABASES,
     Audit::None,
     DataUse::Inspects,
-    Handler::Sync(run),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .for_tests();
 
-fn run(context: &Context<'_>) -> Result<Reply> {
+async fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     match context.target() {
         RawValue::String("allocate") => allocate(),
+        RawValue::String("hold") => {
+            let _buffer = black_box(vec![1_u8; BUFFER_BYTES]);
+            pending::<()>().await;
+        }
         RawValue::String("leak") => {
-            black_box(vec![1_u8; LEAK_BYTES].leak());
+            black_box(vec![1_u8; BUFFER_BYTES].leak());
         }
         RawValue::String("spin") => {
             while context.operation.check().is_ok() {
@@ -37,7 +43,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         }
         _ => {
             return Err(CommandError::bad_value(
-                r#"quireDefect must be "allocate", "leak" or "spin""#,
+                r#"quireDefect must be "allocate", "hold", "leak" or "spin""#,
             ));
         }
     }

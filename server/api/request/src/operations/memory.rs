@@ -20,12 +20,19 @@ impl Operation {
     /// Like [`Operation::enter`], for one step of a future. The memory that the operation keeps while it
     /// waits counts at once, because thousands can start between two periodic measurements.
     #[inline]
-    pub fn poll<T>(&self, step: impl FnOnce() -> Poll<T>) -> Poll<T> {
-        let outcome = self.enter(step);
-        if outcome.is_pending() {
-            self.register_as_consumer();
+    pub fn poll<T>(&self, mut step: impl FnMut() -> Poll<T>) -> Poll<T> {
+        let bytes_before = self.account.bytes();
+        let outcome = self.enter(&mut step);
+        if outcome.is_ready() {
+            return outcome;
         }
-        outcome
+
+        self.register_as_consumer();
+        if self.account.bytes() > bytes_before && self.check_growth().is_err() {
+            // Free the memory now. The next step could wait for thousands of requests that allocate as much.
+            return self.enter(step);
+        }
+        Poll::Pending
     }
 
     /// Runs synchronous work under this operation's limits, before or after its handler.
@@ -99,7 +106,7 @@ impl MemoryConsumer for Operation {
     }
 
     fn memory_bytes(&self) -> Option<usize> {
-        (!self.is_finished.load(Ordering::Relaxed)).then(|| self.account.bytes())
+        (!self.is_finished.load(Ordering::Relaxed)).then(|| self.account.footprint_bytes())
     }
 
     fn is_ending(&self) -> bool {
@@ -114,7 +121,7 @@ impl MemoryConsumer for Operation {
             opId = self.id,
             command = self.command.name,
             ns = self.namespace,
-            memoryBytes = self.account.bytes(),
+            memoryBytes = self.account.footprint_bytes(),
             "Cancelled an operation to stay within the memory limit"
         );
         self.stop(Stop::OutOfMemory);

@@ -34,7 +34,7 @@ impl RetainedMemory {
         unattributed(|| self.accounts.lock().entry(tenant).or_default().push(account.clone()));
     }
 
-    /// Returns the bytes of each tenant. Must be called periodically, because it also removes the empty accounts.
+    /// Returns the footprint of each tenant. Must be called periodically, because it also removes the empty accounts.
     pub fn measure(&self) -> BTreeMap<Tenant, usize> {
         let mut tenants = self.accounts.lock();
         tenants.retain(|_, accounts| {
@@ -44,7 +44,9 @@ impl RetainedMemory {
 
         tenants
             .iter()
-            .map(|(tenant, accounts)| (*tenant, accounts.iter().map(MemoryAccount::bytes).sum()))
+            .map(|(tenant, accounts)| {
+                (*tenant, accounts.iter().map(MemoryAccount::footprint_bytes).sum())
+            })
             .collect()
     }
 

@@ -9,13 +9,17 @@
 //! 3. Its connections are closed.
 //!
 //! The suspension lasts as long as the excess, so even memory that no step frees stops growing.
+//! Tenants without such an excess are only evicted in a [`Shortage`].
 
+use super::shortage::{Eviction, Shortage};
 use super::{CHECK_EVERY, check_interval, clear_parsed_definitions};
 use quire_memory::{MemoryBudget, MemoryPressure, Tenant};
 use quire_request::client::Client;
 use quire_server_state::Server;
 use quire_tasks::Next;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
+use std::time::Instant;
 
 /// The memory limit divided by this may be retained without a reservation, for shared caches and errors of estimates.
 const TOLERANCE_DIVISOR: usize = 8;
@@ -23,7 +27,47 @@ const TOLERANCE_DIVISOR: usize = 8;
 /// The default share of requests. A smaller one leaves more room for caches, so it does not lower the threshold.
 const SHARE_MIN_DIVISOR: usize = 4;
 
-pub(super) fn limit(server: &Server) -> Next {
+pub(super) struct RetainedMemoryLimit {
+    server: Arc<Server>,
+    shortage: Shortage,
+    checked_at: Instant,
+}
+
+impl RetainedMemoryLimit {
+    pub(super) fn new(server: Arc<Server>) -> RetainedMemoryLimit {
+        RetainedMemoryLimit { server, shortage: Shortage::default(), checked_at: Instant::now() }
+    }
+
+    pub(super) fn check(&mut self) -> Next {
+        let next = limit_excess(&self.server);
+        self.limit_shortage();
+        next
+    }
+
+    fn limit_shortage(&mut self) {
+        // One late measurement, as after a pause of the process, says little about the time before it.
+        let interval = self.checked_at.elapsed().min(2 * CHECK_EVERY);
+        self.checked_at = Instant::now();
+
+        let budget = &self.server.workspace().memory;
+        if budget.process.pressure_without(budget.consumers.bytes()) < MemoryPressure::Spill {
+            self.shortage.relieve(interval);
+            return;
+        }
+
+        // A suspended tenant has nothing more to give up.
+        let retained = &self.server.operations().retained;
+        let mut candidates = retained.measure();
+        candidates.retain(|tenant, _| !retained.is_suspended(*tenant));
+
+        let due = self.shortage.extend(interval, &candidates, budget.process.limit_bytes());
+        if let Some(eviction) = due {
+            evict(&self.server, eviction);
+        }
+    }
+}
+
+fn limit_excess(server: &Server) -> Next {
     let retained = &server.operations().retained;
     let mut victims = current_victims(server);
     if victims.iter().any(|tenant| !retained.is_suspended(*tenant)) {
@@ -37,7 +81,7 @@ pub(super) fn limit(server: &Server) -> Next {
     }
 
     for tenant in victims {
-        evict(server, tenant, suspended_before.contains(&tenant));
+        evict(server, Eviction { tenant, is_repeated: suspended_before.contains(&tenant) });
     }
     Next::After(CHECK_EVERY)
 }
@@ -85,7 +129,7 @@ fn select_victims(
     victims
 }
 
-fn evict(server: &Server, tenant: Tenant, is_repeated: bool) {
+fn evict(server: &Server, Eviction { tenant, is_repeated }: Eviction) {
     for operation in server.operations().list() {
         if operation.tenant == tenant {
             operation.evict();
@@ -126,7 +170,6 @@ fn close_connections(server: &Server, tenant: Tenant) -> usize {
 mod tests {
     use super::*;
     use quire_memory::{MemoryCharge, MemoryUser};
-    use std::sync::Arc;
 
     /// With a share of 120, all tenants together may retain 220.
     const LIMIT: usize = 480;
