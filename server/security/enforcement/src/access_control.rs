@@ -22,7 +22,7 @@ mod rights_registry;
 mod sasl;
 
 pub use authorization::{
-    authorize, enforced_rights, is_allowed, is_still_allowed, rights_of, tenant_of,
+    authorize, enforced_rights, is_allowed, is_still_allowed, revalidate_login, tenant_of,
     unauthorized_error,
 };
 pub use certificate::log_in_with_certificate;

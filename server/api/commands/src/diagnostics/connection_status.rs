@@ -4,7 +4,7 @@ use quire_errors::Result;
 use quire_privileges::{append_privileges, append_role_names};
 use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
-use quire_security::access_control::rights_of;
+use quire_security::access_control::revalidate_login;
 use quire_server_state::{Command, Context, Handler};
 
 pub const COMMAND: Command = Command::new(
@@ -21,7 +21,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let privileges = args.flag("showPrivileges")?;
     args.finish()?;
     // Look up the privileges first, since that logs out a user who has been dropped.
-    let rights = rights_of(context.server.security(), context.client)?;
+    let rights = revalidate_login(context.server.security(), context.client)?;
     let user = context.client.login.current();
     let rights = rights.filter(|_| user.is_some()).unwrap_or_default();
     Ok(Reply::with(|b| {

@@ -37,7 +37,7 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
         );
         return Err(CommandError::new(Code::ReauthenticationRequired, message));
     }
-    let Some(rights) = rights_of(security, client)? else {
+    let Some(rights) = revalidate_login(security, client)? else {
         let message = format!("Command {} requires authentication", command.name);
         return Err(CommandError::new(Code::Unauthorized, message));
     };
@@ -96,7 +96,34 @@ pub fn unauthorized_error(request: &Request) -> CommandError {
 
 /// Returns the client's current rights, or `None` if it must authenticate first. A user who was
 /// dropped or no longer meets the authentication restrictions is logged out.
-pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc<AccessRights>>> {
+///
+/// Call it only at the start of a command. An authorised command must keep its user, which determines the owner of
+/// its cursor, its audit record and its identity on another member.
+pub fn revalidate_login(
+    security: &SecurityState,
+    client: &Client,
+) -> Result<Option<Arc<AccessRights>>> {
+    if let Some(rights) = rights_of(security, client)? {
+        return Ok(Some(rights));
+    }
+    let Some(user) = client.login.current() else { return Ok(None) };
+
+    tracing::info!(
+        target: "ACCESS",
+        id = 20245,
+        ctx = client.name(),
+        user = %user.name,
+        "Removed deleted user from session cache of user information"
+    );
+    client.login.log_out();
+    unauthenticated_rights(security, client)
+}
+
+/// Returns the client's current rights, or `None` if it has no valid login. Never changes its user.
+pub(super) fn rights_of(
+    security: &SecurityState,
+    client: &Client,
+) -> Result<Option<Arc<AccessRights>>> {
     let documents = &security.groups.metadata().documents;
     let Some(user) = client.login.current() else {
         return unauthenticated_rights(security, client);
@@ -133,19 +160,7 @@ pub fn rights_of(security: &SecurityState, client: &Client) -> Result<Option<Arc
             return Ok(Some(now));
         }
     }
-    if keeps_cached_rights() {
-        return Ok(Some(before));
-    }
-
-    tracing::info!(
-        target: "ACCESS",
-        id = 20245,
-        ctx = client.name(),
-        user = %user.name,
-        "Removed deleted user from session cache of user information"
-    );
-    client.login.log_out();
-    unauthenticated_rights(security, client)
+    Ok(keeps_cached_rights().then_some(before))
 }
 
 /// Localhost exception: while no user exists, a local client may create the first user and initiate

@@ -22,9 +22,23 @@ const ROLES: &str = "$impersonatedRoles";
 /// The `userId` field, present only for users stored in `admin.system.users`.
 const USER_ID: &str = "$impersonatedUserId";
 
-/// Adds the client's authenticated user, if any, to a forwarded command.
-pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
-    let Some(user) = client.login.current() else { return };
+/// Adds the client's authenticated user to a forwarded command. Fails if access control is enforced and there is none,
+/// because the command would run with the member's privileges.
+pub fn append_impersonation(
+    security: &SecurityState,
+    client: &Client,
+    command: &mut DocBuilder,
+) -> Result<()> {
+    let Some(user) = client.login.current() else {
+        if security.access.is_enforced() {
+            return Err(CommandError::new(
+                Code::Unauthorized,
+                "a forwarded command requires authentication",
+            ));
+        }
+        return Ok(());
+    };
+
     let rights = user.cached_rights();
     command.append_with(IMPERSONATION_ARGUMENT, |audit| {
         audit.append_with(USER, |name| user.name.append(name));
@@ -36,6 +50,7 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
             audit.append_array(ROLES, |list| append_role_names(list, roles));
         }
     });
+    Ok(())
 }
 
 /// Guard that ends impersonation on drop by logging the connection back in as the internal user.

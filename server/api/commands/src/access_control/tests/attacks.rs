@@ -5,11 +5,12 @@ use crate::FAMILIES;
 use quire_bson::{DocBuf, DocBuilder, Document, RawValue, Timestamp, doc};
 use quire_in_process::login::binary;
 use quire_in_process::{Rig, first_batch};
+use quire_privileges::{AccessTarget, PrivilegeAction};
 use quire_protocol::Request;
 use quire_request::command::Authorization;
 use quire_request::generic_arguments::GenericArguments;
 use quire_sasl::ScramClientFirst;
-use quire_security::access_control::adopt_session;
+use quire_security::access_control::{adopt_session, append_impersonation, is_allowed};
 
 const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;
@@ -77,6 +78,27 @@ fn pending_authentication_keeps_current_user() {
     let wrong = doc! { "saslContinue": 1, "conversationId": 1, "payload": binary(vec![]) };
     assert_eq!(client.rejected("admin", wrong).0, AUTHENTICATION_FAILED);
     assert_eq!(code(&client, doc! { "insert": "c", "documents": [{}] }), UNAUTHORIZED);
+}
+
+#[test]
+fn command_of_a_dropped_user_is_not_forwarded_as_the_member() {
+    let (_, root) = secured();
+    let rig = connect(&root, "u", &["readWrite"]);
+    let security = rig.server.security();
+    let forward = || {
+        let mut command = DocBuilder::new();
+        append_impersonation(security, &rig.client, &mut command).map(|()| command.finish())
+    };
+
+    // A check during the command notices the drop, but keeps the user.
+    root.ok("admin", doc! { "dropUser": "u" });
+    let actions = [PrivilegeAction::AdvanceClusterTime];
+    assert!(!is_allowed(security, &rig.client, &AccessTarget::Cluster, &actions).unwrap());
+    assert!(forward().unwrap().as_raw().get("$audit").is_some());
+
+    // The next command logs it out.
+    assert_eq!(code(&rig, doc! { "find": "c" }), UNAUTHORIZED);
+    assert!(forward().is_err());
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub(super) async fn forward_to_primary(context: &Context<'_>) -> Result<Reply> {
     }
     let host = local_status.primary_host().ok_or_else(not_primary)?.to_string();
     context.operation.survive_step_down();
-    let answered = context.server.host().send_command(host.clone(), command(context));
+    let answered = context.server.host().send_command(host.clone(), command(context)?);
     // Also stop waiting if the primary changes, because a paused or partitioned primary neither
     // replies nor closes the connection.
     let answer = match race(answered, set.await_primary_change(&local_status)).await {
@@ -77,7 +77,7 @@ const REWRITTEN_FIELDS: &[&str] =
 
 /// Builds the command to forward to the primary, with the remaining `maxTimeMS`. The recipient
 /// rejects the command if it is no longer primary.
-fn command(context: &Context<'_>) -> DocBuf {
+fn command(context: &Context<'_>) -> Result<DocBuf> {
     let mut command = DocBuilder::new();
     append_except(&mut command, context.body(), REWRITTEN_FIELDS);
     if let Some(lsid) = &context.generic.lsid {
@@ -85,7 +85,7 @@ fn command(context: &Context<'_>) -> DocBuf {
         // authenticates as a different identity.
         command.append_doc("lsid", lsid.as_raw());
     }
-    append_impersonation(&mut command, context.client);
+    append_impersonation(context.server.security(), context.client, &mut command)?;
     command.append_with("$readPreference", |preference| {
         preference.append_str("mode", "primary");
     });
@@ -94,7 +94,7 @@ fn command(context: &Context<'_>) -> DocBuf {
         let millis = i64::try_from(left.as_millis()).unwrap_or(i64::MAX).max(1);
         command.append_i64("maxTimeMS", millis);
     }
-    command.finish()
+    Ok(command.finish())
 }
 
 fn append_except(builder: &mut DocBuilder, doc: RawDoc<'_>, left_out: &[&str]) {
