@@ -31,9 +31,20 @@ struct Counters {
     bytes: AtomicUsize,
     peak: AtomicUsize,
     pinned: AtomicUsize,
+    is_unevictable: bool,
 }
 
 impl MemoryAccount {
+    /// Returns an account for memory that cannot be freed under pressure. Its fragmentation is measured at all times,
+    /// and work under it is never aborted.
+    pub fn unevictable() -> MemoryAccount {
+        MemoryAccount(Arc::new(Counters { is_unevictable: true, ..Counters::default() }))
+    }
+
+    pub fn is_unevictable(&self) -> bool {
+        self.0.is_unevictable
+    }
+
     /// Runs `work`, and charges its allocations on this thread to this account. If calls are nested,
     /// only the innermost account is charged.
     #[inline]
@@ -53,9 +64,14 @@ impl MemoryAccount {
         self.0.bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns the live bytes plus the free memory that they pin, as a [`crate::FragmentationScan`] last measured it.
+    /// Returns the free memory that the live allocations pin, as a [`crate::FragmentationScan`] last measured it.
+    pub fn pinned_bytes(&self) -> usize {
+        self.0.pinned.load(Ordering::Relaxed)
+    }
+
+    /// Returns the live and the pinned bytes. Use this to enforce a limit.
     pub fn footprint_bytes(&self) -> usize {
-        self.bytes() + self.0.pinned.load(Ordering::Relaxed)
+        self.bytes() + self.pinned_bytes()
     }
 
     /// Returns the greatest value that [`MemoryAccount::bytes`] has had.

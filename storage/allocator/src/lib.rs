@@ -17,6 +17,6 @@ pub use account::{
     ExternalMemory, MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook, start_step,
     unattributed,
 };
-pub use samples::FragmentationScan;
+pub use samples::{FragmentationScan, ScanScope};
 pub use slabs::{SlabAllocator, SlabOccupancy};
 pub use tracking::TrackingAllocator;

@@ -113,32 +113,34 @@ impl FragmentationScan {
     /// The number of steps that visit every sample once.
     pub const STEPS: usize = 16;
 
-    /// Updates the charges of the next part.
-    pub fn measure_next(&mut self) {
-        self.visit_next(|address, sample| {
-            // SAFETY: the query belongs to the allocator of this address. The allocation is live, because
-            // `remove` precedes its deallocation, and needs the lock that this thread holds.
-            let occupancy = unsafe { (sample.occupancy)(address) };
-
-            // Allocations above the sampling period are too large for a slab, and pin nothing.
-            sample.set_pinned_bytes(occupancy.pinned_bytes(PERIOD_BYTES));
-        });
-    }
-
-    /// Removes the charges of the next part.
-    pub fn clear_next(&mut self) {
-        self.visit_next(|_, sample| sample.set_pinned_bytes(0));
-    }
-
-    /// Calls `visit` with the lock of the sample's shard held.
-    fn visit_next(&mut self, visit: impl Fn(usize, &mut Sample)) {
+    /// Updates the charges of the next part. Those of accounts outside `scope` are removed.
+    pub fn advance(&mut self, scope: ScanScope) {
         for shard in TABLE.iter().skip(self.step).step_by(Self::STEPS) {
-            shard.update(|samples| {
-                for (address, sample) in samples {
-                    visit(*address, sample);
-                }
-            });
+            shard.update(|samples| measure_fragmentation(samples, scope));
         }
         self.step = (self.step + 1) % Self::STEPS;
+    }
+}
+
+/// The accounts that a [`FragmentationScan`] charges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScanScope {
+    All,
+    Unevictable,
+}
+
+fn measure_fragmentation(samples: &mut Samples, scope: ScanScope) {
+    for (address, sample) in samples {
+        if scope == ScanScope::Unevictable && !sample.owner.is_unevictable() {
+            sample.set_pinned_bytes(0);
+            continue;
+        }
+
+        // SAFETY: the query belongs to the allocator of this address. The allocation is live, because
+        // `remove` precedes its deallocation, and needs the lock through which `samples` is borrowed.
+        let occupancy = unsafe { (sample.occupancy)(*address) };
+
+        // Allocations above the sampling period are too large for a slab, and pin nothing.
+        sample.set_pinned_bytes(occupancy.pinned_bytes(PERIOD_BYTES));
     }
 }

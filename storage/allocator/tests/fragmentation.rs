@@ -1,7 +1,7 @@
 //! Compares the footprints of accounts with heaps of a known layout.
 
 use quire_allocator::jemalloc::Jemalloc;
-use quire_allocator::{FragmentationScan, MemoryAccount, TrackingAllocator};
+use quire_allocator::{FragmentationScan, MemoryAccount, ScanScope, TrackingAllocator};
 use std::hint::black_box;
 
 #[global_allocator]
@@ -16,10 +16,10 @@ fn fill_heap(account: &MemoryAccount, size: usize, stride: usize) -> Vec<Vec<u8>
     buffers.into_iter().step_by(stride).collect()
 }
 
-fn scan_all(step: fn(&mut FragmentationScan)) {
+fn scan_all(scope: ScanScope) {
     let mut scan = FragmentationScan::default();
     for _ in 0..FragmentationScan::STEPS {
-        step(&mut scan);
+        scan.advance(scope);
     }
 }
 
@@ -31,16 +31,16 @@ fn free_slots_count_for_the_account_that_pins_them() {
         let sparse = MemoryAccount::default();
         let buffers = [fill_heap(&dense, size, 1), fill_heap(&sparse, size, 8)];
 
-        scan_all(FragmentationScan::measure_next);
+        scan_all(ScanScope::All);
         for account in [&dense, &sparse] {
             let footprint = account.footprint_bytes();
             assert!(footprint.abs_diff(HEAP_BYTES) < HEAP_BYTES / 4, "{size}: {footprint}");
         }
 
-        scan_all(FragmentationScan::clear_next);
+        scan_all(ScanScope::Unevictable);
         assert!(sparse.footprint_bytes() < HEAP_BYTES / 6);
 
-        scan_all(FragmentationScan::measure_next);
+        scan_all(ScanScope::All);
         drop(buffers);
         assert_eq!(dense.footprint_bytes() + sparse.footprint_bytes(), 0);
     }

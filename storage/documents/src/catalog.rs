@@ -8,6 +8,7 @@ mod change;
 mod collection;
 mod derived;
 mod forks;
+mod fragmentation;
 mod index;
 mod index_uses;
 mod layer_merge;
@@ -28,6 +29,7 @@ pub use quire_time_series::TimeSeries;
 
 use crate::layers::{KeyLayer, LayerMap};
 use crate::{CollectionId, IndexId, Namespace};
+use fragmentation::DefinitionAccounts;
 use retention::DefinitionTotals;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,6 +49,7 @@ pub struct Catalog {
     /// column blocks.
     block_layers: Arc<BTreeSet<KeyLayer>>,
     totals: DefinitionTotals,
+    accounts: DefinitionAccounts,
 }
 
 /// The collections of one database, by name. Shared between catalog versions.

@@ -523,6 +523,7 @@ impl Documents {
         let logical = self.logical_reader(self.live_keys(), &visible);
         let unmerged_layers = self.block_reader(self.live_keys(), &visible);
         let mut step = Step::new(logical.as_ref(), Arc::clone(catalog), counts, bytes)
+            .committed()
             .with_session_cache(&self.recent_sessions);
         let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {

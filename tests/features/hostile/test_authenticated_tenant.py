@@ -80,6 +80,13 @@ def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
         fill_share(tenant.new_user(f"user{number}", []).client[f"invented{number}"])
 
 
+def test_full_share_does_not_prevent_dropping_a_search_index(tenant: Tenant) -> None:
+    items = tenant.root.hostile.create_collection("items", validator={"$comment": "x" * 8_000_000})
+    name = items.create_search_index({"definition": {"mappings": {"dynamic": True}}})
+    fill_share(tenant.root.hostile)
+    items.drop_search_index(name)
+
+
 def long_privileges(count: int, first: int = 0) -> list[Document]:
     """Each takes about 600 bytes in a user's resolved privileges."""
     return [{"resource": {"db": "hostile", "collection": f"{number:0200}"}, "actions": ["find"]} for number in range(first, first + count)]

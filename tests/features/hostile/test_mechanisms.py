@@ -124,6 +124,9 @@ def test_planted_allocation_before_a_wait_is_cancelled(server: Server, client: C
         eventually(lambda: isolation(client)["operationsCancelled"] > len(sockets) - 500, "most requests to be cancelled")
         Bystander(client.bystander).work()
 
+    # Running operations may use 160 MiB.
+    assert memory_mib(server) < 350
+
 
 def test_planted_loop_is_reported_and_fails_the_test() -> None:
     flags = (*TEST_COMMANDS, "--setParameter", "quireCpuStallMillis=200")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import random
 import socket
 import struct
@@ -187,22 +186,6 @@ def test_small_leaks_of_several_databases_add_up(server: Server) -> None:
 def excluding(values: list[str]) -> Document:
     """Returns a query whose cursor keeps the distinct values."""
     return {"find": "items", "filter": {"a": {"$nin": values}}, "batchSize": 1}
-
-
-def test_fragmentation_counts_for_the_database_that_pins_it(server: Server) -> None:
-    def fragment(size: int) -> Round:
-        # All strings but one in each of the allocator's slabs are duplicates, which the parser frees.
-        slots = 4096 // math.gcd(4096, size)
-        return lambda _: [excluding(["x" * size if number % slots else str(number).zfill(size) for number in range(15_000_000 // (size + 14))])]
-
-    sizes = [48, 64, 80, 96, 112, 128, 160, 192, 224, 256, 320, 384, 448, 640, 768, 896, 1280, 1792]
-    with ExitStack() as held:
-        for size in sizes * 6:
-            with suppress(ConnectionError):
-                first_error(server, held, 1, fragment(size))
-            if evictions(server):
-                break
-        eventually(lambda: evictions(server) and status_mib(server.pid, "RssAnon") < 250, "the cursors are evicted")
 
 
 @pytest.mark.parametrize("server", [("--requestMemoryGB", "0.5")], indirect=True)

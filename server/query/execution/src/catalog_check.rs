@@ -58,14 +58,7 @@ impl<'c> ReplacedEntries<'c> {
         let Some(budget) = current_budget() else { return Ok(ReplacedEntries(reserved)) };
 
         let changes = effects.iter().filter(|effect| effect.changes_catalog());
-        let must_succeed = changes.clone().all(|effect| {
-            matches!(
-                effect,
-                Effect::DropCollection { .. }
-                    | Effect::DropIndex { .. }
-                    | Effect::IndexReady { .. }
-            )
-        });
+        let must_succeed = changes.clone().all(|effect| is_unrefusable(catalog, effect));
         let ids: BTreeSet<_> = changes
             .flat_map(|effect| [effect.collection(), effect.other_collection()])
             .flatten()
@@ -95,6 +88,19 @@ impl<'c> ReplacedEntries<'c> {
     }
 }
 
+/// Returns whether a change is a drop or the end of an index build. Neither can be repeated without a refusable change.
+fn is_unrefusable(catalog: &Catalog, effect: &Effect) -> bool {
+    match effect {
+        Effect::DropCollection { .. } | Effect::DropIndex { .. } | Effect::IndexReady { .. } => {
+            true
+        }
+        Effect::SetSearchIndexes { id, indexes } => catalog.collection(*id).is_some_and(|before| {
+            indexes.as_raw().iter().count() < before.search_indexes.as_raw().iter().count()
+        }),
+        _ => false,
+    }
+}
+
 /// Limits the catalog, which every member must load to start. A change that does not enlarge it is
 /// always allowed.
 fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Result<()> {
@@ -112,6 +118,7 @@ fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Resul
         if bytes > database_max {
             return Err(too_large(&format!("database {database}"), database_max));
         }
+        check_fragmentation(before, database, memory_limit)?;
         total_max = memory_limit / TOTAL_DIVISOR;
     }
 
@@ -119,6 +126,24 @@ fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Resul
         return Err(too_large("all databases", total_max));
     }
     Ok(())
+}
+
+/// Fails if the definitions of all databases pin too much free memory, and this database has a large part in that.
+fn check_fragmentation(catalog: &Catalog, database: &str, memory_limit: usize) -> Result<()> {
+    let pinned = catalog.pinned_bytes_by_database();
+    let total: usize = pinned.values().sum();
+    let bytes = pinned.get(database).copied().unwrap_or(0);
+    if total <= memory_limit / TOTAL_DIVISOR || bytes <= memory_limit / DATABASE_DIVISOR {
+        return Ok(());
+    }
+
+    Err(CommandError::new(
+        Code::ExceededMemoryLimit,
+        format!(
+            "the definitions of the collections, views and indexes of database {database} pin \
+             {bytes} bytes of fragmented memory; drop some of them, or restart the member"
+        ),
+    ))
 }
 
 fn memory_of<'a>(collections: impl Iterator<Item = &'a Arc<Collection>>) -> usize {

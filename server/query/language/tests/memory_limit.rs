@@ -111,6 +111,7 @@ fn without_an_abort_the_next_checkpoint_fails() {
 
         let _held = black_box(vec![1_u8; 2 * LIMIT]);
         assert!(catch_abort(|| unattributed(&decode)).is_ok());
+        assert!(catch_abort(|| MemoryAccount::unevictable().enter(&decode)).is_ok());
 
         let _shield = AbortShield::raise();
         assert!(catch_abort(&decode).is_ok());

@@ -7,7 +7,7 @@ mod retained_memory;
 mod shortage;
 
 use quire_execution::clear_collection_caches;
-use quire_memory::{FragmentationScan, MemoryPressure, ProcessMemory};
+use quire_memory::{FragmentationScan, MemoryPressure, ProcessMemory, ScanScope};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{Activity, CpuStall, CpuStallDetector};
 use quire_tasks::{Next, Task};
@@ -89,11 +89,12 @@ impl MemoryMonitor {
         }
 
         // While memory is plentiful, fragmentation is no reason to spill or to cancel an operation.
-        if process.pressure() >= MemoryPressure::ShrinkCaches {
-            self.fragmentation.measure_next();
+        let is_plentiful = process.pressure() == MemoryPressure::None;
+        self.fragmentation.advance(if is_plentiful {
+            ScanScope::Unevictable
         } else {
-            self.fragmentation.clear_next();
-        }
+            ScanScope::All
+        });
 
         // Operations register at their checkpoints, but work on a blocking thread has none.
         for operation in self.server.operations().list() {

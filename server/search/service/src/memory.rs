@@ -132,7 +132,7 @@ impl MemoryLedger {
     fn next_victim(&self, entries: &[Entry]) -> Option<(Arc<MemoryGrant>, CommandError)> {
         let mut databases: BTreeMap<&str, DatabaseUsage> = BTreeMap::new();
         for entry in entries {
-            let bytes = entry.account.bytes();
+            let bytes = entry.account.footprint_bytes();
             match entry.grant.upgrade() {
                 Some(grant) if grant.check().is_err() => {}
                 Some(grant) if bytes > self.limits.index => {
@@ -158,14 +158,14 @@ impl MemoryLedger {
         };
 
         let victim = largest.revocable.into_iter().max_by_key(|grant| {
-            (grant.is_expendable.load(Ordering::Relaxed), grant.account.bytes())
+            (grant.is_expendable.load(Ordering::Relaxed), grant.account.footprint_bytes())
         })?;
         Some((victim, reason))
     }
 }
 
 fn total_bytes(entries: &[Entry]) -> usize {
-    entries.iter().map(|entry| entry.account.bytes()).sum()
+    entries.iter().map(|entry| entry.account.footprint_bytes()).sum()
 }
 
 fn exceeded(subject: &str, limit: usize) -> CommandError {

@@ -57,6 +57,8 @@ pub(super) struct Step<'a> {
     /// Whether this batch is the first to skip data changes, as an arbiter does; the store is then
     /// marked as having no data.
     skips_effects: bool,
+    /// False for a transaction's view of its own writes.
+    is_committed: bool,
     key: Vec<u8>,
 }
 
@@ -98,8 +100,14 @@ impl<'a> Step<'a> {
             origin: EntryOrigin::default(),
             configuration: None,
             skips_effects: false,
+            is_committed: false,
             key: Vec::new(),
         }
+    }
+
+    /// Declares that the changes are committed, so that new definitions count for their database's memory.
+    pub(super) fn committed(self) -> Step<'a> {
+        Step { is_committed: true, ..self }
     }
 
     /// Records that log entries were skipped rather than applied, as on an arbiter, so the store
@@ -255,7 +263,17 @@ impl<'a> Step<'a> {
             _ => None,
         };
         let dropped = dropped.and_then(|id| self.catalog.collection(id)).cloned();
-        Arc::make_mut(&mut self.catalog).change(effect).map_err(catalog_mismatch)?;
+
+        let catalog = Arc::make_mut(&mut self.catalog);
+        let outcome = if self.is_committed
+            && let Some(account) = catalog.account_for(effect)
+        {
+            account.enter(|| catalog.change(effect))
+        } else {
+            catalog.change(effect)
+        };
+        outcome.map_err(catalog_mismatch)?;
+
         self.edited.extend(effect.collection());
         if let Some(dropped) = dropped {
             self.edited.insert(dropped.id);

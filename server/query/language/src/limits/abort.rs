@@ -125,7 +125,9 @@ fn may_stop_here() -> bool {
 }
 
 fn is_protected() -> bool {
-    SHIELDS.get() > 0 || MemoryAccount::current().is_none() || thread::panicking()
+    // Such work, like applying the log, belongs to the member, even on the thread of a request.
+    let is_shared_work = MemoryAccount::current().is_none_or(|account| account.is_unevictable());
+    SHIELDS.get() > 0 || is_shared_work || thread::panicking()
 }
 
 /// Prevents aborts on this thread until it is dropped.

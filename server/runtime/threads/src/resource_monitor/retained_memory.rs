@@ -88,9 +88,15 @@ fn limit_excess(server: &Server) -> Next {
 
 fn current_victims(server: &Server) -> BTreeSet<Tenant> {
     let budget = &server.workspace().memory;
-    let retained = server.operations().retained.measure();
+    let mut retained = server.operations().retained.measure();
     if budget.process.pressure() < MemoryPressure::ShrinkCaches {
         return BTreeSet::new();
+    }
+
+    // The primary limits the catalog, but cannot know how fragmented it is on other members.
+    let catalog = server.groups().replicated().documents.catalog();
+    for (database, bytes) in catalog.pinned_bytes_by_database() {
+        *retained.entry(Tenant::of_database(&database)).or_default() += bytes;
     }
     select_victims(&retained, budget, budget.process.limit_bytes())
 }

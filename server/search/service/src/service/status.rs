@@ -99,7 +99,7 @@ fn sizes(open: Option<&OpenIndex>) -> Document {
     doc! {
         "documents": segments.iter().map(|part| i64::from(part.live_count())).sum::<i64>(),
         "indexBytes": segments.iter().map(|part| part.segment.bytes() as i64).sum::<i64>(),
-        "memoryBytes": open.map_or(0, |open| open.grant.account.bytes() as i64),
+        "memoryBytes": open.map_or(0, |open| open.grant.account.footprint_bytes() as i64),
         "segments": segments.len() as i64,
         "merging": open.is_some_and(OpenIndex::is_merging),
     }

@@ -1,0 +1,132 @@
+"""Each kind of long-lived state keeps one allocation in each of jemalloc's slabs, and so pins many times its size."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+
+import pytest
+from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, status_mib
+from operands import Document
+from pymongo.database import Database
+from pymongo.errors import OperationFailure, PyMongoError
+from test_retained_memory import evictions, excluding
+
+from harness.server import Server
+from harness.waiting import eventually
+
+pytestmark = pytest.mark.tier2
+
+# Size classes with many slots in a slab. A free slot can only be reused within its class.
+SIZES = [448, 320, 224, 160, 112, 80, 896, 192, 96, 48, 640, 384, 64, 128, 256, 768, 1280, 1792]
+
+# The length and the terminator of a BSON string.
+STRING_OVERHEAD = 5
+
+
+def slots(size: int) -> int:
+    return 4096 // math.gcd(4096, size)
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server(*LIMIT) as server:
+        yield server
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.fixture
+def db(server: Server) -> Iterator[Database]:
+    """Afterwards, checks that another database has kept its cursor, and is served."""
+    with server.client() as hostile, server.client(retryReads=False, retryWrites=False) as other:
+        hostile.hostile.items.insert_many({} for _ in range(9))
+        bystander = Bystander(other.bystander)
+        cursor = bystander.items.find(batch_size=2)
+        next(cursor)
+
+        yield hostile.hostile
+
+        bystander.work()
+        assert len(list(cursor)) == Bystander.DOCUMENTS - 1
+
+
+def open_cursor(db: Database, size: int, numbers: list[int]) -> int:
+    """Allocates `size` bytes for each number. The cursor keeps the distinct ones."""
+    return db.command(excluding([str(number).zfill(size - STRING_OVERHEAD) for number in numbers]))["cursor"]["id"]
+
+
+def test_cursors_are_evicted(server: Server, db: Database) -> None:
+    for size in SIZES * 6:
+        with suppress(PyMongoError):
+            open_cursor(db, size, [0 if number % slots(size) else number for number in range(15_000_000 // (size + 9))])
+        if evictions(server):
+            break
+
+    assert evictions(server)
+    eventually(lambda: status_mib(server.pid, "RssAnon") < 250, "the memory is free")
+
+
+def test_catalog_stops_growing(db: Database) -> None:
+    def fragment(size: int) -> None:
+        # Cursors fill the slabs. Those that have one slot in each are then replaced by the paths of wildcard indexes.
+        count = 8_000_000 // size
+        slabs = count // slots(size)
+        fillers, placeholders = [], []
+        for _ in range(6):
+            fillers.append(open_cursor(db, size, [number if number % slots(size) else 0 for number in range(count)]))
+            placeholders.append(open_cursor(db, size, list(range(slabs))))
+        db.command("killCursors", "items", cursors=placeholders)
+
+        projection = {"p" * (size - 3): {f"{number:02}": 1 for number in range(100)}}
+        for number in range(slabs * len(fillers) // 100):
+            db[f"c{size}_{number}"].create_index("$**", wildcardProjection=projection)
+        db.command("killCursors", "items", cursors=fillers)
+
+    with pytest.raises(OperationFailure, match="fragmented memory"):
+        for size in SIZES:
+            fragment(size)
+            # The server measures periodically.
+            time.sleep(1)
+
+    db.client.other.create_collection("items")
+    db.command("dropDatabase")
+    db.create_collection("large", validator={"$comment": "x" * 1_000_000})
+
+
+def sparse_synonyms(size: int) -> Iterator[Document]:
+    """Returns mappings for an analyser of n-grams with this size. The index frees their duplicate inputs."""
+
+    def duplicates(tokens: int) -> list[str]:
+        # A phrase may have 32 tokens.
+        return ["b" * (size + min(32, tokens - first) - 1) for first in range(0, tokens, 32)]
+
+    padding = duplicates(slots(size) - 1)
+    slabs = 0
+    for _ in range(4):
+        # Fill the free slots of the earlier slabs first. A mapping may have 1,024 inputs.
+        inputs = duplicates(slabs * (slots(size) - 1))
+        while len(inputs) + len(padding) < 1024:
+            inputs += [str(slabs).zfill(size), *padding]
+            slabs += 1
+        yield {"mappingType": "explicit", "input": inputs, "synonyms": ["a" * size]}
+
+
+def test_search_indexes_fail(db: Database) -> None:
+    sizes = [1792, 3584, 2560, 1280, 1536, 896, 768, 640, 448, 384, 512, 320, 256, 224, 192, 160]
+    for size in sizes:
+        db[f"words{size}"].insert_many(sparse_synonyms(size))
+
+    for number, size in enumerate(sizes * 3):
+        definition = {
+            "mappings": {"dynamic": False},
+            "analyzers": [{"name": "grams", "tokenizer": {"type": "nGram", "minGram": size, "maxGram": size}}],
+            "synonyms": [{"name": "s", "analyzer": "grams", "source": {"collection": f"words{size}"}}],
+        }
+        db.items.create_search_index({"name": f"index{number}", "definition": definition})
+
+    def statuses() -> set[str]:
+        return {index["status"] for index in db.items.list_search_indexes()}
+
+    eventually(lambda: statuses() == {"READY", "FAILED"}, "all indexes have been attempted")
