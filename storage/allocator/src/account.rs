@@ -35,8 +35,8 @@ struct Counters {
 }
 
 impl MemoryAccount {
-    /// Returns an account for memory that cannot be freed under pressure. Its fragmentation is measured at all times,
-    /// and work under it is never aborted.
+    /// Returns an account for memory that cannot be freed under pressure. It shares no slabs with requests, its
+    /// fragmentation is measured at all times, and work under it is never aborted.
     pub fn unevictable() -> MemoryAccount {
         MemoryAccount(Arc::new(Counters { is_unevictable: true, ..Counters::default() }))
     }
@@ -135,6 +135,13 @@ impl Drop for ExternalMemory {
     fn drop(&mut self) {
         self.set_bytes(0);
     }
+}
+
+/// Returns whether this thread charges a [`MemoryAccount::unevictable`] account.
+#[inline]
+pub(crate) fn charges_unevictable() -> bool {
+    // SAFETY: as in `MemoryAccount::current`.
+    unsafe { CURRENT.get().as_ref() }.is_some_and(|account| account.0.is_unevictable)
 }
 
 /// Runs `work` without charging any account. Use it to fill a shared cache that has its own limit.

@@ -1,7 +1,11 @@
 //! jemalloc, which serves both Rust code and RocksDB. It is configured in `.cargo/config.toml`.
 
 use crate::slabs::{SlabAllocator, SlabOccupancy};
+use std::alloc::Layout;
+use std::ffi::{c_int, c_uint};
 use std::ptr::null_mut;
+use std::sync::LazyLock;
+use tikv_jemalloc_sys::{MALLOCX_ALIGN, MALLOCX_ARENA, MALLOCX_TCACHE_NONE};
 
 pub use tikv_jemallocator::Jemalloc;
 
@@ -15,6 +19,27 @@ pub fn release_free_pages() {
     debug_assert_eq!(status, 0, "jemalloc rejected {name:?}");
 }
 
+/// Creates an arena, and returns the flags that allocate from it. If that fails, they select the usual arenas.
+fn create_arena() -> c_int {
+    let name = c"arenas.create";
+    let mut arena: c_uint = 0;
+    let mut output_bytes = size_of_val(&arena);
+
+    // SAFETY: the name is a C string, and the output has room for the arena's index.
+    let status = unsafe {
+        tikv_jemalloc_sys::mallctl(
+            name.as_ptr(),
+            (&raw mut arena).cast(),
+            &raw mut output_bytes,
+            null_mut(),
+            0,
+        )
+    };
+
+    // The thread's cache holds slots of any arena.
+    if status == 0 { MALLOCX_ARENA(arena as usize) | MALLOCX_TCACHE_NONE } else { 0 }
+}
+
 /// jemalloc's `inspect_extent_util_stats_t`.
 #[derive(Default)]
 #[repr(C)]
@@ -25,6 +50,15 @@ struct ExtentUtilization {
 }
 
 impl SlabAllocator for Jemalloc {
+    #[cold]
+    unsafe fn alloc_segregated(&self, layout: Layout) -> *mut u8 {
+        static ARENA_FLAGS: LazyLock<c_int> = LazyLock::new(create_arena);
+        let flags = *ARENA_FLAGS | MALLOCX_ALIGN(layout.align());
+
+        // SAFETY: the caller guarantees that the size is not zero, and the arena is never destroyed.
+        unsafe { tikv_jemalloc_sys::mallocx(layout.size(), flags).cast() }
+    }
+
     unsafe fn occupancy(mut address: usize) -> SlabOccupancy {
         // Unlike `utilization.query`, this control takes no lock.
         let name = c"experimental.utilization.batch_query";

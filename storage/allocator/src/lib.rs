@@ -18,5 +18,4 @@ pub use account::{
     unattributed,
 };
 pub use samples::{FragmentationScan, ScanScope};
-pub use slabs::{SlabAllocator, SlabOccupancy};
 pub use tracking::TrackingAllocator;

@@ -15,7 +15,7 @@ const PERIOD_BITS: u32 = 16;
 const PERIOD_BYTES: usize = 1 << PERIOD_BITS;
 const SHARDS: usize = 64;
 
-/// [`crate::SlabAllocator::occupancy`] of the allocator that made an allocation.
+/// [`crate::slabs::SlabAllocator::occupancy`] of the allocator that made an allocation.
 type OccupancyQuery = unsafe fn(usize) -> SlabOccupancy;
 
 struct Sample {

@@ -1,6 +1,6 @@
-//! The occupancy of an allocator's slabs, from which fragmentation is estimated.
+//! The interface through which an allocator's fragmentation is measured and contained.
 
-use std::alloc::{GlobalAlloc, System};
+use std::alloc::{GlobalAlloc, Layout, System};
 
 /// The use of a slab: pages that are divided into equal slots, and stay resident until all are free.
 #[derive(Clone, Copy, Debug)]
@@ -26,11 +26,23 @@ pub trait SlabAllocator: GlobalAlloc {
     ///
     /// This allocator must have returned `address`, and the allocation must stay live during the call.
     unsafe fn occupancy(address: usize) -> SlabOccupancy;
+
+    /// Allocates from slabs that [`GlobalAlloc::alloc`] does not fill. The result is resized and freed like any other.
+    ///
+    /// # Safety
+    ///
+    /// The contract is that of [`GlobalAlloc::alloc`].
+    unsafe fn alloc_segregated(&self, layout: Layout) -> *mut u8;
 }
 
 /// The system allocator, which tests use, does not expose its layout.
 impl SlabAllocator for System {
     unsafe fn occupancy(_address: usize) -> SlabOccupancy {
         SlabOccupancy::FULL
+    }
+
+    unsafe fn alloc_segregated(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller upholds the same contract.
+        unsafe { self.alloc(layout) }
     }
 }

@@ -3,9 +3,13 @@
 use quire_allocator::jemalloc::Jemalloc;
 use quire_allocator::{FragmentationScan, MemoryAccount, ScanScope, TrackingAllocator};
 use std::hint::black_box;
+use std::sync::Mutex;
 
 #[global_allocator]
 static ALLOCATOR: TrackingAllocator<Jemalloc> = TrackingAllocator(Jemalloc);
+
+/// A scan affects all accounts of the process.
+static SCANNING: Mutex<()> = Mutex::new(());
 
 const HEAP_BYTES: usize = 256 << 20;
 
@@ -25,6 +29,8 @@ fn scan_all(scope: ScanScope) {
 
 #[test]
 fn free_slots_count_for_the_account_that_pins_them() {
+    let _exclusive = SCANNING.lock();
+
     // Each slab of these sizes has at least 16 slots, so all of them stay in use.
     for size in [192, 448, 1792] {
         let dense = MemoryAccount::default();
@@ -43,5 +49,39 @@ fn free_slots_count_for_the_account_that_pins_them() {
         scan_all(ScanScope::All);
         drop(buffers);
         assert_eq!(dense.footprint_bytes() + sparse.footprint_bytes(), 0);
+    }
+}
+
+#[test]
+fn unevictable_memory_shares_no_slabs_with_other_allocations() {
+    const SIZE: usize = 448;
+    let _exclusive = SCANNING.lock();
+
+    let plain = || Vec::from([0; SIZE]);
+    let zeroed = || vec![0; SIZE];
+    let grown = || {
+        let mut buffer = black_box(vec![0; 100]);
+        buffer.resize(SIZE, 0);
+        buffer
+    };
+    let allocations: [fn() -> Vec<u8>; 3] = [plain, zeroed, grown];
+
+    for allocate in allocations {
+        let account = MemoryAccount::unevictable();
+        let mut kept = Vec::new();
+        let mut temporary = Vec::new();
+        for _ in 0..20_000 {
+            kept.push(account.enter(allocate));
+            temporary.extend((0..7).map(|_| black_box(vec![1_u8; SIZE])));
+        }
+        drop(temporary);
+
+        scan_all(ScanScope::Unevictable);
+        assert!(account.pinned_bytes() < account.bytes());
+        for buffer in &mut kept {
+            assert_eq!(*buffer, [0; SIZE]);
+            // The next round reuses these slots.
+            black_box(buffer).fill(1);
+        }
     }
 }

@@ -57,6 +57,12 @@ impl Namespace {
         Namespace::new(database, collection)
     }
 
+    /// Returns a copy that shares no memory with this one.
+    #[must_use]
+    pub fn deep_clone(&self) -> Namespace {
+        Namespace { database: self.database().into(), collection: self.collection().into() }
+    }
+
     pub fn database(&self) -> &str {
         &self.database
     }

@@ -68,7 +68,7 @@ def test_cursors_are_evicted(server: Server, db: Database) -> None:
     eventually(lambda: status_mib(server.pid, "RssAnon") < 250, "the memory is free")
 
 
-def test_catalog_stops_growing(db: Database) -> None:
+def test_cursors_cannot_scatter_the_catalog(server: Server, db: Database) -> None:
     def fragment(size: int) -> None:
         # Cursors fill the slabs. Those that have one slot in each are then replaced by the paths of wildcard indexes.
         count = 8_000_000 // size
@@ -83,6 +83,32 @@ def test_catalog_stops_growing(db: Database) -> None:
         for number in range(slabs * len(fillers) // 100):
             db[f"c{size}_{number}"].create_index("$**", wildcardProjection=projection)
         db.command("killCursors", "items", cursors=fillers)
+
+    for size in SIZES[:7]:
+        fragment(size)
+    eventually(lambda: status_mib(server.pid, "RssAnon") < 100, "the memory of the cursors is free")
+
+
+def test_catalog_that_fragments_itself_stops_growing(db: Database) -> None:
+    def wildcard(name: str, size: int, paths: int) -> Document:
+        projection = {name.ljust(size - 4, "p"): {f"{number:03}": 1 for number in range(paths)}}
+        return {"name": name, "key": {"$**": 1}, "wildcardProjection": projection}
+
+    def fragment(size: int) -> None:
+        # Each pair of indexes fills a slab with paths, and one path remains.
+        pairs = [(wildcard(f"kept{number}", size, 1), wildcard(f"dropped{number}", size, slots(size) - 1)) for number in range(30)]
+        collections = []
+        try:
+            while True:
+                name = f"c{size}_{len(collections)}"
+                db.command("createIndexes", name, indexes=[index for pair in pairs for index in pair])
+                collections.append(name)
+        except OperationFailure as error:
+            if "would exceed" not in str(error):
+                raise
+
+        for name in collections:
+            db.command("dropIndexes", name, index=[dropped["name"] for _, dropped in pairs])
 
     with pytest.raises(OperationFailure, match="fragmented memory"):
         for size in SIZES:

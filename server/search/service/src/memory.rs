@@ -6,6 +6,9 @@
 //!
 //! Max-min fairness: when all indexes together exceed their limit, the database that uses most loses
 //! a grant, regardless of which one allocated last.
+//!
+//! Fragmentation is only measured under pressure, so the memory without a grant can turn out to exceed its database's
+//! limit. No revocation frees that excess. It therefore counts as the database's retained memory, and not for the total.
 
 use parking_lot::Mutex;
 use quire_allocator::MemoryAccount;
@@ -116,7 +119,8 @@ impl MemoryLedger {
         let mut entries = self.entries.lock();
         entries.retain(|entry| entry.grant.strong_count() > 0 || entry.account.bytes() > 0);
 
-        let total = total_bytes(&entries);
+        let excess: usize = self.excess_of(&entries).values().sum();
+        let total = total_bytes(&entries).saturating_sub(excess);
         self.is_overdrawn.store(total > self.limits.total, Ordering::Relaxed);
 
         let mut has_revoked = false;
@@ -127,6 +131,23 @@ impl MemoryLedger {
             has_revoked = true;
         }
         has_revoked
+    }
+
+    /// Returns by how much each database's memory without a grant exceeds the limit of a database.
+    pub fn irrevocable_excess(&self) -> BTreeMap<Arc<str>, usize> {
+        self.excess_of(&self.entries.lock())
+    }
+
+    fn excess_of(&self, entries: &[Entry]) -> BTreeMap<Arc<str>, usize> {
+        let mut databases: BTreeMap<Arc<str>, usize> = BTreeMap::new();
+        for entry in entries.iter().filter(|entry| entry.grant.strong_count() == 0) {
+            *databases.entry(entry.database.clone()).or_default() +=
+                entry.account.footprint_bytes();
+        }
+        for bytes in databases.values_mut() {
+            *bytes = bytes.saturating_sub(self.limits.database);
+        }
+        databases
     }
 
     fn next_victim(&self, entries: &[Entry]) -> Option<(Arc<MemoryGrant>, CommandError)> {
@@ -146,7 +167,8 @@ impl MemoryLedger {
             }
         }
 
-        let total: usize = databases.values().map(|usage| usage.bytes).sum();
+        let total: usize =
+            databases.values().map(|usage| usage.bytes.min(self.limits.database)).sum();
         let candidates = databases.into_values().filter(|usage| !usage.revocable.is_empty());
         let largest = candidates.max_by_key(|usage| usage.bytes)?;
         let reason = if largest.bytes > self.limits.database {
@@ -261,6 +283,17 @@ mod tests {
 
         drop(pinned);
         assert!(allocate(&ledger, "a", 30).grant.check().is_ok());
+    }
+
+    #[test]
+    fn irrevocable_excess_affects_no_other_database() {
+        let ledger = ledger();
+        let Owner { grant, _memory: _pinned } = allocate(&ledger, "a", 200);
+        drop(grant);
+
+        assert!(allocate(&ledger, "b", 20).grant.check().is_ok());
+        assert!(!ledger.is_overdrawn());
+        assert_eq!(ledger.irrevocable_excess()["a"], 125 << 20);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use quire_documents::{Collection, CollectionId, Documents, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_query::interruption::checkpoint;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -95,6 +96,11 @@ impl SearchService {
             self.schedule_step(index);
             self.schedule_merge(index);
         }
+    }
+
+    /// Returns the memory of closed indexes that each database's cursors keep beyond its limit.
+    pub fn retained_bytes_by_database(&self) -> BTreeMap<Arc<str>, usize> {
+        self.ledger.irrevocable_excess()
     }
 
     fn enforce_limits(&self) {

@@ -94,7 +94,7 @@ impl Catalog {
                 }
                 self.remove(*id);
                 let renamed = Arc::make_mut(&mut collection);
-                renamed.namespace = to.clone();
+                renamed.namespace = to.deep_clone();
                 renamed.bump_version();
                 self.insert(collection);
                 Ok(())
@@ -209,7 +209,7 @@ impl Catalog {
         }
         self.insert(Arc::new(Collection {
             id: *id,
-            namespace: namespace.clone(),
+            namespace: namespace.deep_clone(),
             uuid: *uuid,
             options: Arc::new(options.clone()),
             layout: *layout,

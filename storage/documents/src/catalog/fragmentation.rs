@@ -1,10 +1,10 @@
 //! Measures the heap fragmentation that each database's definitions cause (design record 0022).
 //!
 //! A definition that outlives its neighbours on the heap can pin many times its size. A freshly loaded catalog is
-//! compact, so only later changes are measured.
+//! compact, so only later changes are measured. They must copy what they keep of a log entry, so that it is
+//! allocated under the account.
 
 use super::Catalog;
-use crate::effect::Effect;
 use parking_lot::Mutex;
 use quire_allocator::MemoryAccount;
 use std::collections::BTreeMap;
@@ -23,18 +23,12 @@ impl PartialEq for DefinitionAccounts {
 impl Eq for DefinitionAccounts {}
 
 impl Catalog {
-    /// Returns the account under which to apply a committed change, or `None` if its collection is unknown.
-    /// Must not be called while an earlier result is in use.
-    pub(crate) fn account_for(&self, effect: &Effect) -> Option<MemoryAccount> {
-        let namespace = match effect {
-            Effect::CreateCollection { namespace, .. } => namespace,
-            _ => &self.collection(effect.collection()?)?.namespace,
-        };
-
+    /// Returns the account under which to apply a committed change. Must not be called while an earlier
+    /// result is in use.
+    pub(crate) fn account_of(&self, database: &str) -> MemoryAccount {
         let mut accounts = self.accounts.0.lock();
         accounts.retain(|_, account| account.bytes() > 0);
-        let account = accounts.entry(namespace.database().into());
-        Some(account.or_insert_with(MemoryAccount::unevictable).clone())
+        accounts.entry(database.into()).or_insert_with(MemoryAccount::unevictable).clone()
     }
 
     /// Returns the free memory that the definitions pin on this member. Databases without any may be missing.

@@ -13,13 +13,13 @@ pub(super) use rows::read_rows;
 pub(super) use sessions::EntryOrigin;
 
 use super::layer_source::LayerSource;
-use crate::CollectionId;
 use crate::catalog::{Catalog, Collection};
 use crate::counts::CollectionCounts;
 use crate::effect::{Effect, PriorVersion, SharedDoc, UpdatedRow};
 use crate::engine_keys::space;
 use crate::open::put_applied;
 use crate::session::{SessionHeaderCache, WrittenSessions};
+use crate::{CollectionId, Namespace};
 use quire_engine::{Batch, EngineError, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Timestamp};
@@ -256,6 +256,23 @@ impl<'a> Step<'a> {
         })
     }
 
+    fn namespace_of(&self, id: CollectionId) -> Option<Namespace> {
+        self.catalog.collection(id).map(|collection| collection.namespace.clone())
+    }
+
+    /// Runs `edit`. If it is committed, its allocations count for the definitions of the namespace's database.
+    fn edit_catalog<T>(
+        &mut self,
+        namespace: Option<Namespace>,
+        edit: impl FnOnce(&mut Catalog) -> T,
+    ) -> T {
+        let catalog = Arc::make_mut(&mut self.catalog);
+        match namespace.filter(|_| self.is_committed) {
+            Some(namespace) => catalog.account_of(namespace.database()).enter(|| edit(catalog)),
+            None => edit(catalog),
+        }
+    }
+
     fn change_catalog(&mut self, effect: &Effect) -> Result<(), EngineError> {
         let dropped = match effect {
             Effect::DropCollection { id } => Some(*id),
@@ -264,15 +281,11 @@ impl<'a> Step<'a> {
         };
         let dropped = dropped.and_then(|id| self.catalog.collection(id)).cloned();
 
-        let catalog = Arc::make_mut(&mut self.catalog);
-        let outcome = if self.is_committed
-            && let Some(account) = catalog.account_for(effect)
-        {
-            account.enter(|| catalog.change(effect))
-        } else {
-            catalog.change(effect)
+        let namespace = match effect {
+            Effect::CreateCollection { namespace, .. } => Some(namespace.clone()),
+            _ => effect.collection().and_then(|id| self.namespace_of(id)),
         };
-        outcome.map_err(catalog_mismatch)?;
+        self.edit_catalog(namespace, |catalog| catalog.change(effect)).map_err(catalog_mismatch)?;
 
         self.edited.extend(effect.collection());
         if let Some(dropped) = dropped {

@@ -58,6 +58,7 @@ impl RetainedMemoryLimit {
         // A suspended tenant has nothing more to give up.
         let retained = &self.server.operations().retained;
         let mut candidates = retained.measure();
+        add_databases(&mut candidates, self.server.search().retained_bytes_by_database());
         candidates.retain(|tenant, _| !retained.is_suspended(*tenant));
 
         let due = self.shortage.extend(interval, &candidates, budget.process.limit_bytes());
@@ -95,10 +96,16 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
 
     // The primary limits the catalog, but cannot know how fragmented it is on other members.
     let catalog = server.groups().replicated().documents.catalog();
-    for (database, bytes) in catalog.pinned_bytes_by_database() {
+    add_databases(&mut retained, catalog.pinned_bytes_by_database());
+    add_databases(&mut retained, server.search().retained_bytes_by_database());
+
+    select_victims(&retained, budget, budget.process.limit_bytes())
+}
+
+fn add_databases(retained: &mut BTreeMap<Tenant, usize>, databases: BTreeMap<Arc<str>, usize>) {
+    for (database, bytes) in databases {
         *retained.entry(Tenant::of_database(&database)).or_default() += bytes;
     }
-    select_victims(&retained, budget, budget.process.limit_bytes())
 }
 
 /// Returns the tenants with the most unreserved memory, as many as account for the excess of all tenants together.

@@ -7,7 +7,6 @@ use crate::index::{IndexKeys, KeyGenerator};
 use crate::{CollectionId, IndexEntryBatch, IndexId};
 use quire_engine::EngineError;
 use quire_keys::{Key, KeySpace};
-use std::sync::Arc;
 
 impl Step<'_> {
     /// Applies one step of an index build. Does nothing if the index was dropped.
@@ -57,8 +56,9 @@ impl Step<'_> {
     fn update_multikey(&mut self, index: &Index, fields: u32) {
         let known = self.catalog.collection(index.collection).and_then(|c| c.index(index.id));
         if known.is_some_and(|known| fields & !known.multikey != 0) {
-            let catalog = Arc::make_mut(&mut self.catalog);
-            catalog.add_multikey(index.collection, index.id, fields);
+            self.edit_catalog(self.namespace_of(index.collection), |catalog| {
+                catalog.add_multikey(index.collection, index.id, fields);
+            });
             self.edited.insert(index.collection);
         }
     }

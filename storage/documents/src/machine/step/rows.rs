@@ -13,7 +13,6 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{Bytes, Timestamp};
 use quire_records::Row;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// A lookup table of the rows already written to the current write batch. It is built lazily, since
 /// most changes do not read the existing row.
@@ -198,7 +197,9 @@ impl Step<'_> {
         let id = collection.id;
         let bytes = row.doc.as_bytes().len();
         if bytes > collection.document_bytes_bound as usize {
-            Arc::make_mut(&mut self.catalog).raise_document_bound(id, bytes);
+            self.edit_catalog(self.namespace_of(id), |catalog| {
+                catalog.raise_document_bound(id, bytes);
+            });
             self.edited.insert(id);
         }
 
