@@ -188,6 +188,7 @@ def test_metrics_login_resolves_roles_within_the_limit() -> None:
 
         with pytest.raises(HTTPError, match="503"):
             read_metrics(b"large")
+        eventually(lambda: any("Failed to authenticate" in line for line in server.lines), "the failure is logged")
         assert read_metrics(b"root")
         assert memory_mib(server) <= TOLERATED_MIB
 

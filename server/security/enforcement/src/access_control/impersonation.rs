@@ -4,6 +4,7 @@
 //! the command as that user: privileges, `$$USER_ROLES`, sessions and the audit log all refer to the user, not to
 //! the member. The argument is ignored unless the connection is authenticated as a member.
 
+use super::first_user::current_rights;
 use crate::SecurityState;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -101,8 +102,7 @@ pub fn impersonate<'a>(
 
     // Look up the user's roles locally, since this member may have applied a revocation that the
     // sender has not.
-    let documents = &security.groups.metadata().documents;
-    let lookup = || security.access.rights.lookup(documents, &name, granted.as_deref());
+    let lookup = || current_rights(security, &name, granted.as_deref());
     let found = security.login_operations.run(client, &name, lookup)?;
 
     let dropped = || CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"));

@@ -14,6 +14,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Signal, in_shared_queue, race};
 use quire_memory::Tenant;
 use quire_privileges::{LoginRights, MemberKeys, PeerAddresses, RoleName, UserName};
+use quire_query::abort::catch_abort;
 use quire_request::client::Client;
 use std::sync::Arc;
 use std::time::Instant;
@@ -83,7 +84,9 @@ impl<'a> LoginAttempt<'a> {
         // Large roles take long to resolve, and must not use the CPU share of the other logins. The database's own
         // share may be exhausted, so its logins have a separate one. No database has a dot in its name.
         let tenant = Tenant::of_database(&format!("{}.logins", user.database));
-        let rights = tenant.enter(|| current_rights(self.security, user, granted))?;
+        let rights = catch_abort(|| tenant.enter(|| current_rights(self.security, user, granted)))
+            .flatten()
+            .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
         if let Some(rights) = &rights {
             self.client.note_user_tenant(tenant_of_user(user, &rights.shared.get(), "admin"));
         }
@@ -102,11 +105,17 @@ impl<'a> LoginAttempt<'a> {
         LoginRights::permanent(MemberKeys::rights())
     }
 
-    /// Logs and audits a failure, and returns a generic error that does not reveal the reason.
+    /// Records a failure, and returns a generic error that does not reveal the reason.
     pub(super) fn reject(&self, reason: &str) -> CommandError {
+        self.record_failure(Code::AuthenticationFailed, reason);
+        CommandError::new(Code::AuthenticationFailed, "Authentication failed.")
+    }
+
+    /// Logs and audits a failure.
+    fn record_failure(&self, code: Code, reason: &str) {
         let user = format!("{:.LOGGED_CHARS_MAX$}", self.user.user);
         let db = format!("{:.LOGGED_CHARS_MAX$}", self.user.database);
-        let result = Code::AuthenticationFailed.number();
+        let result = code.number();
         tracing::info!(
             target: "ACCESS",
             id = 5_286_307,
@@ -122,7 +131,6 @@ impl<'a> LoginAttempt<'a> {
 
         let param = doc! { "user": user, "db": db, "mechanism": self.mechanism };
         self.security.audit(Some(self.client), AuditEvent { kind: "authenticate", param, result });
-        CommandError::new(Code::AuthenticationFailed, "Authentication failed.")
     }
 }
 
