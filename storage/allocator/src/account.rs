@@ -35,7 +35,7 @@ struct Counters {
 }
 
 impl MemoryAccount {
-    /// Returns an account for memory that cannot be freed under pressure. It shares no slabs with requests, its
+    /// Returns an account for memory that cannot be freed under pressure. It allocates from separate slabs, its
     /// fragmentation is measured at all times, and work under it is never aborted.
     pub fn unevictable() -> MemoryAccount {
         MemoryAccount(Arc::new(Counters { is_unevictable: true, ..Counters::default() }))

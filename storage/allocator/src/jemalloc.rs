@@ -19,8 +19,8 @@ pub fn release_free_pages() {
     debug_assert_eq!(status, 0, "jemalloc rejected {name:?}");
 }
 
-/// Creates an arena, and returns the flags that allocate from it. If that fails, they select the usual arenas.
-fn create_arena() -> c_int {
+/// Creates an arena, and returns the flags that allocate from it. Fails only without memory.
+fn create_arena() -> Option<c_int> {
     let name = c"arenas.create";
     let mut arena: c_uint = 0;
     let mut output_bytes = size_of_val(&arena);
@@ -37,7 +37,7 @@ fn create_arena() -> c_int {
     };
 
     // The thread's cache holds slots of any arena.
-    if status == 0 { MALLOCX_ARENA(arena as usize) | MALLOCX_TCACHE_NONE } else { 0 }
+    (status == 0).then(|| MALLOCX_ARENA(arena as usize) | MALLOCX_TCACHE_NONE)
 }
 
 /// jemalloc's `inspect_extent_util_stats_t`.
@@ -52,8 +52,9 @@ struct ExtentUtilization {
 impl SlabAllocator for Jemalloc {
     #[cold]
     unsafe fn alloc_segregated(&self, layout: Layout) -> *mut u8 {
-        static ARENA_FLAGS: LazyLock<c_int> = LazyLock::new(create_arena);
-        let flags = *ARENA_FLAGS | MALLOCX_ALIGN(layout.align());
+        static ARENA_FLAGS: LazyLock<Option<c_int>> = LazyLock::new(create_arena);
+        let Some(arena) = *ARENA_FLAGS else { return null_mut() };
+        let flags = arena | MALLOCX_ALIGN(layout.align());
 
         // SAFETY: the caller guarantees that the size is not zero, and the arena is never destroyed.
         unsafe { tikv_jemalloc_sys::mallocx(layout.size(), flags).cast() }

@@ -23,38 +23,21 @@ fn untrack(pointer: *mut u8, size: usize) {
     }
 }
 
-impl<A: SlabAllocator> TrackingAllocator<A> {
-    /// Like `alloc_zeroed`, with the same contract, for unevictable memory.
+/// Allocates unevictable memory. The trait's default methods zero and move it.
+struct Segregated<'a, A>(&'a A);
+
+// SAFETY: as for `TrackingAllocator`.
+unsafe impl<A: SlabAllocator> GlobalAlloc for Segregated<'_, A> {
     #[cold]
-    unsafe fn alloc_zeroed_segregated(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller guarantees a valid layout, and a successful allocation has its size.
-        unsafe {
-            let pointer = self.alloc(layout);
-            if !pointer.is_null() {
-                pointer.write_bytes(0, layout.size());
-            }
-            pointer
-        }
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller upholds the same contract.
+        track::<A>(unsafe { self.0.alloc_segregated(layout) }, layout.size())
     }
 
-    /// Like `realloc`, with the same contract, for unevictable memory.
-    #[cold]
-    unsafe fn realloc_segregated(
-        &self,
-        pointer: *mut u8,
-        layout: Layout,
-        new_size: usize,
-    ) -> *mut u8 {
-        // SAFETY: the caller guarantees that `pointer` has `layout`, and that `new_size` is valid for its
-        // alignment. Two live allocations do not overlap.
-        unsafe {
-            let moved = self.alloc(Layout::from_size_align_unchecked(new_size, layout.align()));
-            if !moved.is_null() {
-                moved.copy_from_nonoverlapping(pointer, layout.size().min(new_size));
-                self.dealloc(pointer, layout);
-            }
-            moved
-        }
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        untrack(pointer, layout.size());
+        // SAFETY: the caller upholds the same contract.
+        unsafe { self.0.dealloc(pointer, layout) }
     }
 }
 
@@ -65,7 +48,7 @@ unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if charges_unevictable() {
             // SAFETY: the caller upholds the same contract.
-            return track::<A>(unsafe { self.0.alloc_segregated(layout) }, layout.size());
+            return unsafe { Segregated(&self.0).alloc(layout) };
         }
 
         // SAFETY: the caller upholds the same contract.
@@ -76,7 +59,7 @@ unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         if charges_unevictable() {
             // SAFETY: the caller upholds the same contract.
-            return unsafe { self.alloc_zeroed_segregated(layout) };
+            return unsafe { Segregated(&self.0).alloc_zeroed(layout) };
         }
 
         // SAFETY: the caller upholds the same contract.
@@ -94,7 +77,7 @@ unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         if charges_unevictable() {
             // SAFETY: the caller upholds the same contract.
-            return unsafe { self.realloc_segregated(pointer, layout, new_size) };
+            return unsafe { Segregated(&self.0).realloc(pointer, layout, new_size) };
         }
 
         untrack(pointer, layout.size());

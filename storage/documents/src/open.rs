@@ -1,13 +1,14 @@
 //! Opening a store: checks its format version and loads its metadata. A store of a newer format is
 //! left untouched.
 
-use crate::catalog::{Catalog, Collection, NamedSnapshot, NextIds};
+use crate::catalog::{Catalog, NamedSnapshot, NextIds};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::snapshot_mark::read_mark;
 use crate::staged::StagedEntries;
 use crate::time_series::{BlockLayers, deferred};
 use crate::{CollectionId, FormatVersion};
+use quire_allocator::MemoryAccount;
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Completeness, LogIndex, Term, Timestamp};
@@ -163,18 +164,17 @@ fn load_catalog(reader: &dyn Read) -> Result<Catalog, OpenError> {
         }
         None => NextIds::default(),
     };
-    let mut collections = Vec::new();
+
+    let mut catalog = Catalog::without_collections(ids, load_named_snapshots(reader)?);
     for (key, value) in scan_meta(reader, &Key::all_collections())? {
         let what = format!("catalog record {key:02x?}");
-        let collection = Collection::decode(&value).map_err(|why| corrupt(&what, why))?;
-        if Key::decode(KeySpace::Meta, &key)
-            != Some(Key::Collection { collection: collection.id.0 })
-        {
+        let id = catalog.load_collection(&value).map_err(|why| corrupt(&what, why))?;
+        if Key::decode(KeySpace::Meta, &key) != Some(Key::Collection { collection: id.0 }) {
             return Err(corrupt(&what, MalformedRecord::Number));
         }
-        collections.push(collection);
     }
-    Ok(Catalog::from_records(ids, collections, load_named_snapshots(reader)?))
+    catalog.rebuild_layer_map();
+    Ok(catalog)
 }
 
 fn load_named_snapshots(
@@ -187,7 +187,9 @@ fn load_named_snapshots(
             return Err(corrupt(&what, MalformedRecord::Truncated));
         };
         let name = std::str::from_utf8(name).map_err(|_| corrupt(&what, MalformedRecord::Text))?;
-        let state = NamedSnapshot::decode(&value).map_err(|why| corrupt(&what, why))?;
+        let state = MemoryAccount::unevictable()
+            .enter(|| NamedSnapshot::decode(&value))
+            .map_err(|why| corrupt(&what, why))?;
         states.insert(name.into(), Arc::new(state));
     }
     Ok(states)

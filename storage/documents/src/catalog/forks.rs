@@ -110,7 +110,7 @@ impl Catalog {
         }
         let mut made = Collection {
             id: *id,
-            namespace: namespace.clone(),
+            namespace: namespace.deep_clone(),
             uuid: *uuid,
             version: 1,
             derived: DerivedCache::default(),

@@ -1,8 +1,7 @@
 //! Measures the heap fragmentation that each database's definitions cause (design record 0022).
 //!
-//! A definition that outlives its neighbours on the heap can pin many times its size. A freshly loaded catalog is
-//! compact, so only later changes are measured. They must copy what they keep of a log entry, so that it is
-//! allocated under the account.
+//! A definition that outlives its neighbours on the heap can pin many times its size. Each one is therefore loaded and
+//! changed under the account of its database. A change must copy what it keeps of a log entry.
 
 use super::Catalog;
 use parking_lot::Mutex;
@@ -22,13 +21,18 @@ impl PartialEq for DefinitionAccounts {
 
 impl Eq for DefinitionAccounts {}
 
+impl DefinitionAccounts {
+    pub(super) fn of_database(&self, database: &str) -> MemoryAccount {
+        self.0.lock().entry(database.into()).or_insert_with(MemoryAccount::unevictable).clone()
+    }
+}
+
 impl Catalog {
     /// Returns the account under which to apply a committed change. Must not be called while an earlier
     /// result is in use.
     pub(crate) fn account_of(&self, database: &str) -> MemoryAccount {
-        let mut accounts = self.accounts.0.lock();
-        accounts.retain(|_, account| account.bytes() > 0);
-        accounts.entry(database.into()).or_insert_with(MemoryAccount::unevictable).clone()
+        self.accounts.0.lock().retain(|_, account| account.bytes() > 0);
+        self.accounts.of_database(database)
     }
 
     /// Returns the free memory that the definitions pin on this member. Databases without any may be missing.

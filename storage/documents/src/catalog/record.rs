@@ -22,6 +22,7 @@ use super::{
     NamedSnapshot, NextIds,
 };
 use crate::layers::{KeyLayer, Layers};
+use crate::{CollectionId, Namespace};
 use quire_keys::IndexSpec;
 use quire_records::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use std::collections::BTreeMap;
@@ -31,6 +32,23 @@ const FORMAT: u8 = 1;
 const FORMAT_WITH_LAYERS: u8 = 2;
 const FORMAT_WITH_SEARCH: u8 = 3;
 const FORMAT_WITH_DOCUMENT_BOUND: u8 = 4;
+
+/// The first fields of a collection's record.
+struct Header {
+    format: u8,
+    id: CollectionId,
+    namespace: Namespace,
+}
+
+impl Header {
+    fn read(input: &mut BinaryReader<'_>) -> Result<Header, MalformedRecord> {
+        let format = input.u8()?;
+        if !(FORMAT..=FORMAT_WITH_DOCUMENT_BOUND).contains(&format) {
+            return Err(MalformedRecord::Format(format));
+        }
+        Ok(Header { format, id: input.collection()?, namespace: input.namespace()? })
+    }
+}
 
 impl Collection {
     fn oldest_sufficient_format(&self) -> u8 {
@@ -77,14 +95,10 @@ impl Collection {
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Collection, MalformedRecord> {
         let mut input = BinaryReader::new(bytes);
-        let format = input.u8()?;
-        if !(FORMAT..=FORMAT_WITH_DOCUMENT_BOUND).contains(&format) {
-            return Err(MalformedRecord::Format(format));
-        }
-        let id = input.collection()?;
+        let Header { format, id, namespace } = Header::read(&mut input)?;
         let mut collection = Collection {
             id,
-            namespace: input.namespace()?,
+            namespace,
             uuid: input.array()?,
             layout: Layout::from_tag(input.u8()?)?,
             version: input.u64()?,
@@ -141,17 +155,24 @@ impl NextIds {
 }
 
 impl Catalog {
-    pub(crate) fn from_records(
+    /// Starts to load a stored catalog. Call `load_collection` for each record, and then `rebuild_layer_map`.
+    pub(crate) fn without_collections(
         ids: NextIds,
-        collections: Vec<Collection>,
         snapshots: BTreeMap<Arc<str>, Arc<NamedSnapshot>>,
     ) -> Catalog {
-        let mut catalog = Catalog { ids, snapshots, ..Catalog::default() };
-        for collection in collections {
-            catalog.insert(Arc::new(collection));
-        }
-        catalog.rebuild_layer_map();
-        catalog
+        Catalog { ids, snapshots, ..Catalog::default() }
+    }
+
+    /// Adds a stored collection, whose memory counts for its database. Returns its id.
+    pub(crate) fn load_collection(
+        &mut self,
+        record: &[u8],
+    ) -> Result<CollectionId, MalformedRecord> {
+        let header = Header::read(&mut BinaryReader::new(record))?;
+        self.accounts.of_database(header.namespace.database()).enter(|| {
+            self.insert(Arc::new(Collection::decode(record)?));
+            Ok(header.id)
+        })
     }
 }
 

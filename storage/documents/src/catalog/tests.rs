@@ -1,6 +1,8 @@
 use super::{Catalog, CatalogError, Collection, IndexState, IndexStorage, Layout};
 use crate::{CollectionId, Effect, IndexId, Namespace};
+use quire_allocator::TrackingAllocator;
 use quire_bson::{DocBuf, doc};
+use std::alloc::System;
 use std::sync::{Arc, OnceLock};
 
 fn namespace(full: &str) -> Namespace {
@@ -206,4 +208,21 @@ fn bound_on_document_size_is_stored() {
     catalog.raise_document_bound(CollectionId(1), 3_000_000);
     let record = catalog.collection(CollectionId(1)).unwrap().encode();
     assert_eq!(Collection::decode(&record).unwrap().rows_per_fetch(), 4);
+}
+
+#[test]
+fn loaded_definitions_count_for_their_database() {
+    #[global_allocator]
+    static ALLOCATOR: TrackingAllocator<System> = TrackingAllocator(System);
+
+    let stored = catalog(&[create(1, "a.large", Layout::ById), create(2, "b.x", Layout::ById)]);
+    let mut collections: Vec<_> = stored.collections().map(|one| Collection::clone(one)).collect();
+    collections[0].options = Arc::new(DocBuf::from(&doc! { "comment": "x".repeat(4 << 20) }));
+
+    let mut loaded = Catalog::default();
+    for collection in &collections {
+        assert_eq!(loaded.load_collection(&collection.encode()).unwrap(), collection.id);
+    }
+    assert!(loaded.account_of("a").bytes() >= 4 << 20);
+    assert!(loaded.account_of("b").bytes() < 1 << 20);
 }

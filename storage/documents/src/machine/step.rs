@@ -20,6 +20,7 @@ use crate::engine_keys::space;
 use crate::open::put_applied;
 use crate::session::{SessionHeaderCache, WrittenSessions};
 use crate::{CollectionId, Namespace};
+use quire_allocator::MemoryAccount;
 use quire_engine::{Batch, EngineError, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Timestamp};
@@ -261,16 +262,22 @@ impl<'a> Step<'a> {
     }
 
     /// Runs `edit`. If it is committed, its allocations count for the definitions of the namespace's database.
+    /// Named snapshots belong to no database.
     fn edit_catalog<T>(
         &mut self,
         namespace: Option<Namespace>,
         edit: impl FnOnce(&mut Catalog) -> T,
     ) -> T {
         let catalog = Arc::make_mut(&mut self.catalog);
-        match namespace.filter(|_| self.is_committed) {
-            Some(namespace) => catalog.account_of(namespace.database()).enter(|| edit(catalog)),
-            None => edit(catalog),
+        if !self.is_committed {
+            return edit(catalog);
         }
+
+        let account = match namespace {
+            Some(namespace) => catalog.account_of(namespace.database()),
+            None => MemoryAccount::unevictable(),
+        };
+        account.enter(|| edit(catalog))
     }
 
     fn change_catalog(&mut self, effect: &Effect) -> Result<(), EngineError> {

@@ -38,7 +38,8 @@ impl<'a> Step<'a> {
             lowers.insert(lower);
         }
         if !uppers.is_empty() {
-            let (collections, states) = Arc::make_mut(&mut self.catalog).remove_layers(&uppers);
+            let (collections, states) =
+                self.edit_catalog(None, |catalog| catalog.remove_layers(&uppers));
             self.edited.extend(collections);
             self.snapshots.extend(states);
         }
@@ -61,7 +62,7 @@ impl<'a> Step<'a> {
             Effect::ForkCollection(forked) => self.fork(forked),
             Effect::DropSnapshot { name } => {
                 self.snapshots.insert(Arc::clone(name));
-                Arc::make_mut(&mut self.catalog).drop_snapshot(name)
+                self.edit_catalog(None, |catalog| catalog.drop_snapshot(name))
             }
             _ => Ok(()),
         };
@@ -85,15 +86,17 @@ impl<'a> Step<'a> {
             saved_counts.insert(*id, counts);
         }
         let counts = |id: CollectionId| saved_counts[&id];
-        let catalog = Arc::make_mut(&mut self.catalog);
-        let saved = catalog.create_snapshot(name, (collections, free), &unwritten_layers, counts);
+        let saved = self.edit_catalog(None, |catalog| {
+            catalog.create_snapshot(name, (collections, free), &unwritten_layers, counts)
+        });
         self.snapshots.insert(Arc::clone(name));
         self.edited.extend(collections);
         Ok(saved)
     }
 
     fn fork(&mut self, forked: &ForkedCollection) -> Result<(), CatalogError> {
-        let counts = Arc::make_mut(&mut self.catalog).fork(forked)?;
+        let counts =
+            self.edit_catalog(Some(forked.namespace.clone()), |catalog| catalog.fork(forked))?;
         self.edited.insert(forked.id);
         self.counts.insert(forked.id, Some(counts));
         Ok(())
