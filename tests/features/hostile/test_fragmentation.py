@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import math
+import random
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import product
 
 import pytest
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, status_mib
 from operands import Document
+from pymongo.command_cursor import CommandCursor
 from pymongo.database import Database
 from pymongo.errors import OperationFailure, PyMongoError
 from test_retained_memory import evictions, excluding
@@ -89,36 +92,39 @@ def test_cursors_cannot_scatter_the_catalog(server: Server, db: Database) -> Non
     eventually(lambda: status_mib(server.pid, "RssAnon") < 100, "the memory of the cursors is free")
 
 
+def wildcard(name: str, size: int, paths: int) -> Document:
+    projection = {name.ljust(size - 4, "p"): {f"{number:03}": 1 for number in range(paths)}}
+    return {"name": name, "key": {"$**": 1}, "wildcardProjection": projection}
+
+
+def fill_catalog(db: Database, size: int) -> list[Document]:
+    """Creates pairs of indexes whose paths fill a slab. Returns the commands that leave one path in each."""
+    pairs = [(wildcard(f"kept{number}", size, 1), wildcard(f"dropped{number}", size, slots(size) - 1)) for number in range(30)]
+    drops = []
+    try:
+        while True:
+            name = f"c{size}_{len(drops)}"
+            db.command("createIndexes", name, indexes=[index for pair in pairs for index in pair])
+            drops.append({"dropIndexes": name, "index": [dropped["name"] for _, dropped in pairs]})
+    except OperationFailure as error:
+        if "would exceed" not in str(error):
+            raise
+    return drops
+
+
 def test_catalog_that_fragments_itself_stops_growing(db: Database) -> None:
-    def wildcard(name: str, size: int, paths: int) -> Document:
-        projection = {name.ljust(size - 4, "p"): {f"{number:03}": 1 for number in range(paths)}}
-        return {"name": name, "key": {"$**": 1}, "wildcardProjection": projection}
-
-    def fragment(size: int) -> None:
-        # Each pair of indexes fills a slab with paths, and one path remains.
-        pairs = [(wildcard(f"kept{number}", size, 1), wildcard(f"dropped{number}", size, slots(size) - 1)) for number in range(30)]
-        collections = []
-        try:
-            while True:
-                name = f"c{size}_{len(collections)}"
-                db.command("createIndexes", name, indexes=[index for pair in pairs for index in pair])
-                collections.append(name)
-        except OperationFailure as error:
-            if "would exceed" not in str(error):
-                raise
-
-        for name in collections:
-            db.command("dropIndexes", name, index=[dropped["name"] for _, dropped in pairs])
-
+    # The server's estimate rests on a few samples. One database can pin only twice the threshold, which it may miss.
+    databases = [db.client[f"hostile{number}"] for number in range(3)]
     with pytest.raises(OperationFailure, match="fragmented memory"):
-        for size in SIZES:
-            fragment(size)
+        for size, database in product(SIZES, databases):
+            for drop in fill_catalog(database, size):
+                database.command(drop)
             # The server measures periodically.
             time.sleep(1)
 
     db.client.other.create_collection("items")
-    db.command("dropDatabase")
-    db.create_collection("large", validator={"$comment": "x" * 1_000_000})
+    database.command("dropDatabase")
+    database.create_collection("large", validator={"$comment": "x" * 1_000_000})
 
 
 def sparse_synonyms(size: int) -> Iterator[Document]:
@@ -156,3 +162,33 @@ def test_search_indexes_fail(db: Database) -> None:
         return {index["status"] for index in db.items.list_search_indexes()}
 
     eventually(lambda: statuses() == {"READY", "FAILED"}, "all indexes have been attempted")
+
+
+def test_cursors_of_dropped_indexes_give_way_to_another_database(db: Database) -> None:
+    size = 2048
+    letters = random.Random(1)
+    definition = {
+        "mappings": {"dynamic": True},
+        "analyzers": [{"name": "grams", "tokenizer": {"type": "nGram", "minGram": size, "maxGram": size}}],
+        "synonyms": [{"name": "s", "analyzer": "grams", "source": {"collection": "words"}}],
+    }
+
+    def search_new_index(database: Database) -> CommandCursor:
+        """The index takes about 40 MiB, of 128 MiB for all."""
+        database.texts.insert_many({"text": "a"} for _ in range(3000))
+        for _ in range(30):
+            inputs = [letters.randbytes(size).hex()[: size + 31] for _ in range(20)]
+            database.words.insert_one({"mappingType": "explicit", "input": inputs, "synonyms": ["a" * size]})
+        database.texts.create_search_index({"definition": definition})
+        return database.texts.aggregate([{"$search": {"text": {"path": "text", "query": "a"}}}], batchSize=1)
+
+    cursors = []
+    for number in range(4):
+        database = db.client[f"hostile{number}"]
+        cursors.append(search_new_index(database))
+        database.texts.drop_search_index("default")
+
+    with pytest.raises(OperationFailure, match="repeat the search"):
+        for cursor in cursors[:-1]:
+            list(cursor.batch_size(3000))
+    assert len(list(cursors[-1].batch_size(3000))) == 3000

@@ -179,6 +179,22 @@ def test_leaking_database_is_suspended_and_loses_its_transactions(server: Server
         assert client.admin.command("serverStatus")["transactions"]["currentOpen"] == 1
 
 
+def test_drop_outlasts_the_evictions_of_a_suspended_database(server: Server) -> None:
+    with server.client() as client, ExitStack() as held:
+        delay = {"failCommands": ["drop"], "blockConnection": True, "blockTimeMS": 1000}
+        client.admin.command("configureFailPoint", "failCommand", mode="alwaysOn", data=delay)
+        for _ in range(5):
+            provoke_eviction(server)
+
+        def is_dropped() -> bool:
+            # An eviction can close the connection just before or after the command.
+            with suppress(ConnectionError):
+                return not first_error(server, held, 1, lambda _: [{"drop": "items"}])
+            return False
+
+        assert any(is_dropped() for _ in range(5))
+
+
 def test_small_leaks_of_several_databases_add_up(server: Server) -> None:
     provoke_eviction(server, databases=8)
 

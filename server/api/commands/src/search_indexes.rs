@@ -35,6 +35,7 @@ const DROP: Command = Command::new(
     DataUse::AltersWithoutConcern,
     Handler::Async(|context| Box::pin(drop_index(context))),
 )
+.dropping_definitions()
 .on_collection();
 
 const LIST: Command = Command::new(

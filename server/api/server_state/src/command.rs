@@ -90,6 +90,11 @@ impl Command {
         self
     }
 
+    pub const fn dropping_definitions(mut self) -> Command {
+        self.properties.drops_definitions = true;
+        self
+    }
+
     pub const fn for_tests(mut self) -> Command {
         self.properties.audience = Audience::Tests;
         self

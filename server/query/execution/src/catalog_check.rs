@@ -88,7 +88,7 @@ impl<'c> ReplacedEntries<'c> {
     }
 }
 
-/// Returns whether a change is a drop or the end of an index build. Neither can be repeated without a refusable change.
+/// Returns whether a change is a drop or the end of an index build. Each needs an earlier creation, which can be refused.
 fn is_unrefusable(catalog: &Catalog, effect: &Effect) -> bool {
     match effect {
         Effect::DropCollection { .. } | Effect::DropIndex { .. } | Effect::IndexReady { .. } => {

@@ -19,8 +19,8 @@ mod terms;
 pub use catalog::StoredIndex;
 pub use definition::{IndexType, SearchDefinition};
 pub use option_tables::{OptionTables, option_names};
-pub use query::{Demand, SearchQuery, SearchResults};
+pub use query::{Demand, SearchQuery};
 pub use quire_analysis::options::OptionNames;
 pub use service::{
-    CollectionRows, SearchJob, SearchLane, SearchOutcome, SearchService, SearchStats,
+    CollectionRows, OpenResults, SearchJob, SearchLane, SearchOutcome, SearchService, SearchStats,
 };

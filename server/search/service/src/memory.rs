@@ -5,14 +5,15 @@
 //! remains after that, such as segments that a cursor still reads, keeps counting for its database.
 //!
 //! Max-min fairness: when all indexes together exceed their limit, the database that uses most loses
-//! a grant, regardless of which one allocated last.
+//! a grant, regardless of which one allocated last. Before that, cursors lose their closed indexes.
 //!
-//! Fragmentation is only measured under pressure, so the memory without a grant can turn out to exceed its database's
-//! limit. No revocation frees that excess. It therefore counts as the database's retained memory, and not for the total.
+//! A running search can keep a closed index beyond its database's limit, because fragmentation is only measured under
+//! pressure. No revocation frees that excess. It therefore counts as the database's retained memory, and not for the total.
 
 use parking_lot::Mutex;
 use quire_allocator::MemoryAccount;
 use quire_errors::{Code, CommandError, Result};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -76,6 +77,13 @@ struct Entry {
     grant: Weak<MemoryGrant>,
 }
 
+impl Entry {
+    /// Returns whether the owner has yet to react to a revocation.
+    fn is_revoked(&self) -> bool {
+        self.grant.upgrade().is_some_and(|grant| grant.check().is_err())
+    }
+}
+
 pub(crate) struct MemoryLedger {
     pub limits: IndexingLimits,
     entries: Mutex<Vec<Entry>>,
@@ -115,22 +123,45 @@ impl MemoryLedger {
     }
 
     /// Revokes grants until the others are within all limits. Returns whether it revoked any.
-    pub fn enforce(&self) -> bool {
+    ///
+    /// Each revocation is preceded by `free_closed_indexes` for the databases involved, largest first.
+    /// That function returns whether it made progress, and must not use the ledger.
+    pub fn enforce(&self, mut free_closed_indexes: impl FnMut(&str) -> bool) -> bool {
         let mut entries = self.entries.lock();
         entries.retain(|entry| entry.grant.strong_count() > 0 || entry.account.bytes() > 0);
+
+        let mut has_revoked = false;
+        while total_bytes(&entries) > self.limits.index {
+            // Accounts grow concurrently. In this order, a victim implies that a limit is seen to be exceeded.
+            let victim = self.next_victim(&entries);
+            if self.databases_over_limit(&entries).into_iter().any(&mut free_closed_indexes) {
+                continue;
+            }
+
+            let Some((victim, reason)) = victim else { break };
+            victim.revoke(reason);
+            has_revoked = true;
+        }
 
         let excess: usize = self.excess_of(&entries).values().sum();
         let total = total_bytes(&entries).saturating_sub(excess);
         self.is_overdrawn.store(total > self.limits.total, Ordering::Relaxed);
-
-        let mut has_revoked = false;
-        while total > self.limits.index
-            && let Some((victim, reason)) = self.next_victim(&entries)
-        {
-            victim.revoke(reason);
-            has_revoked = true;
-        }
         has_revoked
+    }
+
+    /// Returns the databases that exceed their limit, or all if the total does. The largest is first.
+    fn databases_over_limit<'e>(&self, entries: &'e [Entry]) -> Vec<&'e str> {
+        let mut databases: BTreeMap<&str, usize> = BTreeMap::new();
+        for entry in entries.iter().filter(|entry| !entry.is_revoked()) {
+            *databases.entry(&entry.database).or_default() += entry.account.footprint_bytes();
+        }
+
+        let total: usize = databases.values().sum();
+        databases.retain(|_, bytes| *bytes > self.limits.database || total > self.limits.total);
+
+        let mut names: Vec<_> = databases.keys().copied().collect();
+        names.sort_by_key(|name| Reverse(databases[name]));
+        names
     }
 
     /// Returns by how much each database's memory without a grant exceeds the limit of a database.
@@ -243,7 +274,7 @@ mod tests {
     fn allocate(ledger: &MemoryLedger, database: &str, megabytes: usize) -> Owner {
         let grant = ledger.grant(&database.into());
         let memory = grant.account.enter(|| black_box(Vec::with_capacity(megabytes << 20)));
-        ledger.enforce();
+        ledger.enforce(|_| false);
         Owner { grant, _memory: memory }
     }
 
@@ -286,6 +317,22 @@ mod tests {
     }
 
     #[test]
+    fn largest_closed_index_is_freed_before_any_revocation() {
+        let ledger = ledger();
+        let mut closed = std::collections::BTreeMap::new();
+        for (database, megabytes) in [("a", 30), ("b", 35)] {
+            let Owner { _memory: memory, .. } = allocate(&ledger, database, megabytes);
+            closed.insert(database, memory);
+        }
+
+        let grant = ledger.grant(&"c".into());
+        let _memory = grant.account.enter(|| black_box(Vec::<u8>::with_capacity(45 << 20)));
+        assert!(!ledger.enforce(|database| closed.remove(database).is_some()));
+        assert_eq!(Vec::from_iter(closed.into_keys()), ["a"]);
+        assert!(!ledger.is_overdrawn());
+    }
+
+    #[test]
     fn irrevocable_excess_affects_no_other_database() {
         let ledger = ledger();
         let Owner { grant, _memory: _pinned } = allocate(&ledger, "a", 200);
@@ -300,9 +347,9 @@ mod tests {
     fn overdraft_lasts_until_the_victim_frees_its_memory() {
         let ledger = ledger();
         let victim = allocate(&ledger, "a", 101);
-        assert!(!ledger.enforce() && ledger.is_overdrawn());
+        assert!(!ledger.enforce(|_| false) && ledger.is_overdrawn());
         drop(victim);
-        assert!(!ledger.enforce() && !ledger.is_overdrawn());
+        assert!(!ledger.enforce(|_| false) && !ledger.is_overdrawn());
     }
 
     #[test]

@@ -4,17 +4,20 @@
 //! the jobs that the service queues. A query never indexes, and never blocks.
 
 mod jobs;
+mod open_results;
 mod status;
 
 pub use jobs::{SearchJob, SearchLane};
+pub use open_results::OpenResults;
 pub use status::SearchStats;
 
 use crate::catalog::StoredIndex;
 use crate::fair_queue::FairQueue;
 use crate::index::{LocalIndex, storage_error};
 use crate::memory::{IndexingLimits, MemoryLedger, discard_largest};
-use crate::query::{Demand, Rows, SearchQuery, SearchResults};
+use crate::query::{Demand, Rows, SearchQuery};
 use crate::registry::IndexRegistry;
+use open_results::ResultsRegistry;
 use quire_bson::DocBuf;
 use quire_documents::{Collection, CollectionId, Documents, ReadView};
 use quire_errors::{Code, CommandError, Result};
@@ -31,13 +34,14 @@ pub struct SearchService {
     directory: Option<PathBuf>,
     registry: IndexRegistry,
     ledger: MemoryLedger,
+    results: ResultsRegistry,
     queues: [FairQueue<Arc<LocalIndex>>; SearchLane::ALL.len()],
     is_enabled: Box<dyn Fn() -> bool + Send + Sync>,
     is_stopped: AtomicBool,
 }
 
 pub enum SearchOutcome {
-    Results(SearchResults),
+    Results(Arc<OpenResults>),
     /// The index is not up to date. The caller should search again when the future completes.
     Blocked(BoxedFuture<'static, ()>),
 }
@@ -57,6 +61,7 @@ impl SearchService {
             ledger: MemoryLedger::new(IndexingLimits::of_process(memory_limit)),
             queues: Default::default(),
             is_enabled: Box::new(is_enabled),
+            results: ResultsRegistry::default(),
             is_stopped: AtomicBool::new(false),
         }
     }
@@ -83,6 +88,7 @@ impl SearchService {
     /// Follows the catalog, enforces the memory limits, and queues the work that no query has
     /// requested. While search is disabled, it only closes indexes. May block on the file system.
     pub fn maintain(&self) {
+        self.results.prune();
         if self.check_enabled().is_err() {
             self.registry.clear();
             return;
@@ -98,13 +104,13 @@ impl SearchService {
         }
     }
 
-    /// Returns the memory of closed indexes that each database's cursors keep beyond its limit.
+    /// Returns the memory of closed indexes that each database's running searches keep beyond its limit.
     pub fn retained_bytes_by_database(&self) -> BTreeMap<Arc<str>, usize> {
         self.ledger.irrevocable_excess()
     }
 
     fn enforce_limits(&self) {
-        if self.ledger.enforce() {
+        if self.ledger.enforce(|database| self.results.revoke_obsolete(database)) {
             self.registry.all().iter().for_each(|index| index.fail_if_revoked());
         }
     }
@@ -143,7 +149,7 @@ impl SearchService {
         self.check_enabled()?;
 
         let mut snapshot = None;
-        if let Some(index) = index {
+        if let Some(index) = index.clone() {
             let seen = index.changed.generation();
             snapshot = index.snapshot(time)?;
             if snapshot.is_none() {
@@ -157,8 +163,9 @@ impl SearchService {
         }
 
         let rows = CollectionRows { view: &self.documents.view(), collection };
-        let results = query.run(snapshot, &rows, demand);
-        checkpoint().and(results).map(SearchOutcome::Results)
+        let outcome = query.run(snapshot, &rows, demand);
+        checkpoint()?;
+        Ok(SearchOutcome::Results(self.results.register(index.as_deref(), outcome?)))
     }
 
     /// Returns the newest built version of an index, or else its latest version.

@@ -20,6 +20,7 @@ pub const COMMAND: Command = Command::new(
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )
+.dropping_definitions()
 .on_collection()
 .in_api(Api::V1);
 

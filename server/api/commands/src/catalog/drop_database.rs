@@ -17,6 +17,7 @@ pub const COMMAND: Command = Command::new(
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )
+.dropping_definitions()
 .in_api(Api::V1);
 
 async fn run(context: &Context<'_>) -> Result<Reply> {

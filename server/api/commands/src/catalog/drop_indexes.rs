@@ -18,6 +18,7 @@ pub const COMMAND: Command = Command::new(
     DataUse::Alters,
     Handler::Async(|context| Box::pin(run(context))),
 )
+.dropping_definitions()
 .with_aliases(&["deleteIndexes"])
 .on_collection()
 .in_api(Api::V1);

@@ -62,6 +62,9 @@ pub struct CommandProperties {
     /// The Stable API versions that include the command.
     pub api: Api,
     pub admission: Admission,
+    /// Whether the command frees the memory of definitions. No eviction can do that, so it runs even
+    /// while its database is suspended.
+    pub drops_definitions: bool,
     pub audience: Audience,
     /// If set, the command exists only when the emulated MongoDB version has this behaviour.
     pub required_behaviour: Option<Behaviour>,
@@ -95,6 +98,7 @@ impl CommandProperties {
             check_read_level: None,
             api: Api::NONE,
             admission: Admission::Ordinary,
+            drops_definitions: false,
             audience: Audience::Public,
             required_behaviour: None,
             in_transactions: false,

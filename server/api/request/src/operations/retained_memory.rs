@@ -8,9 +8,6 @@ use quire_memory::{MemoryAccount, Tenant, unattributed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// These free the memory of definitions, which no eviction can.
-const DROP_COMMANDS: &[&str] = &["drop", "dropDatabase", "dropIndexes", "dropSearchIndex"];
-
 #[derive(Debug, Default)]
 pub struct RetainedMemory {
     /// The accounts of finished operations, until all their allocations are freed. The allocator samples, so
@@ -84,7 +81,7 @@ impl RetainedMemory {
 fn is_exempt(operation: &Operation) -> bool {
     let command = operation.command;
     command.admission != Admission::Ordinary
-        || DROP_COMMANDS.contains(&command.name)
+        || command.drops_definitions
         || command.class == OperationClass::GetMore
         || (command.scope == DatabaseScope::Admin && !operation.is_write)
 }

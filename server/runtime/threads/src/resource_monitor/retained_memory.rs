@@ -143,16 +143,22 @@ fn select_victims(
 }
 
 fn evict(server: &Server, Eviction { tenant, is_repeated }: Eviction) {
-    for operation in server.operations().list() {
-        if operation.tenant == tenant {
-            operation.evict();
-        }
+    let mut operations = server.operations().list();
+    operations.retain(|operation| operation.tenant == tenant);
+
+    // A drop may be the only way to free the memory, so the oldest keeps running and keeps its connection.
+    let drops = operations.iter().filter(|operation| operation.command.drops_definitions);
+    let spared =
+        drops.min_by_key(|operation| operation.started_millis).map(|oldest| oldest.client.id);
+    for operation in operations.iter().filter(|operation| Some(operation.client.id) != spared) {
+        operation.evict();
     }
+
     let cursors = server.cursors().close_idle_of(tenant);
     let transactions = server
         .transactions()
         .end_transactions(|_, transaction| transaction.claim.tenant() == tenant);
-    let connections = if is_repeated { close_connections(server, tenant) } else { 0 };
+    let connections = if is_repeated { close_connections(server, tenant, spared) } else { 0 };
 
     if !is_repeated || connections > 0 {
         tracing::warn!(
@@ -167,11 +173,12 @@ fn evict(server: &Server, Eviction { tenant, is_repeated }: Eviction) {
 }
 
 /// Closes the connections that belong to the tenant by their last request or by their user. Returns their number.
-fn close_connections(server: &Server, tenant: Tenant) -> usize {
+fn close_connections(server: &Server, tenant: Tenant, spared: Option<i64>) -> usize {
     // Users with privileges in `admin` usually work for other databases.
     let includes_users = tenant != Tenant::of_database("admin");
     let belongs = |client: &Client| {
-        client.last_tenant() == tenant || (includes_users && client.user_tenant() == Some(tenant))
+        let is_user = includes_users && client.user_tenant() == Some(tenant);
+        (client.last_tenant() == tenant || is_user) && Some(client.id) != spared
     };
 
     let count = server.host().clients().iter().filter(|client| belongs(client)).count();

@@ -9,7 +9,7 @@ use quire_execution::{DocumentGenerator, find_again};
 use quire_query::pipeline::{Endpoint, Pipeline, SEARCH_STAGES};
 use quire_query::{Constants, SearchState};
 use quire_search::{
-    CollectionRows, Demand, SearchOutcome, SearchQuery, SearchResults, SearchService,
+    CollectionRows, Demand, OpenResults, SearchOutcome, SearchQuery, SearchService,
 };
 use quire_server_state::Context;
 use quire_server_state::views::ResolvedNamespace;
@@ -99,7 +99,7 @@ struct Hits {
     /// The search must see the writes that were applied before this time.
     requested: Instant,
     blocker: Option<BoxedFuture<'static, ()>>,
-    results: Option<SearchResults>,
+    results: Option<Arc<OpenResults>>,
 }
 
 impl Hits {
@@ -128,7 +128,7 @@ impl DocumentGenerator for Hits {
         if self.results.is_none() {
             self.try_search()?;
         }
-        let Some(results) = &mut self.results else { return Ok(Vec::new()) };
+        let Some(results) = &self.results else { return Ok(Vec::new()) };
 
         let pair = |(doc, meta): (DocBuf, DocBuf)| {
             let mut pair = DocBuilder::new();
