@@ -115,10 +115,19 @@ def fill_catalog(db: Database, size: int) -> list[Document]:
 def test_catalog_that_fragments_itself_stops_growing(db: Database) -> None:
     # The server's estimate rests on a few samples. One database can pin only twice the threshold, which it may miss.
     databases = [db.client[f"hostile{number}"] for number in range(3)]
+    for database in databases:
+        database.create_collection("validated", validator={"$comment": "x" * 1000})
+
     with pytest.raises(OperationFailure, match="fragmented memory"):
         for size, database in product(SIZES, databases):
-            for drop in fill_catalog(database, size):
-                database.command(drop)
+            try:
+                for drop in fill_catalog(database, size):
+                    database.command(drop)
+            except OperationFailure as error:
+                assert "fragmented memory" in str(error)
+                # A change that enlarges nothing must be refused too, unless the estimate has just fallen.
+                database.command("collMod", "validated", validator={})
+
             # The server measures periodically.
             time.sleep(1)
 

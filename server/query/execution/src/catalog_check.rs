@@ -30,7 +30,19 @@ pub(crate) fn check_catalog_change(catalog: &Catalog, effects: &[Effect]) -> Res
     check_index_ids(catalog.next_ids().index..changed.next_ids().index)?;
 
     let Some(budget) = current_budget() else { return Ok(()) };
-    check_growth(catalog, &changed, budget.process.limit_bytes())
+    let memory_limit = budget.process.limit_bytes();
+    check_growth(catalog, &changed, memory_limit)?;
+
+    // A change can scatter definitions without enlarging them.
+    let refusable = effects
+        .iter()
+        .filter(|effect| effect.changes_catalog() && !is_unrefusable(catalog, effect));
+    let collections = refusable.filter_map(|effect| changed.collection(effect.collection()?));
+    let databases: BTreeSet<_> =
+        collections.map(|collection| collection.namespace.database()).collect();
+    databases
+        .into_iter()
+        .try_for_each(|database| check_fragmentation(&changed, database, memory_limit))
 }
 
 /// Fails if assigning these ids would take the replicated indexes into the range of the `local` database.
@@ -118,7 +130,6 @@ fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Resul
         if bytes > database_max {
             return Err(too_large(&format!("database {database}"), database_max));
         }
-        check_fragmentation(before, database, memory_limit)?;
         total_max = memory_limit / TOTAL_DIVISOR;
     }
 
@@ -130,6 +141,10 @@ fn check_growth(before: &Catalog, after: &Catalog, memory_limit: usize) -> Resul
 
 /// Fails if the definitions of all databases pin too much free memory, and this database has a large part in that.
 fn check_fragmentation(catalog: &Catalog, database: &str, memory_limit: usize) -> Result<()> {
+    if memory_of(catalog.collections_of(database)) <= memory_limit / SMALL_DATABASE_DIVISOR {
+        return Ok(());
+    }
+
     let pinned = catalog.pinned_bytes_by_database();
     let total: usize = pinned.values().sum();
     let bytes = pinned.get(database).copied().unwrap_or(0);
