@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import reduce
+from pathlib import Path
 from uuid import uuid4
 
 import bson
@@ -244,3 +245,32 @@ def test_statistics_keep_nested_shapes_encoded(server: Server) -> None:
         assert not first_error(server, held, 400, lambda number: [{"find": f"c{number}", "projection": dict.fromkeys("abcdefghijklmnop", chain)}])
         assert len(list(client.admin.aggregate([{"$queryStats": {}}, {"$project": {"keyHash": 1}}]))) >= 400
     assert status_mib(server.pid, "RssAnon") < 200
+
+
+def test_mapped_files_of_search_cursors_count_for_their_index() -> None:
+    """All indexes may use a quarter of the limit. That must run out before the kernel's 65,530 mappings do."""
+    limit_gb, versions = 256, 20
+    mapping_bytes_min = (limit_gb << 30) // 4 // 65_530
+    vector = [0.5] * 4096
+    field = {"type": "vector", "path": "vector", "numDimensions": len(vector), "similarity": "euclidean"}
+    search = {"index": "default", "path": "vector", "queryVector": vector, "exact": True, "limit": 9}
+
+    with Server("--memoryLimitGB", str(limit_gb)) as server, server.client() as client, ExitStack() as cursors:
+        items = client.hostile.items
+        items.insert_many({"vector": vector} for _ in range(64))
+        items.create_search_index({"type": "vectorSearch", "definition": {"fields": [field]}})
+
+        def index_bytes() -> int:
+            return next(items.list_search_indexes())["statusDetail"][0]["memoryBytes"]
+
+        def mapped_files() -> int:
+            return Path(f"/proc/{server.pid}/maps").read_text().count(".segment")
+
+        for _ in range(2 * versions):
+            items.update_many({}, {"$inc": {"vector.0": 1}})
+            cursors.enter_context(items.aggregate([{"$vectorSearch": search}], batchSize=1))
+        assert mapped_files() >= versions
+        assert index_bytes() > mapped_files() * mapping_bytes_min
+
+        cursors.close()
+        eventually(lambda: index_bytes() < versions * mapping_bytes_min, "the files no longer count")

@@ -4,6 +4,7 @@ use crate::archive::{Archive, ROWS, VECTORS_PREFIX};
 use crate::builder::TERMS;
 use crate::damaged;
 use crate::rows::RowTable;
+use quire_allocator::{ExternalMemory, MemoryAccount};
 use quire_cache::BudgetedCache;
 use quire_errors::{Code, CommandError, Result};
 use quire_vectors::Column;
@@ -25,6 +26,7 @@ pub struct IndexSegment {
     pub(crate) vectors: BTreeMap<String, Column>,
     bytes: OwnedBytes,
     path: Option<PathBuf>,
+    mapping_charge: Option<ExternalMemory>,
     cache: BudgetedCache<String, Arc<dyn Any + Send + Sync>>,
 }
 
@@ -33,14 +35,21 @@ impl IndexSegment {
         IndexSegment::new(&OwnedBytes::new(bytes), None)
     }
 
-    /// Maps a file into memory, and verifies its checksum.
-    pub fn open(path: &Path) -> Result<IndexSegment> {
+    /// Maps a file into memory, and verifies its checksum. The current account is charged
+    /// `mapping_bytes` for as long as the segment exists.
+    pub fn open(path: &Path, mapping_bytes: usize) -> Result<IndexSegment> {
         let (directory, name) =
             path.parent().zip(path.file_name()).ok_or_else(|| damaged("invalid path"))?;
         let unreadable = |why: String| CommandError::new(Code::FileOpenFailed, why);
         let directory = MmapDirectory::open(directory).map_err(|it| unreadable(it.to_string()))?;
         let file = directory.open_read(name.as_ref()).map_err(|it| unreadable(it.to_string()))?;
-        IndexSegment::new(&file.read_bytes().map_err(damaged)?, Some(path.to_owned()))
+        let mut segment =
+            IndexSegment::new(&file.read_bytes().map_err(damaged)?, Some(path.to_owned()))?;
+
+        if let Some(account) = MemoryAccount::current() {
+            segment.mapping_charge.insert(ExternalMemory::new(account)).set_bytes(mapping_bytes);
+        }
+        Ok(segment)
     }
 
     fn new(bytes: &OwnedBytes, path: Option<PathBuf>) -> Result<IndexSegment> {
@@ -74,6 +83,7 @@ impl IndexSegment {
             vectors,
             bytes: bytes.clone(),
             path,
+            mapping_charge: None,
             cache: BudgetedCache::new(cache_bytes),
         })
     }

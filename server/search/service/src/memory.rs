@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+/// Half of Linux's default `vm.max_map_count`. A process without free mappings cannot allocate or start a thread.
+const MAPPED_FILES_MAX: usize = 32_768;
+
 /// The sizes, in bytes, that follow from the memory limit of the process.
 #[derive(Clone, Copy)]
 pub(crate) struct IndexingLimits {
@@ -30,6 +33,8 @@ pub(crate) struct IndexingLimits {
     pub segment: usize,
     /// Applies once to the caches of all segments, and once to all journals.
     pub discardable: usize,
+    /// The charge for a mapped file, through which the limits above also bound the number of mappings.
+    pub mapping: usize,
 }
 
 impl IndexingLimits {
@@ -42,6 +47,7 @@ impl IndexingLimits {
             step: (total / 32).clamp(4 << 20, 32 << 20),
             segment: (total / 16).clamp(4 << 20, 128 << 20),
             discardable: total / 8,
+            mapping: total.div_ceil(MAPPED_FILES_MAX),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The segment files of an index. They are a cache: any of them may be missing, outdated or redundant.
 
 use super::storage_error;
+use crate::memory::IndexingLimits;
 use quire_bson::ObjectId;
 use quire_errors::{Code, Result};
 use quire_inverted_index::IndexSegment;
@@ -15,25 +16,28 @@ pub(super) const SMALL_BYTES: usize = 256 << 10;
 
 const EXTENSION: &str = "segment";
 
-/// Without a directory, all segments stay in memory.
-pub(super) struct SegmentDirectory(Option<PathBuf>);
+pub(super) struct SegmentDirectory {
+    /// Without a directory, all segments stay in memory.
+    path: Option<PathBuf>,
+    mapping_bytes: usize,
+}
 
 impl SegmentDirectory {
-    pub(super) fn new(directory: Option<PathBuf>) -> SegmentDirectory {
-        SegmentDirectory(directory)
+    pub(super) fn new(path: Option<PathBuf>, limits: IndexingLimits) -> SegmentDirectory {
+        SegmentDirectory { path, mapping_bytes: limits.mapping }
     }
 
     /// Returns the intact segments, largest first, and the number of damaged files that it removed.
     pub(super) fn load(&self) -> Result<(Vec<Arc<IndexSegment>>, usize)> {
         let (mut segments, mut damaged) = (Vec::new(), 0);
-        let Some(directory) = self.0.as_ref().filter(|it| it.exists()) else {
+        let Some(directory) = self.path.as_ref().filter(|it| it.exists()) else {
             return Ok((segments, 0));
         };
         for entry in fs::read_dir(directory).map_err(storage_error)? {
             checkpoint()?;
             let path = entry.map_err(storage_error)?.path();
             if path.extension().is_some_and(|it| it == EXTENSION) {
-                match IndexSegment::open(&path) {
+                match IndexSegment::open(&path, self.mapping_bytes) {
                     Ok(segment) => {
                         segments.push(Arc::new(segment));
                         continue;
@@ -52,7 +56,7 @@ impl SegmentDirectory {
     }
 
     pub(super) fn store(&self, bytes: Vec<u8>) -> Result<Arc<IndexSegment>> {
-        let Some(directory) = self.0.as_ref().filter(|_| bytes.len() >= SMALL_BYTES) else {
+        let Some(directory) = self.path.as_ref().filter(|_| bytes.len() >= SMALL_BYTES) else {
             return IndexSegment::in_memory(bytes).map(Arc::new);
         };
         let temporary = directory.join(ObjectId::new().to_hex());
@@ -65,7 +69,7 @@ impl SegmentDirectory {
             fs::rename(&temporary, &path)
         };
         write().inspect_err(|_| _ = fs::remove_file(&temporary)).map_err(storage_error)?;
-        IndexSegment::open(&path).map(Arc::new)
+        IndexSegment::open(&path, self.mapping_bytes).map(Arc::new)
     }
 }
 

@@ -70,7 +70,7 @@ impl OpenIndex {
             truncated_documents: AtomicUsize::new(0),
             collection: key.collection,
             documents: documents.clone(),
-            files: SegmentDirectory::new(root.map(|root| root.join(key.directory()))),
+            files: SegmentDirectory::new(root.map(|root| root.join(key.directory())), limits),
             limits,
             generation: AtomicU64::new(0),
             merges: Mutex::new(MergeState::new(limits.segment)),

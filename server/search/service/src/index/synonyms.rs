@@ -9,6 +9,7 @@ use quire_bson::RawDoc;
 use quire_documents::{CollectionId, Direction, Range, RowJournal};
 use quire_errors::Result;
 use quire_query::interruption::checkpoint;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -30,11 +31,14 @@ impl CompiledSynonyms {
         let budget = interruptible_budget();
         let mut tables = SynonymTables::new();
         let mut versions = Vec::new();
+        let mut journals = BTreeMap::new();
         for source in &index.definition.synonyms {
             // Note the version before reading, so that a concurrent write makes the table outdated.
             let collection = find_collection(index, source);
             versions.push(collection.map(|collection| {
-                let journal = index.documents.open_journal(collection);
+                // Each journal adds work to the writes of its collection, so the mappings share it.
+                let open = || index.documents.open_journal(collection);
+                let journal = journals.entry(collection).or_insert_with(open).clone();
                 SourceVersion { collection, sequence: journal.sequence(), journal }
             }));
 
