@@ -147,7 +147,7 @@ impl ScanContext<'_> {
                         ahead.push(entry, is_wanted);
                         // With inexact bounds, the document decides whether its group is finished.
                         let is_due = is_wanted && !keys.is_exact
-                            || ahead.len() >= walk.lookups_max()
+                            || ahead.is_full(walk.lookups_max())
                             || walk.slice.is_over();
                         if is_due { walk.visit(&mut ahead, true, &mut visit) } else { Ok(None) }
                     }

@@ -7,6 +7,7 @@
 use crate::local_failure;
 use quire_documents::{CollectionId, Direction, Index, Range, ReadView, Row, VisitEntry};
 use quire_errors::Result;
+use quire_query::abort::abort_point;
 use quire_query::interruption::checkpoint;
 use std::ops::ControlFlow;
 
@@ -39,6 +40,12 @@ pub(crate) fn scan_index_ranges(
 ) -> Result<()> {
     let mut status = Ok(());
     let pass = &mut |_: &[u8]| check_interrupt(&mut status);
+
+    // Many callers buffer a number of entries between their checkpoints, and keys can be long.
+    let visit: &mut VisitEntry<'_> = &mut |entry| {
+        abort_point();
+        visit(entry)
+    };
     view.scan_index_yielding(index, ranges, direction, visit, pass).map_err(local_failure)?;
     status
 }

@@ -24,6 +24,9 @@ use std::ops::{Bound, ControlFlow};
 /// Maximum number of rows fetched in one batch.
 const LOOKUPS_MAX: usize = 128;
 
+/// The size of its index entries at which a batch ends early.
+const ENTRY_BYTES_MAX: usize = 128 << 10;
+
 /// Maximum number of non-matching index entries that a scan reads in one batch.
 const SKIPPED_MAX: u32 = 1024;
 
@@ -151,7 +154,7 @@ impl ScanContext<'_> {
                 && !walk.has_seen(entry.row_key)
                 && (walk.seen.is_none() || named.insert(RepeatableKey::from_slice(entry.row_key)));
             ahead.push(entry, is_wanted);
-            if ahead.len() < at_once && ahead.skipped < SKIPPED_MAX {
+            if !ahead.is_full(at_once) && ahead.skipped < SKIPPED_MAX {
                 return ControlFlow::Continue(());
             }
             named.clear();
@@ -365,6 +368,10 @@ struct Entry {
 impl EntryBuffer {
     pub(super) fn len(&self) -> usize {
         self.rows.len()
+    }
+
+    pub(super) fn is_full(&self, rows_max: usize) -> bool {
+        self.rows.len() >= rows_max || self.bytes.len() >= ENTRY_BYTES_MAX
     }
 
     /// Returns the number of buffered keys that count towards `keysExamined`.
