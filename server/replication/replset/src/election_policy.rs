@@ -154,6 +154,9 @@ pub fn takeover_delay_millis(
     Some(base.saturating_mul(timeouts))
 }
 
+/// Maximum lag, in entries, at which a member counts as caught up.
+pub(crate) const LAG_MAX: u64 = 1_000;
+
 /// The primary's view of another member, for choosing a successor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Follower {
@@ -168,8 +171,15 @@ pub struct Follower {
     pub applied: u64,
 }
 
+impl Follower {
+    /// Returns whether the member could soon accept writes. A new leader must first apply its whole log.
+    pub(crate) fn has_nearly_applied(&self, last: u64) -> bool {
+        self.applied.min(self.matched).saturating_add(LAG_MAX) >= last
+    }
+}
+
 /// Chooses the target of a leadership transfer among electable, ready, caught-up members. Prefers
-/// the highest priority, then the highest applied index.
+/// one that has applied nearly all of its log, then the highest priority, then the highest applied index.
 pub fn successor(
     config: &ReplicaSetConfig,
     own: MemberId,
@@ -186,9 +196,10 @@ pub fn successor(
         is_fit.then_some((member, follower))
     });
     let best = fit.max_by(|(a, their), (b, other)| {
+        let by_lag = their.has_nearly_applied(last).cmp(&other.has_nearly_applied(last));
         let by_priority = a.effective_priority().total_cmp(&b.effective_priority());
         // Break ties by the lowest `_id`, so that the choice is deterministic.
-        by_priority.then(their.applied.cmp(&other.applied)).then(reverse(a.id, b.id))
+        by_lag.then(by_priority).then(their.applied.cmp(&other.applied)).then(reverse(a.id, b.id))
     });
     best.map(|(member, _)| member.id)
 }

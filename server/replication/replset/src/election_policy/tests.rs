@@ -124,6 +124,13 @@ fn successor_is_best_caught_up_member() {
 }
 
 #[test]
+fn long_apply_backlog_outweighs_priority() {
+    let followers = [follower(0, 5000, 10), follower(2, 5000, 4990)];
+    assert_eq!(successor(&config(), 1, &followers, 5000), Some(2));
+    assert_eq!(successor(&config(), 1, &followers[..1], 5000), Some(0));
+}
+
+#[test]
 fn unelectable_members_are_never_successors() {
     let config = config();
     for member in [0, 3, 4, 5, 6, 77] {

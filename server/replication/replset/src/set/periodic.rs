@@ -13,9 +13,6 @@ use std::time::{Duration, Instant};
 /// The interval at which the periodic maintenance task must be run.
 pub const PERIODIC_TASK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Maximum lag, in entries, at which a member counts as caught up.
-const LAG_MAX: u64 = 1_000;
-
 impl ReplicaSet {
     pub async fn run_periodic_tasks(&self) {
         let Some(parts) = self.parts.get() else { return };
@@ -147,7 +144,7 @@ impl ReplicaSet {
                 peer.active
                     && !peer.needs_snapshot
                     && peer.durable.0 > 0
-                    && position.0.saturating_add(LAG_MAX) >= applied.0
+                    && position.0.saturating_add(election_policy::LAG_MAX) >= applied.0
             })
         };
 
@@ -172,9 +169,7 @@ impl ReplicaSet {
         let better = self.followers().into_iter().filter_map(|follower| {
             let member = detail.config.member(follower.member)?;
             let delay = election_policy::takeover_delay_millis(&detail.config, member, own)?;
-            let is_fit = follower.is_ready
-                && follower.votes
-                && follower.matched.saturating_add(LAG_MAX) >= last.0;
+            let is_fit = follower.is_ready && follower.votes && follower.has_nearly_applied(last.0);
             is_fit.then_some((delay, follower.member))
         });
         let Some((delay, member)) = better.min() else { return };
