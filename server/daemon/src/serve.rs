@@ -272,8 +272,15 @@ fn open_stores(
         return Ok((Stores::open_backup(storage, backup, clock)?, None));
     }
 
-    let stores =
-        Stores::open(storage, start_mode, clock, points.as_ref(), tasks, |log, machine| {
+    let reader_bytes = Some(memory_limit::reader_bytes(settings));
+    let stores = Stores::open(
+        storage,
+        reader_bytes,
+        start_mode,
+        clock,
+        points.as_ref(),
+        tasks,
+        |log, machine| {
             let machine = match &points {
                 Some(points) => Arc::new(FailPointStateMachine::new(machine, points.clone())),
                 None => machine,
@@ -292,7 +299,8 @@ fn open_stores(
                 None => oplog_size::decide(&settings.oplog, settings.storage.on_disk()),
             };
             replication.insert(member).join(log, machine, retention)
-        })?;
+        },
+    )?;
 
     if let Some(directory) = &stores.directory {
         file_modes::restrict_data_files(directory.path(), parameters.umask());

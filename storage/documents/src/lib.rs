@@ -50,7 +50,9 @@ pub use snapshot::{BaseChunk, BaseExport};
 pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};
 
-pub use quire_engine::{BucketStats, Direction, EngineError, EngineStats, cache_only};
+pub use quire_engine::{
+    BucketStats, CompactionBacklog, Direction, EngineError, EngineStats, cache_only,
+};
 pub use quire_keys::{FIELDS_MAX, FieldOrder, IndexKind, IndexSpec, Range, encode_field};
 pub use quire_records::{
     CollectionId, DATABASE_BYTES_MAX, IndexId, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, Row,

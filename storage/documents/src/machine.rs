@@ -47,7 +47,9 @@ use journal::{ChangedKeys, RowJournals};
 use layer_source::LayerSource;
 use parking_lot::{Mutex, RwLock};
 use proposed::ProposedEffects;
-use quire_engine::{Batch, Durability, Engine, EngineError, Read, Space, forbid_remote_reads};
+use quire_engine::{
+    Batch, CompactionBacklog, Durability, Engine, EngineError, Read, Space, forbid_remote_reads,
+};
 use quire_keys::{Key, KeySpace};
 use quire_log::{
     AppliedPosition, Bytes, Completeness, Entry, EntryKind, Fatal, FatalKind, LogIndex,
@@ -308,6 +310,15 @@ impl Documents {
     /// [`crate::RowLogging::SelfContained`] rows, and [`Documents::layer_contents`].
     pub fn uses_object_storage(&self) -> bool {
         self.uses_object_storage
+    }
+
+    pub fn compaction_backlog(&self) -> Option<CompactionBacklog> {
+        self.engine.compaction_backlog()
+    }
+
+    /// Returns the size of the cache of decoded column blocks.
+    pub fn time_series_cache_bytes(&self) -> usize {
+        self.recent_blocks.bytes()
     }
 
     pub fn engine_stats(&self) -> EngineStats {
@@ -692,6 +703,14 @@ impl StateMachine for Documents {
         costs.fold(0, usize::saturating_add)
     }
 
+    fn postpones_flushes(&self) -> bool {
+        self.compaction_backlog().is_some_and(CompactionBacklog::is_high)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.compaction_backlog().is_some_and(CompactionBacklog::is_overrun)
+    }
+
     fn weight(&self, entries: &[Entry]) -> usize {
         let staged = self.store_state.read().staged.map_or(0, |staged| staged.bytes);
         let publishes = |entry: &Entry| {
@@ -778,6 +797,7 @@ pub(crate) fn fatal(error: EngineError) -> Fatal {
         EngineError::InUse(_)
         | EngineError::Unavailable(_)
         | EngineError::NotCached
+        | EngineError::CompactionBacklog
         | EngineError::Io(_) => FatalKind::Retryable,
     };
     Fatal { reason: error.to_string(), kind }

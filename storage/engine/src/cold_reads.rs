@@ -35,9 +35,10 @@ pub trait DiskScheduler: Send + Sync {
 
 /// Loads data into an engine's cache.
 pub trait Prefetcher {
-    /// Reads the data in parallel and waits for it. Errors are left for the real read to report. May unwind
-    /// to abort the operation.
-    fn load(&self, misses: &[CacheMiss]);
+    /// Reads the data in parallel and waits for it. May unwind to abort the operation.
+    ///
+    /// Returns the first failure. The caller may ignore it, and leave it for the real read to report.
+    fn load(&self, misses: &[CacheMiss]) -> Option<EngineError>;
 }
 
 /// A read that the cache could not answer.
@@ -65,6 +66,11 @@ impl CacheMiss {
             CacheMiss::Key { key, .. } => Some(key),
             CacheMiss::Range { .. } => None,
         }
+    }
+
+    pub fn value_bound(&self) -> ValueBound {
+        let (CacheMiss::Key { value_bound, .. } | CacheMiss::Range { value_bound, .. }) = self;
+        *value_bound
     }
 
     pub fn of_key(space: Space, key: &[u8]) -> CacheMiss {
@@ -156,7 +162,14 @@ pub fn check_may_wait(misses: &[CacheMiss]) -> EngineResult<()> {
 /// Loads the data that `reads` needs in parallel, if the disk under `reader` is slow. `reads` may
 /// run several times or not at all, and must continue after a failed read.
 pub fn prefetch(reader: &dyn Read, reads: impl Fn()) {
-    prefetch_with(reader, reads, |prefetcher, misses| prefetcher.load(&misses));
+    let _ = try_prefetch(reader, reads);
+}
+
+/// Like [`prefetch`], but fails if the data cannot be loaded.
+pub fn try_prefetch(reader: &dyn Read, reads: impl Fn()) -> EngineResult<()> {
+    let mut failure = None;
+    prefetch_with(reader, reads, |prefetcher, misses| failure = prefetcher.load(&misses));
+    failure.map_or(Ok(()), Err)
 }
 
 /// Like [`prefetch`], but does not queue behind other reads of large values. It is for applying the log,
@@ -186,7 +199,7 @@ pub fn prefetch_with_priority(reader: &dyn Read, reads: impl Fn()) {
 fn prefetch_with(
     reader: &dyn Read,
     reads: impl Fn(),
-    load: impl Fn(&dyn Prefetcher, Vec<CacheMiss>),
+    mut load: impl FnMut(&dyn Prefetcher, Vec<CacheMiss>),
 ) {
     let Some(prefetcher) = reader.prefetcher() else { return };
     if is_cache_only() {

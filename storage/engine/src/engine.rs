@@ -3,7 +3,7 @@
 //! Scans use internal iteration (the engine calls a visitor), so no iterator borrows from a
 //! snapshot and an idle reader pins no iterator resources.
 
-use crate::{Batch, EngineResult, Prefetcher};
+use crate::{Batch, CompactionBacklog, EngineResult, Prefetcher};
 use std::cell::Cell;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -188,6 +188,11 @@ pub trait Engine: Read {
     /// Limits the read caches to `bytes`, or to their configured capacity if that is less, and evicts
     /// the excess.
     fn limit_caches(&self, _bytes: usize) {}
+
+    /// Returns `None` if the engine limits its backlog by itself, by stalling writes.
+    fn compaction_backlog(&self) -> Option<CompactionBacklog> {
+        None
+    }
 
     fn stats(&self) -> EngineStats;
 }

@@ -19,6 +19,9 @@ pub enum EngineError {
     /// A read inside [`crate::cache_only`] would have waited for a slow disk or for object storage.
     #[error("a cache-only read missed the cache")]
     NotCached,
+    /// A manual compaction would add a file to a high [`crate::CompactionBacklog`].
+    #[error("automatic compactions have fallen behind; try again when they have caught up")]
+    CompactionBacklog,
     #[error("storage engine I/O error: {0}")]
     Io(String),
 }

@@ -6,8 +6,8 @@
 //! wrapper.
 
 use crate::{
-    Batch, Direction, Durability, Engine, EngineError, EngineResult, EngineStats, EntryVisitor,
-    KeyRange, Prefetcher, Read, Space,
+    Batch, CompactionBacklog, Direction, Durability, Engine, EngineError, EngineResult,
+    EngineStats, EntryVisitor, KeyRange, Prefetcher, Read, Space,
 };
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -239,6 +239,10 @@ impl<S: FaultSource> Engine for Faulty<dyn Engine, S> {
 
     fn limit_caches(&self, bytes: usize) {
         self.inner.limit_caches(bytes);
+    }
+
+    fn compaction_backlog(&self) -> Option<CompactionBacklog> {
+        self.inner.compaction_backlog()
     }
 
     fn stats(&self) -> EngineStats {

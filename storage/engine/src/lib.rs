@@ -6,6 +6,7 @@
 
 mod batch;
 mod cold_reads;
+mod compaction_backlog;
 #[cfg(test)]
 mod conformance;
 mod engine;
@@ -22,8 +23,9 @@ mod rocks;
 pub use batch::{Batch, BatchOperation};
 pub use cold_reads::{
     CacheMiss, DiskScheduler, Prefetcher, ValueBound, cache_only, check_may_wait, get_each,
-    prefetch, prefetch_with_priority,
+    prefetch, prefetch_with_priority, try_prefetch,
 };
+pub use compaction_backlog::CompactionBacklog;
 pub use engine::{
     BucketStats, Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange,
     LARGE_VALUE_BYTES, Read, ScanProgressVisitor, Space,

@@ -79,6 +79,11 @@ pub trait StateMachine: Send + Sync {
     /// entries.
     fn durable(&self) -> Result<LogIndex, Fatal>;
 
+    /// Returns whether a checkpoint should skip its flush, which would add to a backlog of compactions.
+    fn postpones_flushes(&self) -> bool {
+        false
+    }
+
     /// Returns whether a follower should pause applying. Polled on every tick.
     fn is_paused(&self) -> bool {
         false

@@ -45,7 +45,7 @@ def test_outage_fails_only_cold_operations(s3, url, hangs):
                     cold()
                 assert error.value.code == HOST_UNREACHABLE
             assert error.value.has_error_label("RetryableWriteError") and not status(client)["available"]
-            # These flushes start compactions, which fail. RocksDB would stop writes after 36.
+            # These flushes start compactions, which fail. They must not use up the room for writes.
             for n in range(50):
                 assert items.find_one_and_update({"_id": 1}, {"$inc": {"n": 1}})["n"] == n
                 client.shop.new.insert_one({})

@@ -860,6 +860,25 @@ def test_lookups_among_the_longest_keys_obey_the_limit(client: Client) -> None:
 
 
 @pytest.mark.tier2
+def test_slow_scans_of_the_longest_keys_obey_the_limit(client: Client) -> None:
+    bystander = Bystander(client.bystander)
+    items = client.hostile.items
+    indexes = items.create_indexes([IndexModel(["key", f"field{n}"]) for n in range(20)])
+    for _ in range(250):
+        key = os.urandom(4).hex() + "x" * 60_000
+        items.insert_many({"key": key, "steps": 600} for _ in range(2))
+
+    slow = {"$reduce": {"input": {"$range": [0, "$steps"]}, "initialValue": 0, "in": {"$size": {"$range": [0, "$$this"]}}}}
+
+    def scan(index: str) -> None:
+        with suppress(OperationFailure):
+            items.find_one({"key": {"$gt": os.urandom(1).hex()}, "$expr": {"$lt": [slow, 0]}}, hint=index, max_time_ms=5000)
+
+    with repeating(bystander.work), ThreadPoolExecutor(180) as threads:
+        list(threads.map(scan, indexes * 18))
+
+
+@pytest.mark.tier2
 def test_bucket_of_a_wide_measurement_is_built_without_a_stall(server: Server, client: Client) -> None:
     series = client.hostile.create_collection("series", timeseries={"timeField": "time"})
     series.insert_one({"time": datetime(2026, 1, 1)} | {f"{number:x}": None for number in range(1_500_000)})

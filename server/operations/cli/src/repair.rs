@@ -61,7 +61,7 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
     let clock = Arc::new(WallClock);
     let tasks = TaskSupervisor::default();
     let stores =
-        Stores::open(storage, StartMode::Standalone, clock, None, &tasks, |log, machine| {
+        Stores::open(storage, None, StartMode::Standalone, clock, None, &tasks, |log, machine| {
             if let Some(directory) = storage.on_disk() {
                 if let Some(first) = storage.discard_log_from {
                     discard_log(log.as_ref(), machine.as_ref(), LogIndex(first), directory)?;

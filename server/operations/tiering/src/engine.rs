@@ -20,8 +20,8 @@ use crate::objects::TableObjects;
 use crate::records::{if_exists, sync_parent, write_file};
 use parking_lot::{Mutex, RwLock};
 use quire_engine::{
-    Batch, BucketStats, CacheMiss, Direction, Durability, Engine, EngineError, EngineResult,
-    EngineStats, EntryVisitor, KeyRange, Prefetcher, Read, RocksEngine, RocksOptions,
+    Batch, BucketStats, CacheMiss, CompactionBacklog, Direction, Durability, Engine, EngineError,
+    EngineResult, EngineStats, EntryVisitor, KeyRange, Prefetcher, Read, RocksEngine, RocksOptions,
     ScanProgressVisitor, Space,
 };
 use std::path::{Path, PathBuf};
@@ -260,10 +260,8 @@ impl Read for TieredEngine {
 }
 
 impl Prefetcher for TieredEngine {
-    fn load(&self, misses: &[CacheMiss]) {
-        if let Some(prefetcher) = self.rocks().prefetcher() {
-            prefetcher.load(misses);
-        }
+    fn load(&self, misses: &[CacheMiss]) -> Option<EngineError> {
+        self.rocks().prefetcher()?.load(misses)
     }
 }
 
@@ -275,6 +273,7 @@ impl Engine for TieredEngine {
         fn get_durable(space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>>;
         fn approximate_bytes(space: Space, range: KeyRange<'_>) -> u64;
         fn compact(space: Space, range: KeyRange<'_>) -> EngineResult<()>;
+        fn compaction_backlog() -> Option<CompactionBacklog>;
         fn verify_checksums() -> EngineResult<()>;
     }
 

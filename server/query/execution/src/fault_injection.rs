@@ -38,6 +38,10 @@ impl StateMachine for FailPointStateMachine {
         self.machine.durable()
     }
 
+    fn postpones_flushes(&self) -> bool {
+        self.machine.postpones_flushes()
+    }
+
     fn is_paused(&self) -> bool {
         self.points.rs_sync_apply_stop.enter().is_some() || self.machine.is_paused()
     }

@@ -75,7 +75,7 @@ pub use scan::{
 };
 pub use sequencer::{
     BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, LogShare,
-    RetryableWriteRecord, Sequenced, Sequencer, SessionStatus, lost,
+    RetryableWriteRecord, Sequenced, Sequencer, SessionStatus, WRITE_THROTTLE_INTERVAL, lost,
 };
 pub use session_expiry::expire_sessions;
 pub use snapshots::{ReadSnapshot, SnapshotHistory, SnapshotUnavailable};

@@ -66,6 +66,14 @@ impl StateMachine for NotifyingStateMachine {
         Ok(())
     }
 
+    fn postpones_flushes(&self) -> bool {
+        self.documents.postpones_flushes()
+    }
+
+    fn is_paused(&self) -> bool {
+        self.documents.is_paused()
+    }
+
     fn weight(&self, entries: &[Entry]) -> usize {
         self.documents.weight(entries)
     }

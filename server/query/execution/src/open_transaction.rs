@@ -166,6 +166,7 @@ impl OpenTransaction {
             }
             LockRejection::Busy { generation } => {
                 applied.changed_since(generation).await;
+                self.sequencer.wait_for_write_throttle().await;
                 Ok(())
             }
             LockRejection::Closed { generation } => {

@@ -22,12 +22,14 @@ mod state_guard;
 mod surplus;
 mod transactions;
 mod write_blocking;
+mod write_throttle;
 
 pub use commit_wait::Sequenced;
 pub use rejection::lost;
 pub use retryable_writes::{CommitGate, RetryableWriteRecord, SessionStatus};
 pub use scheduler::LogShare;
 pub use write_blocking::{CollectionHold, DiskSpaceLevel};
+pub use write_throttle::WRITE_THROTTLE_INTERVAL;
 
 pub(crate) use changed_rows::{ChangedRows, RowTracker};
 pub(crate) use commit_wait::ProposedEntry;
@@ -62,6 +64,7 @@ use state_guard::{PublishedState, StateGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use write_throttle::WriteThrottle;
 
 /// A batch of this cost can hold the sequencer's lock for tens of milliseconds.
 const LONG_BATCH_COST: ApplyCost = ApplyCost(20_000_000);
@@ -112,6 +115,7 @@ pub struct Sequencer {
     long_holds: LongHolds,
     row_trackers: RowTrackers,
     scheduler: LogScheduler,
+    write_throttle: WriteThrottle,
     state: Mutex<State>,
     published: Mutex<PublishedState>,
     releases: Mutex<Vec<Release>>,
@@ -141,6 +145,7 @@ impl Sequencer {
         let long_holds = LongHolds::new(applied.clone());
         Sequencer {
             scheduler: LogScheduler::new(&documents, &replica),
+            write_throttle: WriteThrottle::default(),
             documents,
             replica,
             clock,
@@ -271,6 +276,9 @@ impl Sequencer {
         options: BatchOptions<'_>,
         recording: Option<RetryableWriteRecord<'_>>,
     ) -> Result<Sequenced, BatchRejection> {
+        // Wait before generating the index keys, which can take much more memory than the documents.
+        self.wait_for_write_throttle().await;
+
         let cost_target = match changes.len() {
             0 | 1 => ApplyCost::UNLIMITED,
             _ => self.entry_cost_target(options.share),
@@ -405,6 +413,7 @@ impl Sequencer {
         };
         let submitted = submitted.map_err(BatchRejection::from_lost)?;
         self.note_queued(entry);
+        self.write_throttle.charge(entry);
         self.row_trackers.note_proposed(entry);
         self.documents.cache_proposed(entry.timestamp, bytes, std::mem::take(&mut entry.effects));
         Ok(submitted)
@@ -419,6 +428,9 @@ impl Sequencer {
         }
         let state = self.lock();
         state.check_not_fsync_locked()?;
+        if !self.write_throttle.admits() {
+            return Err(state.busy());
+        }
         if state.control.check_not_busy().is_err() {
             self.catalog_turns.note_blocked_writer();
         }

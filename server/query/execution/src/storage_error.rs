@@ -9,6 +9,7 @@ pub fn local_failure(error: EngineError) -> CommandError {
         EngineError::NoSpace(_) => Code::OutOfDiskSpace,
         // Drivers retry this code.
         EngineError::Unavailable(_) => Code::HostUnreachable,
+        EngineError::CompactionBacklog => Code::OperationFailed,
         EngineError::InUse(_) | EngineError::NotCached | EngineError::Io(_) => Code::InternalError,
     };
     CommandError::new(code, error.to_string())

@@ -40,6 +40,7 @@ pub use seeding::Seeder;
 pub use snapshot_receiver::InstallProgress;
 pub use status::{MemberView, PeerProgress};
 
+use crate::ELECTION_TICKS;
 use crate::message::{Message, Transport};
 use crate::options::{ConfiguredDelay, ReplicaOptions, StartMode};
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
@@ -334,7 +335,11 @@ impl Member {
     pub fn set_candidacy(&mut self, candidacy: Candidacy) {
         self.candidacy = candidacy;
         let is_electable = candidacy.is_electable && self.may_stand();
-        self.core.set_candidacy(Candidacy { is_electable, ..candidacy });
+
+        // A leader must apply its whole backlog, so a paused member lets the others campaign first.
+        let pause_ticks = if self.applier.is_paused() { 2 * ELECTION_TICKS as u32 } else { 0 };
+        let delay_ticks = candidacy.delay_ticks.saturating_add(pause_ticks);
+        self.core.set_candidacy(Candidacy { is_electable, delay_ticks });
     }
 
     /// Whether this member may stand for election: it needs intact data and the current membership.

@@ -476,9 +476,12 @@ impl Replica {
         }
     }
 
-    /// Flushes the state machine and purges log entries that are no longer needed.
+    /// Flushes the state machine, unless it postpones flushes, and purges log entries that are no longer needed.
     pub fn checkpoint(&self) -> Result<(), quire_log::Fatal> {
-        self.machine.flush()?;
+        if !self.machine.postpones_flushes() {
+            self.machine.flush()?;
+        }
+
         let truncations = self.shared.with_member(|member| {
             member.compact();
             member.truncations()

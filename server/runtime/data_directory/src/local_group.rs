@@ -74,7 +74,7 @@ fn open_stores(storage: &Storage) -> Result<Stores, FatalError> {
     // This store has no bucket, so it starts no tasks.
     let tasks = TaskSupervisor::default();
     let clock = Arc::new(WallClock);
-    Stores::open(storage, StartMode::Standalone, clock, None, &tasks, |log, machine| {
+    Stores::open(storage, None, StartMode::Standalone, clock, None, &tasks, |log, machine| {
         standalone::open(log, machine, LOG)
     })
 }

@@ -55,6 +55,10 @@ pub fn open(
         replica.set_candidacy(2, Candidacy { is_electable: true, delay_ticks: 0 });
         replica.campaign();
         wait_until(|| replica.is_writable());
+    } else if replica.applied().index < committed && machine.is_paused() {
+        let reason =
+            "cannot apply the log while compactions are behind; check the access to the bucket";
+        return Err(Fatal::retryable(reason).into());
     }
     log_startup_warning(accepts_writes);
     Ok(replica)

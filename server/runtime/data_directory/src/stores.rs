@@ -35,9 +35,10 @@ pub struct Stores {
 impl Stores {
     /// Opens the stores and replays unapplied log entries. `start` creates the Raft replica, either
     /// single-node or as a replica set member. Fail points are passed only if test commands are
-    /// enabled.
+    /// enabled. `reader_bytes` overrides [`quire_engine::RocksOptions::reader_bytes`].
     pub fn open(
         storage: &Storage,
+        reader_bytes: Option<usize>,
         start_mode: StartMode,
         clock: Arc<dyn Clock>,
         points: Option<&Arc<FailPoints>>,
@@ -56,8 +57,10 @@ impl Stores {
         let path = directory.as_ref().map(DataDirectory::path);
         let failed = |error: std::io::Error| startup_error(UNCAUGHT, &error.to_string());
         let disk_waits = DiskWaits::new(points).with_bucket(storage.bucket.is_some());
-        let options = data_store::options(path, storage.cache_bytes, Some(Arc::new(disk_waits)))
-            .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
+        let mut options =
+            data_store::options(path, storage.cache_bytes, Some(Arc::new(disk_waits)))
+                .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
+        options.reader_bytes = reader_bytes.unwrap_or(options.reader_bytes);
         let (data, tiering) = data_store::open(options, storage.bucket.as_ref()).map_err(failed)?;
         let documents = open_documents(FailingDisk::wrap_engine(data, points))?;
         let log = open_log(path, start_mode, documents.applied().index, points)?;

@@ -5,7 +5,7 @@
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
-use quire_execution::DiskSpaceLevel;
+use quire_execution::{DiskSpaceLevel, WRITE_THROTTLE_INTERVAL};
 use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_request::host::DiskSpace;
 use quire_security::access_control::start_key_refresh;
@@ -50,6 +50,9 @@ const CHECKPOINT_WHEN_FULL: Duration = Duration::from_secs(1);
 /// A pass that fails on one collection still scans all others, so it should not be repeated often.
 const TTL_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
+/// Throttled writers wait for the next round.
+const WRITE_THROTTLE_BACKOFF_MAX: Duration = Duration::from_secs(1);
+
 /// Minimum interval between checks for orphaned index builds and collections.
 const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
 
@@ -90,6 +93,11 @@ pub fn start(server: &Arc<Server>) {
     if !server.info().read_only {
         let task = Task::new("session-refresh").starting(Next::on(refresh_due(server.clone())));
         tasks.spawn(task, server.clone(), refresh_sessions);
+    }
+
+    if server.groups().replicated().documents.compaction_backlog().is_some() {
+        let task = Task::new("write-throttle").backoff_max(WRITE_THROTTLE_BACKOFF_MAX);
+        tasks.spawn(task, server.clone(), throttle_writes);
     }
 
     // A standalone server needs no periodic no-ops, because it has no secondaries.
@@ -142,6 +150,11 @@ async fn merge_time_series(server: Arc<Server>) -> RoundResult {
 
     // No entry is applied during a merge, so leave as much time for the log.
     Ok(Next::After(if has_merged { started.elapsed() } else { MERGE_CHECK_EVERY }))
+}
+
+async fn throttle_writes(server: Arc<Server>) -> RoundResult {
+    server.groups().replicated().sequencer.update_write_throttle();
+    Ok(Next::After(WRITE_THROTTLE_INTERVAL))
 }
 
 async fn watch_disk(server: Arc<Server>) -> RoundResult {

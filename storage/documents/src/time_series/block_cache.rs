@@ -27,6 +27,10 @@ impl Default for DecodedBlockCache {
 }
 
 impl DecodedBlockCache {
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.bytes()
+    }
+
     /// Returns the decoded block. A cached block is used only if its encoded bytes are equal, so a
     /// cache hit is correct for any snapshot.
     pub(super) fn get_or_decode(

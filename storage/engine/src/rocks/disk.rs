@@ -6,15 +6,17 @@
 
 mod large_reads;
 
-use super::errors::is_cache_miss;
+use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::tombstone_scan::STEP_ENTRIES;
+use super::tuning::INDEX_PARTITION_BYTES;
 use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
-use crate::{Direction, KeyRange, TableFiles};
+use crate::{Direction, EngineError, KeyRange, Space, TableFiles};
 use large_reads::LargeReads;
+use quire_allocator::MemoryAccount;
 use rocksdb::{ReadOptions, ReadTier};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -44,8 +46,8 @@ const LOAD_STEP: Duration = Duration::from_millis(300);
 /// The limit on the threads of one parallel load. The [`DiskScheduler`] limits those of all loads.
 const LOAD_THREADS_MAX: usize = 64;
 
-/// Cold reads in progress may load large values of the cache's size divided by this.
-const LARGE_READS_DIVISOR: usize = 2;
+/// The usual number of levels with data, apart from level 0.
+const LOWER_LEVELS: usize = 4;
 
 /// Tracks the latency of cache misses. Without a scheduler, the disk never counts as slow.
 pub(super) struct DiskMonitor {
@@ -72,7 +74,7 @@ impl DiskMonitor {
             opened: Instant::now(),
             last_miss_micros: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
-            large_reads: LargeReads::new(options.cache_bytes / LARGE_READS_DIVISOR),
+            large_reads: LargeReads::new(options.reader_bytes),
         }
     }
 
@@ -179,15 +181,41 @@ impl DiskMonitor {
 }
 
 impl Store {
-    /// Loads the misses into the block cache.
-    fn load_in_parallel(&self, mut misses: &[&CacheMiss]) {
-        let load = |miss: &&CacheMiss| self.load_one(ReadOptions::default(), miss);
+    /// Returns the miss of a scan. Its iterator can load an index partition for each sorted run, which counts like a
+    /// large value. Applying the log runs under no account, and must not queue behind the scans of clients.
+    pub(super) fn range_miss(
+        &self,
+        space: Space,
+        range: KeyRange<'_>,
+        direction: Direction,
+        is_sequential: bool,
+    ) -> CacheMiss {
+        let sorted_runs = match (MemoryAccount::current(), self.family(space)) {
+            (Some(_), Ok(family)) => self.level_0_files(family) as usize + LOWER_LEVELS,
+            _ => 0,
+        };
+
+        let ValueBound(value_bytes) = ValueBound::current();
+        let _bound = ValueBound(value_bytes.max(sorted_runs * INDEX_PARTITION_BYTES)).enter();
+        CacheMiss::of_range(space, range, direction, is_sequential)
+    }
+
+    /// Loads the misses into the block cache, and returns the first failure.
+    fn load_in_parallel(&self, mut misses: &[&CacheMiss]) -> Option<EngineError> {
+        let failure = OnceLock::new();
+        let load = |miss: &&CacheMiss| {
+            if let Some(error) = self.load_one(ReadOptions::default(), miss) {
+                failure.get_or_init(|| error);
+            }
+        };
+
         while !misses.is_empty() {
             misses = self.disk.wait(|| self.disk.in_parallel(misses, load));
             if !misses.is_empty() {
                 (self.options.on_long_read)();
             }
         }
+        failure.into_inner()
     }
 
     /// Removes the misses that the cache can answer by now.
@@ -208,8 +236,8 @@ impl Store {
             .is_err_and(|error| is_cache_miss(&error))
     }
 
-    /// Loads one miss into the block cache. Errors are left for the real read to report.
-    pub(super) fn load_one(&self, mut reads: ReadOptions, miss: &CacheMiss) {
+    /// Loads one miss into the block cache, and returns the failure, if any.
+    pub(super) fn load_one(&self, mut reads: ReadOptions, miss: &CacheMiss) -> Option<EngineError> {
         let bytes = match miss {
             // RocksDB has no readahead for backward scans.
             CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
@@ -219,9 +247,9 @@ impl Store {
             CacheMiss::Range { .. } | CacheMiss::Key { .. } => 0,
         };
 
-        let (CacheMiss::Key { value_bound, .. } | CacheMiss::Range { value_bound, .. }) = miss;
-        let _bound = value_bound.enter();
-        let _ = self.disk.measure(|| self.touch(reads, miss, bytes));
+        let _bound = miss.value_bound().enter();
+        let loaded = self.disk.measure(|| self.touch(reads, miss, bytes));
+        loaded.err().filter(|error| !skipped_too_many(error)).map(to_engine_error)
     }
 
     /// Reads a key, or the first entry of a range and about `bytes` more, and discards the data.
@@ -263,7 +291,7 @@ impl Prefetcher for Store {
     /// Neighbouring keys often share a block, and RocksDB does not merge concurrent reads of one
     /// block. A first round therefore loads an evenly spaced sample, and a second one the misses
     /// that remain.
-    fn load(&self, misses: &[CacheMiss]) {
+    fn load(&self, misses: &[CacheMiss]) -> Option<EngineError> {
         let mut cold: Vec<&CacheMiss> = misses.iter().collect();
         self.remove_cached(&mut cold);
 
@@ -274,7 +302,7 @@ impl Prefetcher for Store {
             self.load_in_parallel(&sample);
             self.remove_cached(&mut cold);
         }
-        self.load_in_parallel(&cold);
+        self.load_in_parallel(&cold)
     }
 }
 

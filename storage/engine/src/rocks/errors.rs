@@ -92,6 +92,7 @@ mod tests {
                 EngineError::NoSpace(message) => ("NoSpace", message),
                 EngineError::Corruption(message) => ("Corruption", message),
                 EngineError::NotCached => ("NotCached", String::new()),
+                EngineError::CompactionBacklog => ("CompactionBacklog", String::new()),
                 EngineError::InUse(message) => ("InUse", message),
                 EngineError::Io(message) | EngineError::Unavailable(message) => ("Io", message),
             };

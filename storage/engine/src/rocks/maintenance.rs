@@ -3,7 +3,7 @@
 use super::blob_files::{self, Relocation};
 use super::errors::to_engine_error;
 use super::{Store, families, tuning};
-use crate::{EngineResult, EngineStats, KeyRange, Space};
+use crate::{CompactionBacklog, EngineError, EngineResult, EngineStats, KeyRange, Space};
 use rocksdb::{
     BottommostLevelCompaction, CStrLike, Cache, ColumnFamily, CompactOptions, DB, Range,
     ReadOptions, properties,
@@ -18,6 +18,12 @@ const COUNTED_BYTES_MAX: u64 = 8 << 20;
 /// Verification reads each block once, so a minimal block cache suffices.
 const INSPECTION_CACHE_BYTES: usize = 8 << 20;
 const INSPECTION_READAHEAD_BYTES: usize = 2 << 20;
+
+/// The memory that a compaction can need for each level 0 file: its readahead buffer and its index blocks.
+const BACKLOG_FILE_BYTES: usize = 4 << 20;
+/// The range of the limit on level 0 files. RocksDB's own limit is the minimum; the maximum keeps reads usable.
+const BACKLOG_LIMIT_MIN: usize = 36;
+const BACKLOG_LIMIT_MAX: usize = 128;
 
 impl Store {
     pub(super) fn approximate_bytes(&self, space: Space, range: KeyRange<'_>) -> u64 {
@@ -74,6 +80,10 @@ impl Store {
         if range.is_empty() {
             return Ok(());
         }
+        if self.has_high_backlog() {
+            return Err(EngineError::CompactionBacklog);
+        }
+
         // Flush first, because compaction ignores memtables. All key spaces (column families) must
         // be flushed together.
         self.flush()?;
@@ -121,6 +131,24 @@ impl Store {
         Ok(())
     }
 
+    pub(super) fn compaction_backlog(&self) -> Option<CompactionBacklog> {
+        self.options.table_files.as_ref()?;
+
+        let files =
+            self.all_families().into_iter().map(|family| self.level_0_files(family)).max()?;
+        let affordable = self.options.cache_bytes / BACKLOG_FILE_BYTES;
+        let files_max = affordable.clamp(BACKLOG_LIMIT_MIN, BACKLOG_LIMIT_MAX) as u64;
+        Some(CompactionBacklog { files, files_max })
+    }
+
+    pub(super) fn level_0_files(&self, family: &ColumnFamily) -> u64 {
+        self.int_property(family, "rocksdb.num-files-at-level0")
+    }
+
+    fn has_high_backlog(&self) -> bool {
+        self.compaction_backlog().is_some_and(CompactionBacklog::is_high)
+    }
+
     pub(super) fn stats(&self) -> EngineStats {
         let families = self.all_families();
         let sum = |property: &properties::PropName| {
@@ -138,7 +166,8 @@ impl Store {
             cache_capacity_bytes: self.options.cache_capacity() as u64,
             pending_compaction_bytes: sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
             write_stalled: whole(properties::IS_WRITE_STOPPED) > 0
-                || whole(properties::ACTUAL_DELAYED_WRITE_RATE) > 0,
+                || whole(properties::ACTUAL_DELAYED_WRITE_RATE) > 0
+                || self.has_high_backlog(),
             background_errors: whole(properties::BACKGROUND_ERRORS),
             bucket: None,
         }

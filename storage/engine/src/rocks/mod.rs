@@ -8,6 +8,7 @@
 //! Key spaces are consistent with each other after a crash only because a flush covers all of them
 //! (`atomic_flush`). Never flush a single key space.
 
+mod batched_scan;
 mod blob_files;
 mod disk;
 mod empty_ranges;
@@ -22,14 +23,14 @@ mod scan_cache;
 mod tests;
 mod tombstone_scan;
 mod tuning;
-mod write_stalls;
 
 pub use options::{MemoryFileSystem, RocksOptions};
 
 use crate::{
-    Batch, BatchOperation, Durability, Engine, EngineError, EngineResult, EngineStats, KeyRange,
-    Read, Space,
+    Batch, BatchOperation, CompactionBacklog, Durability, Engine, EngineError, EngineResult,
+    EngineStats, KeyRange, Read, Space,
 };
+use batched_scan::IteratorSlots;
 use blob_files::BlobCollection;
 use empty_ranges::EmptyRanges;
 use errors::to_engine_error;
@@ -41,7 +42,6 @@ use rocksdb::{
 };
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 /// Upper bound on RocksDB's overhead per write batch record: a tag, the column family id and two
 /// lengths.
@@ -64,7 +64,7 @@ struct Store {
     live_reads: read::LookupOptions,
     durable_reads: ReadOptions,
     unsynced_writes: WriteOptions,
-    may_stall: AtomicBool,
+    iterator_slots: IteratorSlots,
     /// Serialises manual compactions, verifications and changes to blob garbage collection.
     maintenance: Mutex<BlobCollection>,
 }
@@ -91,8 +91,7 @@ impl RocksEngine {
         let disk = disk::DiskMonitor::new(&options);
         let store = Store {
             db: RocksInstance::over(db, options.spaces),
-
-            may_stall: AtomicBool::new(options.table_files.is_none()),
+            iterator_slots: IteratorSlots::new(options.reader_bytes),
             options,
             cache,
             pages,
@@ -218,6 +217,10 @@ impl Engine for RocksEngine {
 
     fn limit_caches(&self, bytes: usize) {
         self.store.pages.limit_total(bytes.min(self.store.options.cache_capacity()));
+    }
+
+    fn compaction_backlog(&self) -> Option<CompactionBacklog> {
+        self.store.compaction_backlog()
     }
 
     fn stats(&self) -> EngineStats {

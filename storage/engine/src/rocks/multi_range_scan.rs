@@ -74,7 +74,7 @@ impl Store {
                     if count < SHORT_RANGE && position >= prefetched_to && self.disk.is_slow() {
                         prefetched_to = position + PREFETCHED_MAX;
                         let miss =
-                            |it: &&KeyRange<'_>| CacheMiss::of_range(space, **it, direction, false);
+                            |it: &&KeyRange<'_>| self.range_miss(space, **it, direction, false);
                         let ahead = ranges.iter().skip(position).take(PREFETCHED_MAX);
                         let misses: Vec<CacheMiss> = ahead.map(miss).collect();
                         check_may_wait(&misses)?;

@@ -39,6 +39,8 @@ pub struct RocksOptions {
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
     pub memtable_bytes: usize,
+    /// The memory that cold reads in progress may pin beyond the cache. It also sets the number of open iterators.
+    pub reader_bytes: usize,
     /// Size of a scan cache page. Zero disables the scan cache.
     pub page_bytes: usize,
     pub open_files_max: i32,
@@ -68,6 +70,7 @@ impl RocksOptions {
             resident_spaces: &[],
             cache_bytes: 256 << 20,
             memtable_bytes: DEFAULT_MEMTABLE_BYTES,
+            reader_bytes: 64 << 20,
             page_bytes: PAGE_BYTES,
             open_files_max: 1000,
             background_jobs: background_jobs(),

@@ -329,12 +329,11 @@ impl Read for Snapshot {
         if let [range] = ranges {
             return scan_single(*range, visit);
         }
-        self.borrow_owner().scan_ranges(
-            self.scan_options(),
-            (space, ranges, direction),
-            visit,
-            scan_single,
-        )
+
+        let store = self.borrow_owner();
+        store.scan_within_limit(ranges, direction, visit, |rest, visit| {
+            store.scan_ranges(self.scan_options(), (space, rest, direction), visit, scan_single)
+        })
     }
 
     fn scan(

@@ -18,7 +18,7 @@ use super::empty_ranges::KeyInterval;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::multi_range_scan::remaining_range;
 use super::read::{RocksSnapshot, successor};
-use crate::cold_reads::{CacheMiss, check_may_wait};
+use crate::cold_reads::check_may_wait;
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use quire_file_hook::{SeekEnd, partial_seek};
@@ -51,7 +51,8 @@ enum PassEnd {
 }
 
 impl Store {
-    pub(super) fn scan(
+    /// Scans a range, and keeps an iterator open while the visitor runs.
+    pub(super) fn scan_in_place(
         &self,
         snapshot: &RocksSnapshot<'_>,
         space: Space,
@@ -139,10 +140,11 @@ impl Store {
                 entries = with_disk()?;
                 continue;
             }
-            let miss = CacheMiss::of_range(space, rest, direction, has_advanced);
+            let miss = self.range_miss(space, rest, direction, has_advanced);
             check_may_wait(std::slice::from_ref(&miss))?;
             entries = if has_loaded && !has_advanced {
                 // The cache did not keep the loaded data, so read the rest directly.
+                let _bound = miss.value_bound().enter();
                 self.disk.wait(with_disk)?
             } else {
                 // Only load the data during the wait, because the visitor needs a CPU.
@@ -167,7 +169,7 @@ impl Store {
         };
         let mut end = self.seek_one_step(self.without_waiting(options()), scan, keys);
         if end == SeekEnd::Failed {
-            check_may_wait(&[CacheMiss::of_range(space, keys.as_range(), direction, false)])?;
+            check_may_wait(&[self.range_miss(space, keys.as_range(), direction, false)])?;
             end = self.disk.wait(|| self.seek_one_step(options(), scan, keys));
         }
 

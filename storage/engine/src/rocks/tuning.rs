@@ -3,7 +3,7 @@
 //! Every column family needs explicit options, because RocksDB's defaults have no Bloom filter and
 //! only a 32 MiB cache.
 
-use super::{RocksOptions, blob_files, write_stalls};
+use super::{RocksOptions, blob_files};
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, InfoLogger, LogLevel, Options, WriteBufferManager,
 };
@@ -50,8 +50,13 @@ const BOTTOMMOST_COMPRESSION_LEVEL: &str = "bottommost_compression_opts={level=1
 /// entirely of its index. The index therefore counts towards the table's size, and is split into partitions
 /// of 1 MiB, of which an ordinary table has one. The limit on a key's length bounds the top level.
 const BOUNDED_INDEX: &str = "target_file_size_is_upper_bound=true;\
-    block_based_table_factory={index_type=kTwoLevelIndexSearch;metadata_block_size=1048576;\
+    block_based_table_factory={index_type=kTwoLevelIndexSearch;\
     metadata_cache_options={top_level_index_pinning=kFlushedAndSimilar;partition_pinning=kNone}}";
+pub(super) const INDEX_PARTITION_BYTES: usize = 1 << 20;
+/// A write must not wait for compactions that read from object storage. See [`crate::CompactionBacklog`].
+const NO_WRITE_STALLS: &str = "level0_slowdown_writes_trigger=1000000;\
+    level0_stop_writes_trigger=1000000;\
+    soft_pending_compaction_bytes_limit=0;hard_pending_compaction_bytes_limit=0";
 /// A compaction builds a table's index in memory, so tables are smaller if the cache is.
 const TABLE_BYTES_MIN: usize = 16 << 20;
 const TABLE_BYTES_MAX: usize = 64 << 20;
@@ -140,6 +145,7 @@ pub(super) fn space(
     if !options.short_key_spaces.contains(&name) {
         blocks.set_index_block_restart_interval(INDEX_RESTART_INTERVAL);
     }
+    blocks.set_metadata_block_size(INDEX_PARTITION_BYTES);
     blocks.set_format_version(TABLE_FORMAT);
     blocks.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
     blocks.set_whole_key_filtering(true);
@@ -160,9 +166,7 @@ pub(super) fn space(
         (options.cache_bytes / 4).clamp(TABLE_BYTES_MIN, TABLE_BYTES_MAX) as u64,
     );
     if options.table_files.is_some() {
-        space = space.get_options_from_string(
-            write_stalls::SUSPENDED.map(|(name, value)| format!("{name}={value}")).join(";"),
-        )?;
+        space = space.get_options_from_string(NO_WRITE_STALLS)?;
     }
     if options.hot_key_spaces.contains(&name) {
         space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;

@@ -35,6 +35,8 @@ class Proxy:
     ) -> None:
         self.target = target
         self.is_dropping = False
+        # A connection is also dropped at a chunk for which this returns true.
+        self.drops: Callable[[bytes], object] = lambda _: False
         # Source ports of the proxy's connections to the server.
         self.callers: set[int] = set()
         self._delay = delay
@@ -92,7 +94,7 @@ class Proxy:
             try:
                 sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 for chunk in chunks:
-                    if self.is_dropping:
+                    if self.is_dropping or self.drops(chunk):
                         break
                     sink.sendall(chunk)
             finally:

@@ -1,7 +1,7 @@
 //! `fsync` and `fsyncUnlock`: flush data to disk and block writes for a backup.
 //!
 //! Acknowledged writes are already durable in the log. `fsync` also flushes the data files, so that
-//! a copy taken under the lock needs no log replay.
+//! a copy taken under the lock needs no log replay. With a bucket, it skips the flush while compactions are behind.
 
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};

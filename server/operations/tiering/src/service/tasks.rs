@@ -7,7 +7,7 @@ use crate::identity::BINDING_FILE;
 use crate::liveness::{HolderReport, collect_garbage, reporting_nodes};
 use crate::objects::is_outage;
 use crate::records::sync_parent;
-use quire_engine::Engine;
+use quire_engine::{CompactionBacklog, Engine};
 use quire_tasks::{Next, Task, TaskSupervisor};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -175,23 +175,18 @@ impl Tiering {
         }
 
         if self.options.is_stress_test {
-            self.engine()?.flush().map_err(io::Error::other)?;
+            let engine = self.engine()?;
+            if !engine.compaction_backlog().is_some_and(CompactionBacklog::is_high) {
+                engine.flush().map_err(io::Error::other)?;
+            }
             return Ok(STRESS_FLUSH_INTERVAL);
         }
         Ok(TICK)
     }
 
-    /// Keeps RocksDB accepting writes during a bucket outage, and polls the bucket until it is
-    /// back.
+    /// Polls the bucket during an outage, until it is back.
     fn monitor_health(&self, _: &dyn SetControl) -> io::Result<Duration> {
-        // RocksDB stalls writes until compactions catch up. Disable the stalls while compactions
-        // cannot read their input, or writes would block indefinitely.
-        let is_available = self.objects.is_available();
-        let can_compact =
-            is_available && !self.files()?.cache.tables().iter().any(|table| table.is_damaged());
-        self.engine()?.rocks().allow_write_stalls(can_compact).map_err(io::Error::other)?;
-
-        if !is_available {
+        if !self.objects.is_available() {
             self.objects.probe()?;
         }
         Ok(TICK)

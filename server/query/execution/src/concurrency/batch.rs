@@ -152,7 +152,7 @@ pub struct PlannedEntry {
     pub parts: Vec<(Timestamp, Effects)>,
     /// For each capped collection, the row key up to which this log entry evicts rows.
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
-    pub(super) changes_catalog: bool,
+    pub(crate) changes_catalog: bool,
     /// The cost of generating the index keys that this log entry adds and removes.
     pub(crate) key_cost: usize,
 }

@@ -222,13 +222,15 @@ impl Transaction {
         })
     }
 
-    /// Loads the stored data that the commit validates against, if the disk is slow.
-    pub fn prefetch_for_commit(&self, live: &ReadView) {
-        live.prefetch(|| {
+    /// Loads the stored data that the commit validates against, if the disk is slow. Fails if it cannot be
+    /// loaded, because the commit would repeat that read under the sequencer's lock.
+    pub fn prefetch_for_commit(&self, live: &ReadView) -> Result<()> {
+        let reads = || {
             for UncommittedChange { collection, change, .. } in &self.changes {
                 change.read_inputs(live, collection);
             }
-        });
+        };
+        live.try_prefetch(reads).map_err(local_failure)
     }
 
     /// Returns the collection id of each change that is not locked yet.

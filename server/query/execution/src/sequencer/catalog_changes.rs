@@ -88,7 +88,10 @@ impl Sequencer {
 
     /// Waits for the current tenant's turn. The future is boxed, so that it does not enlarge those of all writes.
     pub(super) fn catalog_turn(&self) -> BoxedFuture<'_, CatalogTurn<'_>> {
-        Box::pin(self.catalog_turns.acquire(self.clock.as_ref()))
+        Box::pin(async {
+            self.wait_for_write_throttle().await;
+            self.catalog_turns.acquire(self.clock.as_ref()).await
+        })
     }
 
     fn propose_catalog_change<T>(

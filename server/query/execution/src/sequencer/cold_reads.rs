@@ -7,6 +7,7 @@
 use super::scheduler::LogTurn;
 use super::{CommitGate, ProposalPace, Sequenced, Sequencer};
 use crate::concurrency::{BatchRejection, WriteBatch};
+use crate::local_failure;
 use quire_documents::{ReadView, cache_only};
 use quire_query::interruption::yield_point;
 
@@ -19,23 +20,29 @@ const ATTEMPTS_MAX: usize = 256;
 
 /// Runs `attempt` without letting it wait for the disk, and repeats it after loading its cache
 /// misses. A failed attempt must have no effect. Returns `None` if the disk is fast or every attempt
-/// missed the cache; the caller must then run the operation normally.
-pub(super) fn try_from_cache<T, E>(
+/// missed the cache; the caller must then run the operation normally. Fails if the data cannot be loaded.
+pub(super) fn try_from_cache<T, E: From<BatchRejection>>(
     live: &ReadView,
     mut attempt: impl FnMut() -> Result<T, E>,
 ) -> Option<Result<T, E>> {
     let mut loaded = Vec::new();
+    let mut load_failure = None;
     for _ in 0..ATTEMPTS_MAX {
         let prefetcher = live.prefetcher()?;
         let (result, misses) = cache_only(&mut attempt);
         if result.is_ok() || misses.is_empty() {
             return Some(result);
         }
+
+        // The failed load may have been a readahead, so report it only if the data is still missing.
+        if let Some(error) = load_failure.filter(|_| loaded.last() == Some(&misses)) {
+            return Some(Err(BatchRejection::Error(local_failure(error)).into()));
+        }
         if loaded.iter().filter(|earlier| **earlier == misses).count() >= REPEATED_MISSES_MAX {
             break;
         }
 
-        prefetcher.load(&misses);
+        load_failure = prefetcher.load(&misses);
         loaded.push(misses);
         yield_point();
     }

@@ -173,6 +173,8 @@ impl Sequencer {
         cost: ApplyCost,
         deadline: &CommitDeadline,
     ) -> Result<Option<LogTurn<'_>>> {
+        self.wait_for_write_throttle().await;
+
         let Some(mut turn) = self.enqueue_unless_paid(share, cost) else { return Ok(None) };
         // Boxed to keep the future small for short writes.
         Box::pin(in_shared_queue(turn.wait(deadline))).await?;

@@ -114,7 +114,9 @@ impl Sequencer {
         transaction: &Mutex<Transaction>,
         deadline: &CommitDeadline,
     ) -> Result<(Sequenced, Option<CatalogTurn<'_>>), BatchRejection> {
-        transaction.lock().prefetch_for_commit(&self.documents.live());
+        // The prefetched data could be evicted during this wait.
+        self.wait_for_write_throttle().await;
+        transaction.lock().prefetch_for_commit(&self.documents.live())?;
 
         // Waiting for one turn while holding the other would delay the other tenants.
         let changes_catalog = transaction.lock().created_collections().next().is_some();

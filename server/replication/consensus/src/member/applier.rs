@@ -32,6 +32,7 @@ pub(super) struct Applier {
     failures: FailureCount,
     last_failure: Option<FatalKind>,
     applied_effects: u64,
+    is_paused: bool,
 }
 
 #[derive(Default)]
@@ -117,8 +118,8 @@ impl Applier {
         if !self.backlog.set_aside.is_empty() {
             return Ok(std::mem::take(&mut self.backlog.set_aside));
         }
-        let follows = core.role() != Role::Leader;
-        if follows && machine.is_paused() {
+        self.is_paused = core.role() != Role::Leader && machine.is_paused();
+        if self.is_paused {
             return Ok(Vec::new());
         }
         let next = machine.applied().index.next();
@@ -180,6 +181,11 @@ impl Applier {
     /// Returns whether the next batch waits for a retry or a prefetch.
     pub(super) fn is_blocked(&self) -> bool {
         self.is_failing() || self.backlog.prefetch == Prefetch::Running
+    }
+
+    /// Returns whether the state machine has declined the last batch.
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
     pub(super) fn applied_effects(&self) -> u64 {

@@ -219,7 +219,12 @@ impl Member {
             }
             let is_due =
                 |entry: &Entry| self.delay.is_due(entry, self.core.role(), self.wall_seconds);
+            let was_paused = self.applier.is_paused();
             let step = self.applier.next_step(&*self.log, &*self.machine, &self.core, is_due);
+            if self.applier.is_paused() != was_paused {
+                self.set_candidacy(self.candidacy);
+            }
+
             let mut step = match step {
                 Ok(step) => step,
                 Err(fatal) => return self.apply_failed(Vec::new(), fatal, settled),

@@ -4,20 +4,27 @@
 //! starves. Sizes are rounded up to powers of two, so these together take at most twice the largest.
 
 use parking_lot::{Condvar, Mutex};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 pub(super) struct LargeReads {
     bytes_max: usize,
     by_size: Mutex<BTreeMap<usize, SizeClass>>,
-    changed: Condvar,
 }
 
-/// Counts the reads of one size.
+/// The reads of one size.
 #[derive(Default)]
 struct SizeClass {
-    arrived: u64,
-    started: u64,
+    waiting: VecDeque<Arc<Condvar>>,
     running: usize,
+}
+
+impl SizeClass {
+    fn wake_first(&self) {
+        if let Some(first) = self.waiting.front() {
+            first.notify_one();
+        }
+    }
 }
 
 /// Counts as a read in progress until it is dropped.
@@ -28,36 +35,37 @@ pub(super) struct AdmittedRead<'a> {
 
 impl LargeReads {
     pub(super) fn new(bytes_max: usize) -> LargeReads {
-        LargeReads { bytes_max, by_size: Mutex::default(), changed: Condvar::new() }
+        LargeReads { bytes_max, by_size: Mutex::default() }
     }
 
     /// Blocks until a read of this size may start. It must fit twice, to leave room for smaller ones.
     pub(super) fn admit(&self, bytes: usize) -> AdmittedRead<'_> {
         let size = bytes.next_power_of_two();
         let mut by_size = self.by_size.lock();
-        let class = by_size.entry(size).or_default();
-        let position = class.arrived;
-        class.arrived += 1;
+        let wakeup = Arc::new(Condvar::new());
+        by_size.entry(size).or_default().waiting.push_back(wakeup.clone());
 
         loop {
             let total: usize = by_size.iter().map(|(size, class)| size * class.running).sum();
             let class = by_size.entry(size).or_default();
             let has_room = class.running == 0 || total + 2 * size <= self.bytes_max;
-            if class.started == position && has_room {
-                class.started += 1;
+            let is_first = class.waiting.front().is_some_and(|first| Arc::ptr_eq(first, &wakeup));
+            if is_first && has_room {
+                class.waiting.pop_front();
                 class.running += 1;
-                self.changed.notify_all();
+                class.wake_first();
                 return AdmittedRead { reads: self, size };
             }
-            self.changed.wait(&mut by_size);
+            wakeup.wait(&mut by_size);
         }
     }
 }
 
 impl Drop for AdmittedRead<'_> {
     fn drop(&mut self) {
-        self.reads.by_size.lock().entry(self.size).or_default().running -= 1;
-        self.reads.changed.notify_all();
+        let mut by_size = self.reads.by_size.lock();
+        by_size.entry(self.size).or_default().running -= 1;
+        by_size.values().for_each(SizeClass::wake_first);
     }
 }
 
@@ -78,7 +86,7 @@ mod tests {
     fn new_read_does_not_overtake_waiting_ones() {
         let reads = LargeReads::new(16);
         let order = Mutex::new(Vec::new());
-        let read = |number: u64| {
+        let read = |number: usize| {
             let _admitted = reads.admit(16);
             order.lock().push(number);
         };
@@ -87,7 +95,7 @@ mod tests {
         thread::scope(|scope| {
             for number in 2..=4 {
                 scope.spawn(move || read(number));
-                while reads.by_size.lock()[&16].arrived < number {
+                while reads.by_size.lock()[&16].waiting.len() < number - 1 {
                     thread::yield_now();
                 }
             }

@@ -202,7 +202,7 @@ fn cache_only_read_fails_until_prefetched() {
 #[test]
 fn priority_prefetch_does_not_queue_behind_large_reads() {
     let (engine, _directory) = cold_engine(Some(&Arc::default()));
-    let bound = ValueBound(engine.store.options.cache_bytes);
+    let bound = ValueBound(engine.store.options.reader_bytes);
     let _running = engine.store.disk.large_reads.admit(bound.0);
 
     let reads = || {

@@ -1,0 +1,203 @@
+"""Writes while table files cannot be downloaded, although the bucket's health check succeeds."""
+
+import os
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import pymongo
+import pytest
+from pymongo import IndexModel
+from pymongo.errors import NotPrimaryError, OperationFailure, PyMongoError
+
+from harness.buckets import assert_equal_states, flags, settle
+from harness.proxy import Proxy
+from harness.replica_set import ReplicaSet
+from harness.server import Server
+from harness.waiting import eventually
+
+THROTTLED = 7600009
+TABLE_DOWNLOAD = re.compile(rb"GET [^? ]*/tables/")
+# With this limit, level 0 may have 36 files.
+LIMIT = "--memoryLimitGB=0.5"
+
+
+@pytest.fixture
+def proxy(s3):
+    with Proxy(s3.ports["s3.port"]) as started:
+        yield started
+
+
+@contextmanager
+def behind(proxy):
+    """Servers that start in the block reach the bucket through the proxy."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("AWS_ENDPOINT_URL", f"http://{proxy.address}")
+        yield
+
+
+@contextmanager
+def failing_downloads(proxy):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(proxy, "drops", TABLE_DOWNLOAD.match)
+        yield
+
+
+def options(url):
+    return [*flags(url, 4)[:-1], LIMIT]
+
+
+def evict_an_index(cluster, members=None):
+    """Fills an index that is larger than the local cache, and restarts the members to empty their block caches."""
+    hostile = cluster.direct(cluster.primary()).hostile
+    hostile.items.create_index("key")
+    hostile.items.insert_many({"key": os.urandom(1000)} for _ in range(10_000))
+    assert_equal_states(cluster)
+    for member in members or cluster.members:
+        cluster.direct(member).hostile.command("compact", "items", force=True)
+        settle(cluster.direct(member))
+        member.stop()
+        member.start()
+        cluster.wait_until_healthy()
+
+
+def add_table_file(database, step=lambda write: write()):
+    """Writes keys that overlap the evicted index, and enough range tombstones to cause a flush."""
+    step(lambda: database.items.insert_many({"key": os.urandom(1000)} for _ in range(100)))
+    for _ in range(16):
+        step(lambda: database.dropped.create_indexes([IndexModel(f"field{n}") for n in range(63)]))
+        step(lambda: database.dropped.insert_one({}))
+        step(database.dropped.drop)
+
+
+def with_timeout(write):
+    with pymongo.timeout(5):
+        write()
+
+
+def write_until_blocked(server, write, writes_max):
+    for _ in range(writes_max):
+        try:
+            write()
+        except PyMongoError as error:
+            if not error.timeout:
+                raise
+            if any(str(THROTTLED) in line for line in server.lines):
+                return
+    pytest.fail("the writer was never blocked")
+
+
+def test_only_the_database_that_causes_the_backlog_waits(url, proxy):
+    with behind(proxy), ReplicaSet(auth=True).start(3, *options(url)) as cluster, ThreadPoolExecutor() as threads:
+        evict_an_index(cluster)
+        primary = cluster.primary()
+        client = cluster.direct(primary)
+        election = cluster.hello(primary)["electionId"]
+
+        with failing_downloads(proxy):
+            write_until_blocked(primary, lambda: add_table_file(client.hostile, with_timeout), 40)
+            waiting = threads.submit(add_table_file, client.hostile)
+
+            # Neither checkpoints nor the waiting writer use up the room of another database.
+            for _ in range(40):
+                client.shop.command("insert", "items", documents=[{}], writeConcern={"w": 3}, maxTimeMS=60_000)
+                client.admin.command("fsync")
+            with pytest.raises(OperationFailure, match="compactions have fallen behind"):
+                client.shop.command("compact", "items", force=True)
+            assert cluster.hello(primary)["electionId"] == election
+
+        waiting.result(180)
+        assert_equal_states(cluster)
+
+
+@pytest.mark.tier3
+def test_step_down_ends_the_wait(url, proxy):
+    with behind(proxy), ReplicaSet(auth=True).start(3, *options(url)) as cluster, ThreadPoolExecutor() as threads:
+        evict_an_index(cluster)
+        primary = cluster.primary()
+        client = cluster.direct(primary)
+
+        with failing_downloads(proxy):
+            write_until_blocked(primary, lambda: add_table_file(client.hostile, with_timeout), 40)
+            waiting = threads.submit(add_table_file, client.hostile)
+            eventually(lambda: client.admin.command("currentOp", ns={"$regex": "^hostile"})["inprog"], "the write to start")
+
+            client.admin.command("replSetStepDown", 60)
+            assert isinstance(waiting.exception(60), NotPrimaryError)
+            cluster.direct(cluster.primary()).shop.items.insert_one({})
+
+
+@pytest.mark.tier3
+def test_secondary_with_a_backlog_pauses_and_catches_up(url, proxy):
+    with ReplicaSet(auth=True).start(2, *options(url)) as cluster:
+        with behind(proxy):
+            isolated = cluster.server(*options(url))
+            cluster.add(isolated)
+            cluster.wait_until_healthy()
+            evict_an_index(cluster, [isolated])
+        primary = cluster.primary()
+
+        with failing_downloads(proxy):
+            for _ in range(55):
+                add_table_file(cluster.direct(primary).hostile)
+            cluster.direct(primary).shop.items.insert_one({})
+            [healthy] = set(cluster.members) - {primary, isolated}
+            eventually(cluster.direct(healthy).shop.items.find_one, "the healthy member to catch up")
+
+            # The paused member is needed for a majority, but is not elected.
+            primary.kill()
+            eventually(lambda: cluster.hello(healthy)["isWritablePrimary"], "the healthy member to be elected")
+            cluster.direct(healthy).shop.items.insert_one({})
+            assert not cluster.direct(isolated).shop.list_collection_names()
+
+        primary.start()
+        assert_equal_states(cluster)
+
+
+@pytest.mark.tier3
+def test_backlog_of_long_keys_obeys_the_memory_limit(url, proxy):
+    with behind(proxy), ReplicaSet(auth=True).start(1, *options(url)) as cluster:
+        evict_an_index(cluster)
+        server = cluster.primary()
+        items = cluster.direct(server).hostile.items
+        items.create_indexes([IndexModel(["long", f"field{n}"], sparse=True) for n in range(20)])
+
+        def insert():
+            prefix = os.urandom(4).hex() + "x" * 60_000
+            items.insert_many({"key": os.urandom(1000), "long": prefix} for _ in range(2))
+
+        with failing_downloads(proxy):
+            write_until_blocked(server, lambda: with_timeout(insert), 1000)
+        insert()
+
+        peak_kib = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]
+        assert int(peak_kib) / 1024 < 512 * 1.1
+
+
+def test_failed_download_is_not_repeated_under_the_lock_of_the_sequencer(url, proxy):
+    with behind(proxy), Server(*flags(url, 1)[:-1]) as server, server.client(retryWrites=False) as client:
+        log = client.shop.create_collection("log", capped=True, size=10_000_000)
+        log.insert_many({"text": os.urandom(2000)} for _ in range(5100))
+        settle(client)
+        server.stop()
+        server.start()
+
+        # Another database writes while each download is in progress.
+        blocked = []
+
+        def write_and_fail(chunk):
+            if not TABLE_DOWNLOAD.match(chunk):
+                return False
+            try:
+                with_timeout(lambda: client.other.items.insert_one({}))
+            except PyMongoError as error:
+                blocked.append(error)
+            return True
+
+        client.other.items.insert_one({})
+        log.insert_one({})
+        proxy.drops = write_and_fail
+        with pytest.raises(OperationFailure, match="object storage"):
+            log.insert_one({"text": bytes(1_500_000)})
+        assert not blocked
