@@ -41,7 +41,7 @@ class UsageRecorder:
         disk = subprocess.run(["du", "-sm", self._server.directory], capture_output=True, check=False).stdout
 
         # The storage engine's caches have their own limits, but can take longer than the test to reach them.
-        caches = metrics["quire_storage_cache_bytes"] + metrics["quire_storage_memtable_bytes"]
+        caches = sum(metrics[f"quire_storage_{name}_bytes"] for name in ("cache", "memtable", "time_series_cache"))
         tasks = sum(value for name, value in metrics.items() if name.startswith("quire_task_memory_bytes"))
         return {
             "memory MiB": round((metrics["process_resident_memory_bytes"] - caches) / MIB, 1),

@@ -308,7 +308,8 @@ impl Metrics {
     }
 
     fn storage(&self, page: &mut MetricsPage<'_>) {
-        let stats = self.server.groups().replicated().documents.engine_stats();
+        let documents = &self.server.groups().replicated().documents;
+        let stats = documents.engine_stats();
         page.gauge(
             "quire_storage_disk_bytes",
             "Size of the storage engine's live files, including those in a bucket.",
@@ -323,6 +324,11 @@ impl Metrics {
             "quire_storage_cache_bytes",
             "Memory used by the block cache and memtables.",
             stats.cache_bytes,
+        );
+        page.gauge(
+            "quire_storage_time_series_cache_bytes",
+            "Memory used by the cache of decoded time series blocks.",
+            documents.time_series_cache_bytes(),
         );
         page.gauge(
             "quire_storage_pending_compaction_bytes",
