@@ -860,22 +860,23 @@ def test_lookups_among_the_longest_keys_obey_the_limit(client: Client) -> None:
 
 
 @pytest.mark.tier2
-def test_slow_scans_of_the_longest_keys_obey_the_limit(client: Client) -> None:
+def test_slow_scans_of_the_longest_keys_obey_the_limit(server: Server, client: Client) -> None:
     bystander = Bystander(client.bystander)
     items = client.hostile.items
     indexes = items.create_indexes([IndexModel(["key", f"field{n}"]) for n in range(20)])
-    for _ in range(250):
+    for _ in range(400):
         key = os.urandom(4).hex() + "x" * 60_000
-        items.insert_many({"key": key, "steps": 600} for _ in range(2))
+        items.insert_many({"key": key} for _ in range(2))
 
-    slow = {"$reduce": {"input": {"$range": [0, "$steps"]}, "initialValue": 0, "in": {"$size": {"$range": [0, "$$this"]}}}}
-
-    def scan(index: str) -> None:
-        with suppress(OperationFailure):
-            items.find_one({"key": {"$gt": os.urandom(1).hex()}, "$expr": {"$lt": [slow, 0]}}, hint=index, max_time_ms=5000)
-
-    with repeating(bystander.work), ThreadPoolExecutor(180) as threads:
-        list(threads.map(scan, indexes * 18))
+    # The filter is evaluated on the index entries, in the middle of the scan.
+    steps = {"$range": [0, {"$divide": [{"$strLenBytes": "$key"}, 104]}]}
+    slow = {"$reduce": {"input": steps, "initialValue": 0, "in": {"$size": {"$range": [0, "$$this"]}}}}
+    with repeating(bystander.work), ExitStack() as held:
+        scans = []
+        for index in indexes * 9:
+            query = {"key": {"$gt": os.urandom(1).hex()}, "$expr": {"$lt": [slow, 0]}}
+            scans.append(send_without_reading(server, held, {"find": "items", "filter": query, "hint": index, "maxTimeMS": 8000}))
+        assert all(connection.recv(1) for connection in scans)
 
 
 @pytest.mark.tier2
