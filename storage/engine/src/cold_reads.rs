@@ -17,11 +17,20 @@ use std::ops::Bound;
 /// copy-on-write layers can miss once per layer.
 const PREFETCH_ROUNDS: usize = 3;
 
+/// Identifies a party whose cold reads take turns with those of the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TenantId(pub u64);
+
 /// The process's hooks around reads from disk.
 pub trait DiskScheduler: Send + Sync {
     /// Calls `read` exactly once, on this thread, or unwinds to abort the operation. `read` is expected to
     /// block on the disk.
     fn wait(&self, read: &mut dyn FnMut());
+
+    /// Returns the tenant for which this thread reads.
+    fn tenant(&self) -> TenantId {
+        TenantId(0)
+    }
 
     /// Called after each cache miss, before the disk is read. Tests use it to slow the disk down.
     fn before_read(&self) {}

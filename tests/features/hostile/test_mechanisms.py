@@ -859,8 +859,8 @@ def test_lookups_among_the_longest_keys_obey_the_limit(client: Client) -> None:
         assert not any(threads.map(lambda _: items.find_one({"key": os.urandom(4).hex()}), range(3000)))
 
 
-@pytest.mark.tier2
-def test_slow_scans_of_the_longest_keys_obey_the_limit(server: Server, client: Client) -> None:
+@pytest.mark.parametrize("gaps", [pytest.param(0, marks=pytest.mark.tier3), pytest.param(20, marks=pytest.mark.tier2)])
+def test_slow_scans_of_the_longest_keys_obey_the_limit(server: Server, client: Client, gaps: int) -> None:
     bystander = Bystander(client.bystander)
     items = client.hostile.items
     indexes = items.create_indexes([IndexModel(["key", f"field{n}"]) for n in range(20)])
@@ -874,7 +874,8 @@ def test_slow_scans_of_the_longest_keys_obey_the_limit(server: Server, client: C
     with repeating(bystander.work), ExitStack() as held:
         scans = []
         for index in indexes * 9:
-            query = {"key": {"$gt": os.urandom(1).hex()}, "$expr": {"$lt": [slow, 0]}}
+            ranges = {"$gt": os.urandom(1).hex(), "$nin": [os.urandom(2).hex() for _ in range(gaps)]}
+            query = {"key": ranges, "$expr": {"$lt": [slow, 0]}}
             scans.append(send_without_reading(server, held, {"find": "items", "filter": query, "hint": index, "maxTimeMS": 8000}))
         assert all(connection.recv(1) for connection in scans)
 

@@ -45,6 +45,10 @@ impl Tenant {
         matches!(self, Tenant::ANONYMOUS | Tenant::ANONYMOUS_EXPENSIVE | Tenant::CONNECTING)
     }
 
+    pub fn id(self) -> u64 {
+        self.0
+    }
+
     /// Returns the tenant's position in a hash table of this size.
     pub fn slot(self, slots: usize) -> usize {
         self.0 as usize % slots

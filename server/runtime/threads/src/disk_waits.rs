@@ -5,7 +5,7 @@
 
 use crate::compute_threads::{current_tenant, without_cpu};
 use crate::worker_admission::hand_off_worker;
-use quire_engine::DiskScheduler;
+use quire_engine::{DiskScheduler, TenantId};
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
 use quire_memory::{FairSemaphore, PermitDuration};
@@ -74,6 +74,10 @@ impl DiskScheduler for DiskWaits {
             return None;
         }
         Some(Box::new(self.helper_slots.try_acquire(tenant)?))
+    }
+
+    fn tenant(&self) -> TenantId {
+        TenantId(current_tenant().id())
     }
 
     fn before_read(&self) {

@@ -10,12 +10,12 @@ use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::tombstone_scan::STEP_ENTRIES;
 use super::tuning::INDEX_PARTITION_BYTES;
 use super::{RocksOptions, Store};
-use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
+use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, TenantId, ValueBound};
 use crate::{Direction, EngineError, KeyRange, Space, TableFiles};
 use large_reads::LargeReads;
 use quire_allocator::MemoryAccount;
 use rocksdb::{ReadOptions, ReadTier};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -49,6 +49,9 @@ const LOAD_THREADS_MAX: usize = 64;
 /// The usual number of levels with data, apart from level 0.
 const LOWER_LEVELS: usize = 4;
 
+/// With shorter keys, a level 0 file has one small index partition, which all readers share.
+const LONG_KEY_BYTES: usize = 256;
+
 /// Tracks the latency of cache misses. Without a scheduler, the disk never counts as slow.
 pub(super) struct DiskMonitor {
     scheduler: Option<Arc<dyn DiskScheduler>>,
@@ -59,6 +62,7 @@ pub(super) struct DiskMonitor {
     last_miss_micros: AtomicU64,
     waiting: AtomicUsize,
     large_reads: LargeReads,
+    has_written_long_key: AtomicBool,
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -75,6 +79,13 @@ impl DiskMonitor {
             last_miss_micros: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
             large_reads: LargeReads::new(options.reader_bytes),
+            has_written_long_key: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn note_written_key(&self, key: &[u8]) {
+        if key.len() >= LONG_KEY_BYTES {
+            self.has_written_long_key.store(true, Relaxed);
         }
     }
 
@@ -101,13 +112,23 @@ impl DiskMonitor {
         self.is_slow() && (self.waiting.load(Relaxed) > 0 || idle() < micros(PREFETCH_FOR))
     }
 
+    pub(super) fn tenant(&self) -> TenantId {
+        self.scheduler.as_ref().map_or(TenantId(0), |scheduler| scheduler.tenant())
+    }
+
     /// Runs one read that has missed the cache, and records its duration.
     pub(super) fn measure<T>(&self, read: impl FnOnce() -> T) -> T {
+        self.measure_for(self.tenant(), read)
+    }
+
+    /// Like [`DiskMonitor::measure`], on a helper thread.
+    fn measure_for<T>(&self, tenant: TenantId, read: impl FnOnce() -> T) -> T {
         let Some(scheduler) = &self.scheduler else { return read() };
 
         // Reads from a fast disk get no threads of their own, so few of them run together.
         let ValueBound(bytes) = ValueBound::current();
-        let _admitted = (bytes > 0 && self.is_slow()).then(|| self.large_reads.admit(bytes));
+        let _admitted =
+            (bytes > 0 && self.is_slow()).then(|| self.large_reads.admit(tenant, bytes));
 
         let started = Instant::now();
         scheduler.before_read();
@@ -191,8 +212,11 @@ impl Store {
         is_sequential: bool,
     ) -> CacheMiss {
         let sorted_runs = match (MemoryAccount::current(), self.family(space)) {
-            (Some(_), Ok(family)) => self.level_0_files(family) as usize + LOWER_LEVELS,
-            _ => 0,
+            (None, _) => 0,
+            (_, Ok(family)) if self.disk.has_written_long_key.load(Relaxed) => {
+                self.level_0_files(family) as usize + LOWER_LEVELS
+            }
+            _ => LOWER_LEVELS,
         };
 
         let ValueBound(value_bytes) = ValueBound::current();
@@ -202,9 +226,10 @@ impl Store {
 
     /// Loads the misses into the block cache, and returns the first failure.
     fn load_in_parallel(&self, mut misses: &[&CacheMiss]) -> Option<EngineError> {
+        let tenant = self.disk.tenant();
         let failure = OnceLock::new();
         let load = |miss: &&CacheMiss| {
-            if let Some(error) = self.load_one(ReadOptions::default(), miss) {
+            if let Some(error) = self.load_one(tenant, ReadOptions::default(), miss) {
                 failure.get_or_init(|| error);
             }
         };
@@ -237,7 +262,12 @@ impl Store {
     }
 
     /// Loads one miss into the block cache, and returns the failure, if any.
-    pub(super) fn load_one(&self, mut reads: ReadOptions, miss: &CacheMiss) -> Option<EngineError> {
+    pub(super) fn load_one(
+        &self,
+        tenant: TenantId,
+        mut reads: ReadOptions,
+        miss: &CacheMiss,
+    ) -> Option<EngineError> {
         let bytes = match miss {
             // RocksDB has no readahead for backward scans.
             CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
@@ -248,7 +278,7 @@ impl Store {
         };
 
         let _bound = miss.value_bound().enter();
-        let loaded = self.disk.measure(|| self.touch(reads, miss, bytes));
+        let loaded = self.disk.measure_for(tenant, || self.touch(reads, miss, bytes));
         loaded.err().filter(|error| !skipped_too_many(error)).map(to_engine_error)
     }
 

@@ -145,6 +145,10 @@ impl Store {
         let mut translated = WriteBatch::with_capacity_bytes(capacity);
         for (space, operation) in batch.iter() {
             let family = self.family(space)?;
+            if let BatchOperation::Put { key, .. } | BatchOperation::Delete { key } = operation {
+                self.disk.note_written_key(key);
+            }
+
             match operation {
                 BatchOperation::Put { key, value } => translated.put_cf(family, key, value),
                 BatchOperation::Delete { key } => translated.delete_cf(family, key),

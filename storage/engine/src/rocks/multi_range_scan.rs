@@ -42,7 +42,7 @@ impl Store {
     /// must use the same snapshot.
     pub(super) fn scan_ranges(
         &self,
-        mut reads: ReadOptions,
+        options: impl Fn() -> ReadOptions,
         (space, ranges, direction): (Space, &[KeyRange<'_>], Direction),
         visit: &mut EntryVisitor<'_>,
         scan_single: &SingleRangeScanner<'_>,
@@ -54,23 +54,32 @@ impl Store {
             Direction::Forward => (first.lower, last.upper),
             Direction::Backward => (last.lower, first.upper),
         };
-        if let Bound::Included(key) | Bound::Excluded(key) = lowest {
-            reads.set_iterate_lower_bound(key);
-        }
-        match highest {
-            Bound::Included(key) => reads.set_iterate_upper_bound([key, &[0]].concat()),
-            Bound::Excluded(key) => reads.set_iterate_upper_bound(key),
-            Bound::Unbounded => {}
-        }
-        reads.set_max_skippable_internal_keys(SKIPPED_MAX);
-        let mut entries = self.db.raw_iterator_cf_opt(family, self.disk.cache_only(reads));
+        let open = || {
+            let mut reads = options();
+            if let Bound::Included(key) | Bound::Excluded(key) = lowest {
+                reads.set_iterate_lower_bound(key);
+            }
+            match highest {
+                Bound::Included(key) => reads.set_iterate_upper_bound([key, &[0]].concat()),
+                Bound::Excluded(key) => reads.set_iterate_upper_bound(key),
+                Bound::Unbounded => {}
+            }
+            reads.set_max_skippable_internal_keys(SKIPPED_MAX);
+            self.db.raw_iterator_cf_opt(family, self.disk.cache_only(reads))
+        };
+
+        let mut shared = None;
         let mut last_key = Vec::new();
         let mut prefetched_to = 0;
         for (position, &range) in ranges.iter().enumerate() {
-            match walk(&mut entries, (range, direction), &mut last_key, visit)? {
+            let entries = shared.get_or_insert_with(open);
+            match walk(entries, (range, direction), &mut last_key, visit)? {
                 RangeEnd::Passed => {}
                 RangeEnd::Last => return Ok(()),
                 RangeEnd::Within(count) => {
+                    // The rest of the range may wait for the disk, during which no blocks should be pinned.
+                    shared = None;
+
                     if count < SHORT_RANGE && position >= prefetched_to && self.disk.is_slow() {
                         prefetched_to = position + PREFETCHED_MAX;
                         let miss =

@@ -332,7 +332,7 @@ impl Read for Snapshot {
 
         let store = self.borrow_owner();
         store.scan_within_limit(ranges, direction, visit, |rest, visit| {
-            store.scan_ranges(self.scan_options(), (space, rest, direction), visit, scan_single)
+            store.scan_ranges(|| self.scan_options(), (space, rest, direction), visit, scan_single)
         })
     }
 

@@ -148,7 +148,7 @@ impl Store {
                 self.disk.wait(with_disk)?
             } else {
                 // Only load the data during the wait, because the visitor needs a CPU.
-                self.disk.wait(|| self.load_one(options(), &miss));
+                self.disk.wait(|| self.load_one(self.disk.tenant(), options(), &miss));
                 self.iterator(self.disk.cache_only(options()), scan, rest)?
             };
             has_loaded = true;

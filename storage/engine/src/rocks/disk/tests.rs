@@ -203,7 +203,7 @@ fn cache_only_read_fails_until_prefetched() {
 fn priority_prefetch_does_not_queue_behind_large_reads() {
     let (engine, _directory) = cold_engine(Some(&Arc::default()));
     let bound = ValueBound(engine.store.options.reader_bytes);
-    let _running = engine.store.disk.large_reads.admit(bound.0);
+    let _running = engine.store.disk.large_reads.admit(crate::TenantId(0), bound.0);
 
     let reads = || {
         let _bound = bound.enter();
