@@ -316,6 +316,10 @@ impl Documents {
         self.engine.compaction_backlog()
     }
 
+    fn has_high_backlog(&self) -> bool {
+        self.compaction_backlog().is_some_and(CompactionBacklog::is_high)
+    }
+
     /// Returns the size of the cache of decoded column blocks.
     pub fn time_series_cache_bytes(&self) -> usize {
         self.recent_blocks.bytes()
@@ -619,9 +623,13 @@ impl Documents {
             return Ok(());
         }
 
+        // A rewritten block can be thousands of times larger than the change that the write throttle counts.
+        let defers_all = self.has_high_backlog();
+
         let mut deferred_layers = BlockLayers::clone(&before.deferred_layers);
         let batch = std::mem::take(&mut outcome.batch);
-        outcome.batch = compress_batch(batch, block_layers, &mut deferred_layers, &*self.engine)?;
+        outcome.batch =
+            compress_batch(batch, block_layers, &mut deferred_layers, &*self.engine, defers_all)?;
         if deferred_layers.len() > before.deferred_layers.len() {
             self.visible.write().deferred_layers = Arc::new(deferred_layers);
         }
@@ -704,7 +712,7 @@ impl StateMachine for Documents {
     }
 
     fn postpones_flushes(&self) -> bool {
-        self.compaction_backlog().is_some_and(CompactionBacklog::is_high)
+        self.has_high_backlog()
     }
 
     fn is_paused(&self) -> bool {

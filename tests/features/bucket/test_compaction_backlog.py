@@ -1,9 +1,11 @@
 """Writes while table files cannot be downloaded, although the bucket's health check succeeds."""
 
 import os
+import random
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pymongo
@@ -173,6 +175,49 @@ def test_backlog_of_long_keys_obeys_the_memory_limit(url, proxy):
 
         peak_kib = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]
         assert int(peak_kib) / 1024 < 512 * 1.1
+
+
+@pytest.mark.tier3
+def test_commits_count_for_the_database_of_their_transaction(url, proxy):
+    with behind(proxy), ReplicaSet(auth=True).start(1, *options(url)) as cluster:
+        evict_an_index(cluster)
+        server = cluster.primary()
+        client = cluster.direct(server)
+
+        def commit(items):
+            with client.start_session() as session, session.start_transaction():
+                items.insert_many(({"key": os.urandom(1000), "text": bytes(10_000)} for _ in range(200)), session=session)
+
+        with failing_downloads(proxy):
+            write_until_blocked(server, lambda: with_timeout(lambda: commit(client.hostile.items)), 1000)
+            with pymongo.timeout(60):
+                commit(client.shop.items)
+
+
+@pytest.mark.tier3
+def test_late_measurements_do_not_add_to_the_backlog(url, proxy):
+    with behind(proxy), ReplicaSet(auth=True).start(1, *options(url)) as cluster:
+        evict_an_index(cluster)
+        server = cluster.primary()
+        client = cluster.direct(server)
+        series = client.shop.create_collection("series", timeseries={"timeField": "at", "metaField": "sensor"})
+
+        def measurement(sensor, seconds):
+            return {"sensor": sensor, "at": datetime(2026, 1, 1) + timedelta(seconds=seconds)}
+
+        with failing_downloads(proxy):
+            series.insert_many(measurement(sensor, second) | {"noise": os.urandom(2000)} for sensor in range(100) for second in range(100))
+            write_until_blocked(server, lambda: add_table_file(client.hostile, with_timeout), 40)
+
+            # Each of these would rewrite a column block of 200 kB.
+            files = set(Path(server.directory).glob("data*/*.sst"))
+            for number in range(1000):
+                with pymongo.timeout(60):
+                    series.insert_one(measurement(number % 100, random.uniform(0, 99)))
+            added = set(Path(server.directory).glob("data*/*.sst")) - files
+            assert sum(path.stat().st_size for path in added) < 10_000_000
+
+        assert series.count_documents({}) == 11_000
 
 
 def test_failed_download_is_not_repeated_under_the_lock_of_the_sequencer(url, proxy):

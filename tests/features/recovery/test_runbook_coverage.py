@@ -26,6 +26,7 @@ ELSEWHERE = {
     "Add a read replica": ["features/bucket/test_procedures.py::test_new_member_starts_without_a_copy"],
     "Restore into a bucket": ["features/bucket/test_procedures.py::test_backup_restores_into_a_new_bucket"],
     "The bucket is unreachable": ["features/bucket/test_failures.py::test_outage_fails_only_cold_operations"],
+    "Writes are throttled": ["features/bucket/test_compaction_backlog.py::test_only_the_database_that_causes_the_backlog_waits"],
     "A table object is damaged": ["features/bucket/test_failures.py::test_damage_is_repaired_from_another_member"],
     "The server rejects the bucket": ["features/bucket/test_failures.py::test_wrong_bucket_or_credentials_stop_the_start"],
     "A background task is failing": ["features/release/test_background_tasks.py::test_every_task_recovers_from_a_panic"],

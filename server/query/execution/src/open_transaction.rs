@@ -22,7 +22,8 @@ use quire_documents::{
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::{AppliedPosition, Timestamp};
-use quire_memory::MemoryCharge;
+use quire_memory::{MemoryCharge, Tenant};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -38,6 +39,8 @@ pub struct OpenTransaction {
     sequencer: Arc<Sequencer>,
     id: TransactionId,
     epoch: u64,
+    /// The tenant of the first statement. The commit counts for it, although that command is sent to `admin`.
+    tenant: Tenant,
     bytes_max: usize,
     inner: Mutex<Transaction>,
     memory: Mutex<MemoryCharge>,
@@ -66,7 +69,8 @@ impl OpenTransaction {
         let id = inner.id();
         let bytes_max = (memory.budget().bytes_max() / MEMORY_PARTS).min(BYTES_MAX);
         let (sequencer, inner, memory) = (sequencer.clone(), Mutex::new(inner), Mutex::new(memory));
-        Ok(OpenTransaction { sequencer, id, epoch, bytes_max, inner, memory })
+        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        Ok(OpenTransaction { sequencer, id, epoch, tenant, bytes_max, inner, memory })
     }
 
     /// Returns true if the transaction can still commit: no writes were lost and the leader has not
@@ -246,7 +250,9 @@ impl OpenTransaction {
         // under the sequencer's lock.
         self.inner.lock().release_rows();
         let (mut sequenced, catalog_turn) = loop {
-            let proposed = self.sequencer.commit_transaction(&self.inner, deadline).await;
+            let mut proposal = pin!(self.sequencer.commit_transaction(&self.inner, deadline));
+            let proposed =
+                poll_fn(|context| self.tenant.enter(|| proposal.as_mut().poll(context))).await;
             match proposed {
                 Ok(proposed) => break proposed,
                 Err(BatchRejection::CatalogBusy { generation }) => {

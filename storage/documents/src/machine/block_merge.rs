@@ -41,8 +41,13 @@ impl Documents {
     }
 
     /// Merges a few deferred time series changes, which delays log entries by milliseconds. Returns
-    /// false if there was nothing to do. May wait for object storage, but then holds no lock.
+    /// false if there was nothing to do, or if compactions are behind. May wait for object storage, but then
+    /// holds no lock.
     pub fn merge_deferred_changes(&self) -> EngineResult<bool> {
+        if self.has_high_backlog() {
+            return Ok(false);
+        }
+
         match self.merge_cached()? {
             MergeStep::Idle => Ok(false),
             MergeStep::Advanced => Ok(true),

@@ -82,7 +82,10 @@ fn new_series_is_not_scanned_backwards() {
     for (key, row) in measurements((0..200).map(f64::from)) {
         batch.put(ROWS, &key, &row);
     }
-    assert_eq!(compress_batch(batch, &packed(), &mut packed(), &ForwardOnly).unwrap().len(), 1);
+    assert_eq!(
+        compress_batch(batch, &packed(), &mut packed(), &ForwardOnly, false).unwrap().len(),
+        1
+    );
 }
 
 /// A write to consecutive keys. `DeleteAll` ends the batch, because collection ids are never
@@ -191,7 +194,7 @@ proptest! {
         for changes in &batches {
             let batch = batch(changes);
             plain.write(&batch, Durability::Unsynced).unwrap();
-            let batch = compress_batch(batch, &packed(), &mut packed(), &*engine).unwrap();
+            let batch = compress_batch(batch, &packed(), &mut packed(), &*engine, false).unwrap();
             engine.write(&batch, Durability::Unsynced).unwrap();
             for stored in [StoredKeys::Snapshot(engine.snapshot()), StoredKeys::Live(engine.clone())] {
                 let reader = reader(stored);
@@ -216,7 +219,7 @@ fn sensor_data_compresses_tenfold() {
     for (key, value) in &measured {
         let mut batch = Batch::new();
         batch.put(ROWS, key, value);
-        let batch = compress_batch(batch, &packed(), &mut packed(), &engine).unwrap();
+        let batch = compress_batch(batch, &packed(), &mut packed(), &engine, false).unwrap();
         engine.write(&batch, Durability::Unsynced).unwrap();
     }
     let stored = read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX);
@@ -238,7 +241,7 @@ fn series_stays_in_few_values_for_any_batch_size() {
         for rows in measured.chunks(batch_size) {
             let mut batch = Batch::new();
             rows.iter().for_each(|(key, value)| batch.put(ROWS, key, value));
-            let batch = compress_batch(batch, &packed(), &mut packed(), &engine).unwrap();
+            let batch = compress_batch(batch, &packed(), &mut packed(), &engine, false).unwrap();
             engine.write(&batch, Durability::Unsynced).unwrap();
             writes += batch.len();
             values += read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX).len();

@@ -104,7 +104,7 @@ impl<'b> PartitionedChanges<'b> {
 }
 
 /// Rewrites a batch so that time series changes go into column blocks, or are deferred. `stored` is
-/// the engine's current state, of which only cached blocks are read.
+/// the engine's current state, of which only cached blocks are read. If `defers_all` is set, none are.
 ///
 /// `deferred_layers` must include every layer with deferred changes, and is extended accordingly.
 pub(crate) fn compress_batch(
@@ -112,6 +112,7 @@ pub(crate) fn compress_batch(
     block_layers: &BlockLayers,
     deferred_layers: &mut BlockLayers,
     stored: &dyn Read,
+    defers_all: bool,
 ) -> EngineResult<Batch> {
     let layer_of = |space: Space, key: &[u8]| block_layer(block_layers, space, key);
     let is_for_blocks = |(space, operation): (Space, BatchOperation<'_>)| match operation {
@@ -154,9 +155,11 @@ pub(crate) fn compress_batch(
         }
     }
 
-    let budget = changes.budget();
-    let (written, _) = cache_only(|| changes.write(stored, budget, &mut out));
-    written?;
+    if !defers_all {
+        let budget = changes.budget();
+        let (written, _) = cache_only(|| changes.write(stored, budget, &mut out));
+        written?;
+    }
 
     for (layer, key, value) in changes.iter() {
         deferred::record(&mut out, layer.space(), key, value);
