@@ -10,7 +10,8 @@ from collections import defaultdict
 
 # The share of a run in which caches and the oplog fill.
 WARM_UP = 0.5
-MINUTES_MIN = 10
+# The floor varies by several MiB, so its slope over ten minutes varies by as much as the threshold.
+MINUTES_MIN = 30
 
 # Half of the leak that must be detected, which leaves equal margins against a miss and a false alarm.
 MEMORY_MIB_PER_MINUTE_MAX = 0.5

@@ -39,5 +39,5 @@ def test_leak_in_steps_is_detected():
 
 
 def test_short_run_gives_no_verdict():
-    with pytest.raises(ValueError, match="needs 10 minutes"):
+    with pytest.raises(ValueError, match="needs 30 minutes"):
         growth_per_minute(dict.fromkeys(range(600), 170))

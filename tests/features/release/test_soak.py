@@ -1,7 +1,7 @@
 """All features at once, on three members with authentication and TLS, under faults.
 
 With QUIRE_LONG it runs for an hour, and adds power cuts, which need root to mount a file system.
-QUIRE_SEED selects other faults and data, and QUIRE_SOAK_SECONDS another duration. A run of 20 minutes or more fails if it finds a leak.
+QUIRE_SEED selects other faults and data, and QUIRE_SOAK_SECONDS another duration. A run of an hour or more fails if it finds a leak.
 QUIRE_SOAK_LEAK=1 plants a memory leak of 1 MiB a minute, and the test then passes only if it finds that leak.
 """
 
