@@ -17,27 +17,18 @@ use std::ops::Bound;
 /// copy-on-write layers can miss once per layer.
 const PREFETCH_ROUNDS: usize = 3;
 
-/// Identifies a party whose cold reads take turns with those of the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TenantId(pub u64);
-
 /// The process's hooks around reads from disk.
 pub trait DiskScheduler: Send + Sync {
     /// Calls `read` exactly once, on this thread, or unwinds to abort the operation. `read` is expected to
-    /// block on the disk.
-    fn wait(&self, read: &mut dyn FnMut());
-
-    /// Returns the tenant for which this thread reads.
-    fn tenant(&self) -> TenantId {
-        TenantId(0)
-    }
+    /// block on the disk, and to load up to `bound` at a time.
+    fn wait(&self, bound: ValueBound, read: &mut dyn FnMut());
 
     /// Called after each cache miss, before the disk is read. Tests use it to slow the disk down.
     fn before_read(&self) {}
 
     /// Reserves one more thread for a parallel load that has `_threads` already, until the result is
     /// dropped. Returns `None` if the caller has used up its share.
-    fn reserve_helper(&self, _threads: usize) -> Option<Box<dyn Send>> {
+    fn reserve_helper(&self, _bound: ValueBound, _threads: usize) -> Option<Box<dyn Send>> {
         Some(Box::new(()))
     }
 }
@@ -103,9 +94,9 @@ impl CacheMiss {
     }
 }
 
-/// The size of the largest value that a read may load, or zero if that is negligible. The engine
+/// The size of the largest value that a read may load, or zero if that is negligible. The scheduler
 /// limits the total of the cold reads in progress, and cannot know a value's size before it has read it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ValueBound(pub usize);
 
 impl ValueBound {
@@ -182,7 +173,7 @@ pub fn try_prefetch(reader: &dyn Read, reads: impl Fn()) -> EngineResult<()> {
 }
 
 /// Like [`prefetch`], but does not queue behind other reads of large values. It is for applying the log,
-/// on which all writers depend. Each caller can load 16 MiB beyond the engine's limit.
+/// on which all writers depend. Each caller can load 16 MiB beyond the scheduler's limit.
 pub fn prefetch_with_priority(reader: &dyn Read, reads: impl Fn()) {
     const BATCH_BYTES_MAX: usize = 16 << 20;
 

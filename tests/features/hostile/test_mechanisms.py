@@ -996,6 +996,30 @@ def test_cold_reads_of_large_documents_take_turns(server: Server, client: Client
 
 
 @pytest.mark.tier2
+def test_queued_cold_read_obeys_its_time_limit(server: Server, client: Client) -> None:
+    client.hostile.items.insert_many({"_id": number, "text": "x" * 15_000_000} for number in range(6))
+    server.stop()
+    server.start()
+    reads = [{"find": "items", "filter": {"_id": number}, "projection": {"text": 0}} for number in range(6)]
+
+    # Let the server observe a slow disk.
+    eventually(lambda: client.admin.command("ping"), "the client to reconnect")
+    with fail_point(client, "quireDisk", "alwaysOn", target="reads", action="delay", delayMS=20):
+        client.hostile.command(reads[0])
+
+    # Three reads of this size fit into the limit.
+    with ExitStack() as held:
+        before = client.admin.command("configureFailPoint", "quireDisk", mode="alwaysOn", data={"target": "reads", "action": "hang"})["count"]
+        held.callback(client.admin.command, "configureFailPoint", "quireDisk", mode="off")
+        for read in reads[1:4]:
+            send_without_reading(server, held, read)
+        client.admin.command("waitForFailPoint", "quireDisk", timesEntered=before + 3, maxTimeMS=60_000)
+
+        with server.client(socketTimeoutMS=60_000, retryReads=False) as other, pytest.raises(ExecutionTimeout):
+            other.hostile.command(reads[5], maxTimeMS=1000)
+
+
+@pytest.mark.tier2
 def test_scans_under_many_named_snapshots_obey_the_limit(server: Server, client: Client) -> None:
     for number in range(14):
         client.hostile.items.insert_one({"_id": number, "text": "x" * 15_000_000})

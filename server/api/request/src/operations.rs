@@ -353,6 +353,10 @@ impl Supervisor for Operation {
         self.pool.on_end();
     }
 
+    fn on_wait(&self) -> Result<()> {
+        self.check()
+    }
+
     fn on_growth(&self) -> Result<()> {
         self.check_growth()
     }

@@ -53,7 +53,7 @@ fn restore(
 
     let bucket = setting.bucket_url.clone().map(BucketSettings::new);
     let (engine, tiering) =
-        data_store::open(data_store::options(Some(path), None, None)?, bucket.as_ref())
+        data_store::open(data_store::options(Some(path), None)?, bucket.as_ref())
             .map_err(unusable)?;
     if let Some(tiering) = tiering {
         let node = stores::new_node_id();

@@ -69,7 +69,7 @@ impl OpenTransaction {
         let id = inner.id();
         let bytes_max = (memory.budget().bytes_max() / MEMORY_PARTS).min(BYTES_MAX);
         let (sequencer, inner, memory) = (sequencer.clone(), Mutex::new(inner), Mutex::new(memory));
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         Ok(OpenTransaction { sequencer, id, epoch, tenant, bytes_max, inner, memory })
     }
 

@@ -241,7 +241,7 @@ impl CallLimits {
     }
 
     fn wait_for_permit(&self) -> io::Result<FairPermit> {
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         loop {
             if let Some(permit) = WORKER_PERMITS.try_acquire(tenant) {
                 return Ok(permit);

@@ -33,7 +33,7 @@ pub fn read_key(path: &Path) -> Result<BackupKey, FatalError> {
 pub fn scratch_store(parent: Option<&Path>) -> BackupResult<ScratchStore> {
     let path = parent.map(|parent| parent.join(format!("quire-restore-{:016x}", random::bits())));
     ScratchStore::create(path.as_deref(), |path| {
-        let options = data_store::options(path, Some(SCRATCH_CACHE_BYTES), None)?;
+        let options = data_store::options(path, Some(SCRATCH_CACHE_BYTES))?;
         Ok(Arc::new(RocksEngine::open(options)?))
     })
 }

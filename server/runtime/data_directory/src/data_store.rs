@@ -2,9 +2,7 @@
 
 use crate::tiering;
 use quire_config::BucketSettings;
-use quire_engine::{
-    DiskScheduler, Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOptions,
-};
+use quire_engine::{Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOptions};
 use quire_tiering::Tiering;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,7 +16,6 @@ const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 pub fn options(
     directory: Option<&Path>,
     cache_bytes: Option<u64>,
-    disk_scheduler: Option<Arc<dyn DiskScheduler>>,
 ) -> Result<RocksOptions, EngineError> {
     let path = directory.map_or_else(PathBuf::new, |directory| directory.join("data"));
     let mut options = RocksOptions::data(path, DATA_SPACES);
@@ -34,8 +31,6 @@ pub fn options(
     options.on_long_read = quire_query::abort::on_long_step;
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
-    } else {
-        options.disk_scheduler = disk_scheduler;
     }
     if let Some(bytes) = cache_bytes {
         options = options.with_memory(usize::try_from(bytes).unwrap_or(usize::MAX));

@@ -63,7 +63,7 @@ fn open_engine(
 ) -> BackupResult<Arc<dyn Engine>> {
     let cache_bytes = storage.cache_bytes.unwrap_or(DEFAULT_CACHE_BYTES) / 2;
     let path = storage.db_path.join(QUERYABLE_BACKUP);
-    let changes = RocksEngine::open(data_store::options(Some(&path), Some(cache_bytes), None)?)?;
+    let changes = RocksEngine::open(data_store::options(Some(&path), Some(cache_bytes))?)?;
     let (changes, scheduler) = (Arc::new(changes), Arc::new(DiskWaits::new(None)));
     let cache_bytes = usize::try_from(cache_bytes).unwrap_or(usize::MAX);
     let backup = QueryableBackup::open(repository, target, changes, scheduler, cache_bytes)?;

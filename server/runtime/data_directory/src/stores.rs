@@ -56,11 +56,17 @@ impl Stores {
         };
         let path = directory.as_ref().map(DataDirectory::path);
         let failed = |error: std::io::Error| startup_error(UNCAUGHT, &error.to_string());
-        let disk_waits = DiskWaits::new(points).with_bucket(storage.bucket.is_some());
-        let mut options =
-            data_store::options(path, storage.cache_bytes, Some(Arc::new(disk_waits)))
-                .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
+
+        let mut options = data_store::options(path, storage.cache_bytes)
+            .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
         options.reader_bytes = reader_bytes.unwrap_or(options.reader_bytes);
+        if path.is_some() {
+            let disk_waits = DiskWaits::new(points)
+                .with_memory(options.reader_bytes)
+                .with_bucket(storage.bucket.is_some());
+            options.disk_scheduler = Some(Arc::new(disk_waits));
+        }
+
         let (data, tiering) = data_store::open(options, storage.bucket.as_ref()).map_err(failed)?;
         let documents = open_documents(FailingDisk::wrap_engine(data, points))?;
         let log = open_log(path, start_mode, documents.applied().index, points)?;

@@ -84,7 +84,7 @@ impl MemoryConsumers {
     pub(crate) fn risks_cancellation(&self, buffer_bytes: usize) -> bool {
         let free_bytes = self.bytes_max.saturating_sub(self.bytes());
         buffer_bytes > free_bytes / GROWING_BUFFERS
-            && *self.heaviest_tenant.lock() == Tenant::current()
+            && *self.heaviest_tenant.lock() == Some(Tenant::current())
     }
 
     /// Cancels operations until the remaining ones fit. `growing` is the operation that has just

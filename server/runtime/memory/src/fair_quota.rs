@@ -52,7 +52,7 @@ impl FairQuota {
     }
 
     pub fn empty_claim(&self) -> QuotaClaim {
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         QuotaClaim { quota: self.clone(), tenant, amount: 0 }
     }
 

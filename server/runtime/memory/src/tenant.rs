@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 
 thread_local! {
-    static CURRENT: Cell<Option<Tenant>> = const { Cell::new(None) };
+    static CURRENT: Cell<Tenant> = const { Cell::new(Tenant::ANONYMOUS) };
 }
 
 /// A database, or a client that acts for none.
@@ -45,24 +45,20 @@ impl Tenant {
         matches!(self, Tenant::ANONYMOUS | Tenant::ANONYMOUS_EXPENSIVE | Tenant::CONNECTING)
     }
 
-    pub fn id(self) -> u64 {
-        self.0
-    }
-
     /// Returns the tenant's position in a hash table of this size.
     pub fn slot(self, slots: usize) -> usize {
         self.0 as usize % slots
     }
 
-    /// Returns the tenant for which this thread works.
-    pub fn current() -> Option<Tenant> {
+    /// Returns the tenant for which this thread works, which is [`Tenant::ANONYMOUS`] outside [`Tenant::enter`].
+    pub fn current() -> Tenant {
         CURRENT.get()
     }
 
     /// Runs `work` on behalf of this tenant.
     #[inline]
     pub fn enter<T>(self, work: impl FnOnce() -> T) -> T {
-        struct Restore(Option<Tenant>);
+        struct Restore(Tenant);
 
         impl Drop for Restore {
             fn drop(&mut self) {
@@ -70,7 +66,7 @@ impl Tenant {
             }
         }
 
-        let _restore = Restore(CURRENT.replace(Some(self)));
+        let _restore = Restore(CURRENT.replace(self));
         work()
     }
 }

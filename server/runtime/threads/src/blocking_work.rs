@@ -4,9 +4,9 @@
 //! thread of its own, because enough of it would fill the pool and stop the background tasks that
 //! share it, including the backup.
 
-use crate::compute_threads::{STACK_BYTES, current_tenant};
+use crate::compute_threads::STACK_BYTES;
 use quire_execution::wait::BoxedFuture;
-use quire_memory::{FairSemaphore, MemoryAccount, PermitDuration};
+use quire_memory::{FairSemaphore, MemoryAccount, PermitDuration, Tenant};
 use quire_request::host::BlockingWork;
 use std::sync::LazyLock;
 use tokio::sync::oneshot;
@@ -38,7 +38,7 @@ pub fn spawn(kind: BlockingWork, work: impl FnOnce() + Send + 'static) -> BoxedF
             Box::pin(ended)
         }
         BlockingWork::Long => Box::pin(async move {
-            let permit = LONG_THREADS.acquire(current_tenant()).await;
+            let permit = LONG_THREADS.acquire(Tenant::current()).await;
             start_thread(move || {
                 task();
                 drop(permit);

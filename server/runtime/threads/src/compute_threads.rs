@@ -104,7 +104,7 @@ impl ComputeThreads {
                 return true;
             }
             if own.thread_slot.is_none() {
-                own.thread_slot = self.thread_slots.try_acquire(current_tenant());
+                own.thread_slot = self.thread_slots.try_acquire(Tenant::current());
             }
             own.thread_slot.is_some()
         })
@@ -215,7 +215,7 @@ impl ComputePool for ComputeThreads {
             return None;
         }
         let cpu = LentCpu {
-            _permit: self.cpu_permits.try_acquire(current_tenant())?,
+            _permit: self.cpu_permits.try_acquire(Tenant::current())?,
             cpu_permits: self.cpu_permits.clone(),
             runtime: Handle::try_current().ok()?.metrics(),
         };
@@ -223,7 +223,7 @@ impl ComputePool for ComputeThreads {
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
-        let cpu_permit = self.cpu_permits.acquire(current_tenant());
+        let cpu_permit = self.cpu_permits.acquire(Tenant::current());
         Box::pin(async move { Box::new(cpu_permit.await) as ComputePermit })
     }
 
@@ -254,10 +254,6 @@ pub(crate) fn exempt_from_thread_limit() {
 
 pub(crate) fn cpu_count() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
-}
-
-pub(crate) fn current_tenant() -> Tenant {
-    Tenant::current().unwrap_or(Tenant::ANONYMOUS)
 }
 
 /// Moves this thread's Tokio worker to another thread, so that the computation does not delay other

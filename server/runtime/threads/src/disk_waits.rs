@@ -3,13 +3,16 @@
 //! A read is synchronous, so its request keeps its thread. The thread's Tokio worker moves to
 //! another thread for the wait, and the request gives up its CPU permit.
 
-use crate::compute_threads::{current_tenant, without_cpu};
+mod large_reads;
+
+use crate::compute_threads::without_cpu;
 use crate::worker_admission::hand_off_worker;
-use quire_engine::{DiskScheduler, TenantId};
+use large_reads::LargeReads;
+use quire_engine::{DiskScheduler, ValueBound};
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
-use quire_memory::{FairSemaphore, PermitDuration};
-use quire_query::abort::try_abort;
+use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_query::abort::{abort_if_interrupted, try_abort};
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
@@ -33,6 +36,7 @@ const HANG_POLL: Duration = Duration::from_millis(10);
 pub struct DiskWaits {
     thread_slots: FairSemaphore,
     helper_slots: FairSemaphore,
+    large_reads: Arc<LargeReads>,
     has_bucket: bool,
     points: Option<Arc<FailPoints>>,
 }
@@ -42,9 +46,16 @@ impl DiskWaits {
         DiskWaits {
             thread_slots: FairSemaphore::new(WAITING_MAX, PermitDuration::Unbounded),
             helper_slots: FairSemaphore::new(HELPERS_MAX, PermitDuration::Unbounded),
+            large_reads: LargeReads::new(usize::MAX),
             has_bucket: false,
             points: points.cloned(),
         }
+    }
+
+    /// Limits the memory that reads in progress hold beyond the cache.
+    #[must_use]
+    pub fn with_memory(self, bytes: usize) -> DiskWaits {
+        DiskWaits { large_reads: LargeReads::new(bytes), ..self }
     }
 
     /// Reads from a bucket can hang for seconds, so they must never block a worker.
@@ -55,29 +66,41 @@ impl DiskWaits {
 }
 
 impl DiskScheduler for DiskWaits {
-    fn wait(&self, read: &mut dyn FnMut()) {
-        let slot = self.thread_slots.try_acquire(current_tenant());
+    fn wait(&self, ValueBound(bytes): ValueBound, read: &mut dyn FnMut()) {
+        let tenant = Tenant::current();
+        let slot = self.thread_slots.try_acquire(tenant);
         if slot.is_none() && self.has_bucket {
             try_abort(CommandError::overloaded(
                 "too many operations are waiting for object storage; retry later",
             ));
         }
-        without_cpu(|| if slot.is_some() { hand_off_worker(read) } else { read() });
+
+        let mut admit_and_read = || {
+            let _admitted =
+                (bytes > 0).then(|| self.large_reads.admit(tenant, bytes, abort_if_interrupted));
+            read();
+        };
+        without_cpu(|| {
+            if slot.is_some() { hand_off_worker(admit_and_read) } else { admit_and_read() }
+        });
     }
 
     /// A tenant's readers divide its threads evenly. Otherwise many readers would start and end helpers at a
     /// high rate, and everyone would queue on the process-wide locks that this takes.
-    fn reserve_helper(&self, threads: usize) -> Option<Box<dyn Send>> {
-        let tenant = current_tenant();
+    fn reserve_helper(
+        &self,
+        ValueBound(bytes): ValueBound,
+        threads: usize,
+    ) -> Option<Box<dyn Send>> {
+        let tenant = Tenant::current();
         let readers = self.thread_slots.held_by(tenant);
         if (threads + 1) * readers > TENANT_READS_MAX {
             return None;
         }
-        Some(Box::new(self.helper_slots.try_acquire(tenant)?))
-    }
 
-    fn tenant(&self) -> TenantId {
-        TenantId(current_tenant().id())
+        let slot = self.helper_slots.try_acquire(tenant)?;
+        let admitted = if bytes > 0 { Some(self.large_reads.try_admit(bytes)?) } else { None };
+        Some(Box::new((slot, admitted)))
     }
 
     fn before_read(&self) {
@@ -97,15 +120,24 @@ impl DiskScheduler for DiskWaits {
 #[cfg(test)]
 mod tests {
     use super::DiskWaits;
-    use quire_engine::DiskScheduler;
+    use quire_engine::{DiskScheduler, ValueBound};
     use quire_memory::{MemoryAccount, Tenant};
     use quire_query::abort::catch_abort;
+
+    #[test]
+    fn helpers_share_the_memory_limit_with_their_reader() {
+        let waits = DiskWaits::new(None).with_memory(64);
+        waits.wait(ValueBound(4), &mut || {
+            let helpers = std::iter::from_fn(|| waits.reserve_helper(ValueBound(4), 1));
+            assert_eq!(Vec::from_iter(helpers).len(), 14);
+        });
+    }
 
     #[test]
     fn one_tenant_cannot_take_all_helpers() {
         let waits = DiskWaits::new(None);
         let take_all = |database| {
-            let helpers = std::iter::from_fn(|| waits.reserve_helper(1));
+            let helpers = std::iter::from_fn(|| waits.reserve_helper(ValueBound(0), 1));
             Tenant::of_database(database).enter(|| Vec::from_iter(helpers))
         };
 
@@ -120,7 +152,7 @@ mod tests {
         let _readers = Vec::from_iter((0..32).map(|_| waits.thread_slots.try_acquire(hostile)));
 
         let threads_of_one_load =
-            || (1..64).find(|threads| waits.reserve_helper(*threads).is_none());
+            || (1..64).find(|threads| waits.reserve_helper(ValueBound(0), *threads).is_none());
         assert_eq!(hostile.enter(threads_of_one_load), Some(4));
         assert_eq!(other.enter(threads_of_one_load), None);
     }
@@ -132,7 +164,10 @@ mod tests {
             let waits = DiskWaits::new(None).with_bucket(has_bucket);
             let _held: Vec<_> =
                 std::iter::from_fn(|| waits.thread_slots.try_acquire(hostile)).collect();
-            let read = || MemoryAccount::default().enter(|| catch_abort(|| waits.wait(&mut || ())));
+            let read = || {
+                MemoryAccount::default()
+                    .enter(|| catch_abort(|| waits.wait(ValueBound(0), &mut || ())))
+            };
 
             assert_eq!(hostile.enter(read).is_err(), has_bucket);
             assert!(other.enter(read).is_ok());

@@ -4,15 +4,12 @@
 //! are treated as waits only while recent ones were slow. With table files in object storage there
 //! is no need to guess: the local disk counts as part of the cache, and every miss is a wait.
 
-mod large_reads;
-
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::tombstone_scan::STEP_ENTRIES;
 use super::tuning::INDEX_PARTITION_BYTES;
 use super::{RocksOptions, Store};
-use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, TenantId, ValueBound};
+use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
 use crate::{Direction, EngineError, KeyRange, Space, TableFiles};
-use large_reads::LargeReads;
 use quire_allocator::MemoryAccount;
 use rocksdb::{ReadOptions, ReadTier};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -49,6 +46,9 @@ const LOAD_THREADS_MAX: usize = 64;
 /// The usual number of levels with data, apart from level 0.
 const LOWER_LEVELS: usize = 4;
 
+/// RocksDB compacts level 0 when it has more files than this.
+const LEVEL_0_FILES_AT_REST: u64 = 3;
+
 /// With shorter keys, a level 0 file has one small index partition, which all readers share.
 const LONG_KEY_BYTES: usize = 256;
 
@@ -61,8 +61,9 @@ pub(super) struct DiskMonitor {
     /// When the last miss ended, in microseconds since `opened`.
     last_miss_micros: AtomicU64,
     waiting: AtomicUsize,
-    large_reads: LargeReads,
-    has_written_long_key: AtomicBool,
+    /// Whether many level 0 files can have large indexes. RocksDB may read the tables to report their index
+    /// sizes, and does so under its main lock.
+    may_have_long_keys: AtomicBool,
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -78,14 +79,13 @@ impl DiskMonitor {
             opened: Instant::now(),
             last_miss_micros: AtomicU64::new(0),
             waiting: AtomicUsize::new(0),
-            large_reads: LargeReads::new(options.reader_bytes),
-            has_written_long_key: AtomicBool::new(false),
+            may_have_long_keys: AtomicBool::new(false),
         }
     }
 
     pub(super) fn note_written_key(&self, key: &[u8]) {
         if key.len() >= LONG_KEY_BYTES {
-            self.has_written_long_key.store(true, Relaxed);
+            self.may_have_long_keys.store(true, Relaxed);
         }
     }
 
@@ -112,23 +112,9 @@ impl DiskMonitor {
         self.is_slow() && (self.waiting.load(Relaxed) > 0 || idle() < micros(PREFETCH_FOR))
     }
 
-    pub(super) fn tenant(&self) -> TenantId {
-        self.scheduler.as_ref().map_or(TenantId(0), |scheduler| scheduler.tenant())
-    }
-
     /// Runs one read that has missed the cache, and records its duration.
     pub(super) fn measure<T>(&self, read: impl FnOnce() -> T) -> T {
-        self.measure_for(self.tenant(), read)
-    }
-
-    /// Like [`DiskMonitor::measure`], on a helper thread.
-    fn measure_for<T>(&self, tenant: TenantId, read: impl FnOnce() -> T) -> T {
         let Some(scheduler) = &self.scheduler else { return read() };
-
-        // Reads from a fast disk get no threads of their own, so few of them run together.
-        let ValueBound(bytes) = ValueBound::current();
-        let _admitted =
-            (bytes > 0 && self.is_slow()).then(|| self.large_reads.admit(tenant, bytes));
 
         let started = Instant::now();
         scheduler.before_read();
@@ -143,10 +129,10 @@ impl DiskMonitor {
     }
 
     /// Runs reads that are expected to block, inside the scheduler.
-    pub(super) fn wait<T>(&self, mut read: impl FnMut() -> T) -> T {
+    pub(super) fn wait<T>(&self, bound: ValueBound, mut read: impl FnMut() -> T) -> T {
         let mut result = None;
         if let Some(scheduler) = &self.scheduler {
-            scheduler.wait(&mut || {
+            scheduler.wait(bound, &mut || {
                 self.waiting.fetch_add(1, Relaxed);
                 result = Some(read());
                 self.waiting.fetch_sub(1, Relaxed);
@@ -159,7 +145,12 @@ impl DiskMonitor {
     /// [`LOAD_STEP`], and returns the items that remain.
     ///
     /// Starting a thread takes a fraction of a slow read, so the threads are not pooled.
-    fn in_parallel<'i, T: Sync>(&self, items: &'i [T], read: impl Fn(&T) + Sync) -> &'i [T] {
+    fn in_parallel<'i, T: Sync>(
+        &self,
+        bound: ValueBound,
+        items: &'i [T],
+        read: impl Fn(&T) + Sync,
+    ) -> &'i [T] {
         let started = Instant::now();
         let next = AtomicUsize::new(0);
         let work = || {
@@ -176,7 +167,7 @@ impl DiskMonitor {
                 if next.load(Relaxed) >= items.len() {
                     break;
                 }
-                let Some(reservation) = self.reserve_helper(threads) else { break };
+                let Some(reservation) = self.reserve_helper(bound, threads) else { break };
                 let help = move || {
                     work();
                     drop(reservation);
@@ -193,15 +184,23 @@ impl DiskMonitor {
         items.get(next.into_inner()..).unwrap_or_default()
     }
 
-    fn reserve_helper(&self, threads: usize) -> Option<Box<dyn Send>> {
+    fn reserve_helper(&self, bound: ValueBound, threads: usize) -> Option<Box<dyn Send>> {
         match &self.scheduler {
-            Some(scheduler) => scheduler.reserve_helper(threads),
+            Some(scheduler) => scheduler.reserve_helper(bound, threads),
             None => Some(Box::new(())),
         }
     }
 }
 
 impl Store {
+    /// Assumes long keys if the store was opened with a backlog in level 0, whose keys it has not seen.
+    pub(super) fn note_existing_files(&self) {
+        let has_backlog = |family| self.level_0_files(family) > LEVEL_0_FILES_AT_REST;
+        if self.all_families().into_iter().any(has_backlog) {
+            self.disk.may_have_long_keys.store(true, Relaxed);
+        }
+    }
+
     /// Returns the miss of a scan. Its iterator can load an index partition for each sorted run, which counts like a
     /// large value. Applying the log runs under no account, and must not queue behind the scans of clients.
     pub(super) fn range_miss(
@@ -213,7 +212,7 @@ impl Store {
     ) -> CacheMiss {
         let sorted_runs = match (MemoryAccount::current(), self.family(space)) {
             (None, _) => 0,
-            (_, Ok(family)) if self.disk.has_written_long_key.load(Relaxed) => {
+            (_, Ok(family)) if self.disk.may_have_long_keys.load(Relaxed) => {
                 self.level_0_files(family) as usize + LOWER_LEVELS
             }
             _ => LOWER_LEVELS,
@@ -226,16 +225,15 @@ impl Store {
 
     /// Loads the misses into the block cache, and returns the first failure.
     fn load_in_parallel(&self, mut misses: &[&CacheMiss]) -> Option<EngineError> {
-        let tenant = self.disk.tenant();
         let failure = OnceLock::new();
         let load = |miss: &&CacheMiss| {
-            if let Some(error) = self.load_one(tenant, ReadOptions::default(), miss) {
+            if let Some(error) = self.load_one(ReadOptions::default(), miss) {
                 failure.get_or_init(|| error);
             }
         };
 
-        while !misses.is_empty() {
-            misses = self.disk.wait(|| self.disk.in_parallel(misses, load));
+        while let Some(bound) = misses.iter().map(|miss| miss.value_bound()).max() {
+            misses = self.disk.wait(bound, || self.disk.in_parallel(bound, misses, load));
             if !misses.is_empty() {
                 (self.options.on_long_read)();
             }
@@ -262,12 +260,7 @@ impl Store {
     }
 
     /// Loads one miss into the block cache, and returns the failure, if any.
-    pub(super) fn load_one(
-        &self,
-        tenant: TenantId,
-        mut reads: ReadOptions,
-        miss: &CacheMiss,
-    ) -> Option<EngineError> {
+    pub(super) fn load_one(&self, mut reads: ReadOptions, miss: &CacheMiss) -> Option<EngineError> {
         let bytes = match miss {
             // RocksDB has no readahead for backward scans.
             CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
@@ -277,8 +270,7 @@ impl Store {
             CacheMiss::Range { .. } | CacheMiss::Key { .. } => 0,
         };
 
-        let _bound = miss.value_bound().enter();
-        let loaded = self.disk.measure_for(tenant, || self.touch(reads, miss, bytes));
+        let loaded = self.disk.measure(|| self.touch(reads, miss, bytes));
         loaded.err().filter(|error| !skipped_too_many(error)).map(to_engine_error)
     }
 

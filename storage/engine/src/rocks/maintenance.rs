@@ -3,7 +3,9 @@
 use super::blob_files::{self, Relocation};
 use super::errors::to_engine_error;
 use super::{Store, families, tuning};
-use crate::{CompactionBacklog, EngineError, EngineResult, EngineStats, KeyRange, Space};
+use crate::{
+    CompactionBacklog, EngineError, EngineResult, EngineStats, KeyRange, Space, ValueBound,
+};
 use rocksdb::{
     BottommostLevelCompaction, CStrLike, Cache, ColumnFamily, CompactOptions, DB, Range,
     ReadOptions, properties,
@@ -41,8 +43,11 @@ impl Store {
         };
         let estimate =
             || self.db.get_approximate_sizes_cf(family, &[Range::new(from, to)]).iter().sum();
-        let in_files: u64 =
-            if self.disk.needs_prefetching() { self.disk.wait(estimate) } else { estimate() };
+        let in_files: u64 = if self.disk.needs_prefetching() {
+            self.disk.wait(ValueBound(0), estimate)
+        } else {
+            estimate()
+        };
         if in_files > 0 {
             return in_files;
         }

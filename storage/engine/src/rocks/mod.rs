@@ -102,6 +102,7 @@ impl RocksEngine {
             unsynced_writes,
             maintenance: Mutex::new(BlobCollection::new()),
         };
+        store.note_existing_files();
         Ok(RocksEngine { store: Arc::new(store) })
     }
 

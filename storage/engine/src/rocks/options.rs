@@ -39,7 +39,7 @@ pub struct RocksOptions {
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
     pub memtable_bytes: usize,
-    /// The memory that cold reads in progress may pin beyond the cache. It also sets the number of open iterators.
+    /// The memory that open iterators may pin beyond the cache.
     pub reader_bytes: usize,
     /// Size of a scan cache page. Zero disables the scan cache.
     pub page_bytes: usize,

@@ -10,7 +10,7 @@ use super::errors::{is_cache_miss, to_engine_error};
 use super::multi_range_scan::SingleRangeScanner;
 use super::scan_cache::{PageLookup, PageLookupResult};
 use super::{RocksEngine, Store};
-use crate::cold_reads::{CacheMiss, Prefetcher, cache_only, check_may_wait};
+use crate::cold_reads::{CacheMiss, Prefetcher, ValueBound, cache_only, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
 use quire_allocator::ExternalMemory;
@@ -160,7 +160,7 @@ impl Store {
             return read().map_err(to_engine_error);
         }
         check_may_wait(&[CacheMiss::of_key(space, key)])?;
-        self.disk.wait(read).map_err(to_engine_error)
+        self.disk.wait(ValueBound::current(), read).map_err(to_engine_error)
     }
 
     /// Returns the values of `keys`, in order. Several keys need the options of a snapshot.

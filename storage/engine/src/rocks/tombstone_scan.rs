@@ -144,11 +144,10 @@ impl Store {
             check_may_wait(std::slice::from_ref(&miss))?;
             entries = if has_loaded && !has_advanced {
                 // The cache did not keep the loaded data, so read the rest directly.
-                let _bound = miss.value_bound().enter();
-                self.disk.wait(with_disk)?
+                self.disk.wait(miss.value_bound(), with_disk)?
             } else {
                 // Only load the data during the wait, because the visitor needs a CPU.
-                self.disk.wait(|| self.load_one(self.disk.tenant(), options(), &miss));
+                self.disk.wait(miss.value_bound(), || self.load_one(options(), &miss));
                 self.iterator(self.disk.cache_only(options()), scan, rest)?
             };
             has_loaded = true;
@@ -169,8 +168,9 @@ impl Store {
         };
         let mut end = self.seek_one_step(self.without_waiting(options()), scan, keys);
         if end == SeekEnd::Failed {
-            check_may_wait(&[self.range_miss(space, keys.as_range(), direction, false)])?;
-            end = self.disk.wait(|| self.seek_one_step(options(), scan, keys));
+            let miss = self.range_miss(space, keys.as_range(), direction, false);
+            check_may_wait(std::slice::from_ref(&miss))?;
+            end = self.disk.wait(miss.value_bound(), || self.seek_one_step(options(), scan, keys));
         }
 
         match (end, direction) {

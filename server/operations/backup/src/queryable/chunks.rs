@@ -11,6 +11,7 @@ use quire_cache::BudgetedCache;
 use quire_documents::BaseChunk;
 use quire_engine::{
     BatchOperation, Direction, DiskScheduler, EngineError, EngineResult, EntryVisitor, Space,
+    ValueBound,
 };
 use quire_memory::unattributed;
 use std::ops::{ControlFlow, Range};
@@ -121,7 +122,8 @@ impl BaseReader {
 
         // Download through the disk scheduler, so that the wait does not stall other async tasks.
         let mut outcome = Err(BackupError::Interrupted);
-        self.scheduler.wait(&mut || outcome = self.download_with_readahead(number, readahead));
+        self.scheduler
+            .wait(ValueBound(0), &mut || outcome = self.download_with_readahead(number, readahead));
         outcome.map_err(engine_error)
     }
 

@@ -5,7 +5,9 @@ use quire_backup::QueryableBackup;
 use quire_backup::RestoreTarget::{self, Latest, Millis};
 use quire_documents::{Documents, Effect};
 use quire_engine::Direction::{self, Backward, Forward};
-use quire_engine::{Batch, DiskScheduler, Durability, Engine, KeyRange, MemoryEngine, Read, Space};
+use quire_engine::{
+    Batch, DiskScheduler, Durability, Engine, KeyRange, MemoryEngine, Read, Space, ValueBound,
+};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -21,7 +23,7 @@ struct DownloadCounter {
 }
 
 impl DiskScheduler for DownloadCounter {
-    fn wait(&self, read: &mut dyn FnMut()) {
+    fn wait(&self, _bound: ValueBound, read: &mut dyn FnMut()) {
         self.count.fetch_add(1, Relaxed);
         read();
     }

@@ -44,7 +44,7 @@ impl CatalogTurns {
     }
 
     pub(super) async fn acquire(&self, clock: &dyn Clock) -> CatalogTurn<'_> {
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         let permit = in_shared_queue(self.turns.acquire(tenant)).await;
 
         let pause = self.next_turn_at.lock().saturating_duration_since(Instant::now());

@@ -46,7 +46,7 @@ impl Sequencer {
         }
 
         let queue = self.eviction_queues.of(prepared.collection().id);
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         let mut permit = queue.try_acquire(tenant);
         if permit.is_none() {
             // The writers ahead evict these documents. They may wait for the log for longer than `wtimeout`.

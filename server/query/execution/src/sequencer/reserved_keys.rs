@@ -32,7 +32,7 @@ impl Sequencer {
         let Some(keys) = prepared.keys_to_reserve() else { return Ok(None) };
         let collection = prepared.collection().id;
 
-        let permit = self.reservations.acquire(Tenant::current().unwrap_or(Tenant::ANONYMOUS));
+        let permit = self.reservations.acquire(Tenant::current());
         let Some(permit) = Box::pin(self.wait_unless_overdue(permit, deadline)).await else {
             return Ok(None);
         };

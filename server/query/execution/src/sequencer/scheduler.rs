@@ -221,7 +221,7 @@ impl Sequencer {
             return None;
         }
 
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         let position = QueuePosition::Behind(self.scheduler.queue.acquire(tenant));
         Some(LogTurn { sequencer: self, position, granted: None, is_overdue: false })
     }

@@ -37,13 +37,13 @@ pub(super) struct WriteThrottle {
 impl WriteThrottle {
     /// Returns whether the current tenant may propose an entry.
     pub(super) fn admits(&self) -> bool {
-        self.shares.lock().as_ref().is_none_or(|shares| shares.admits(current_tenant()))
+        self.shares.lock().as_ref().is_none_or(|shares| shares.admits(Tenant::current()))
     }
 
     /// Charges the current tenant for a proposed entry.
     pub(super) fn charge(&self, entry: &PlannedEntry) {
         if let Some(shares) = &mut *self.shares.lock() {
-            shares.charge(current_tenant(), memtable_bytes(entry));
+            shares.charge(Tenant::current(), memtable_bytes(entry));
         }
     }
 }
@@ -57,10 +57,6 @@ fn memtable_bytes(entry: &PlannedEntry) -> usize {
 
     let fixed_bytes = if entry.changes_catalog { CATALOG_CHANGE_BYTES } else { ENTRY_BYTES };
     fixed_bytes + effect_bytes + entry.key_cost
-}
-
-fn current_tenant() -> Tenant {
-    Tenant::current().unwrap_or(Tenant::ANONYMOUS)
 }
 
 impl Sequencer {

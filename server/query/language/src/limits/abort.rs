@@ -75,6 +75,15 @@ fn abort_if_out_of_memory() {
     }
 }
 
+/// Aborts a waiting operation that has been interrupted. Unlike a checkpoint, it does not acquire a CPU.
+pub fn abort_if_interrupted() {
+    if let Some(supervisor) = current_supervisor()
+        && let Err(error) = supervisor.on_wait()
+    {
+        try_abort(error);
+    }
+}
+
 /// Aborts the operation with `error`. Returns if it cannot be aborted here.
 pub fn try_abort(error: CommandError) {
     if may_stop_here() {

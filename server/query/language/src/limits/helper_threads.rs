@@ -50,7 +50,7 @@ impl<'scope> Helpers<'scope, '_> {
         let is_over = Arc::clone(&self.is_over);
         let helper = Arc::new(Helper { cpu, is_over, ticks: AtomicU32::new(0) });
         let account = MemoryAccount::current().unwrap_or_default();
-        let tenant = Tenant::current().unwrap_or(Tenant::ANONYMOUS);
+        let tenant = Tenant::current();
         let _ = thread.spawn_scoped(self.scope, move || {
             let mut supervisor = Some(Arc::clone(&helper) as Arc<dyn Supervisor>);
             let mut measured_step = || account.enter(|| supervised(&mut supervisor, &mut step));
@@ -139,7 +139,7 @@ mod tests {
         let cpu = IdleCpu { lease: Box::new(Unlimited), request: Arc::new(Unlimited) };
         let mut observed = None;
         let step = || {
-            observed = Tenant::current();
+            observed = Some(Tenant::current());
             ControlFlow::Break(())
         };
 

@@ -33,6 +33,11 @@ pub trait Supervisor: Send + Sync {
     /// Called when the computation finishes or is suspended and releases the thread.
     fn on_end(&self);
 
+    /// Called regularly while the computation waits for the disk. Fails if it must stop, and never blocks.
+    fn on_wait(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Called after each MiB that the computation allocates. Fails if it may not allocate more.
     /// Must not wait for other computations.
     fn on_growth(&self) -> Result<()> {

@@ -5,6 +5,7 @@ use crate::{
     Batch, Direction, DiskScheduler, Durability, Engine, KeyRange, Overlay, Read, RocksEngine,
     RocksOptions, Space, ValueBound, cache_only, prefetch_with_priority,
 };
+use quire_allocator::MemoryAccount;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
@@ -22,10 +23,12 @@ struct SlowDisk {
     waits: AtomicUsize,
     reads: AtomicUsize,
     together: AtomicUsize,
+    largest_bound: AtomicUsize,
 }
 
 impl DiskScheduler for SlowDisk {
-    fn wait(&self, read: &mut dyn FnMut()) {
+    fn wait(&self, bound: ValueBound, read: &mut dyn FnMut()) {
+        self.largest_bound.fetch_max(bound.0, SeqCst);
         self.waits.fetch_add(1, SeqCst);
         read();
     }
@@ -166,7 +169,7 @@ fn long_load_ends_after_one_step_and_returns_the_rest() {
     let items: Vec<usize> = (0..1000).collect();
     let done = parking_lot::Mutex::new(Vec::new());
 
-    let rest = engine.store.disk.in_parallel(&items, |item| {
+    let rest = engine.store.disk.in_parallel(ValueBound(0), &items, |item| {
         std::thread::sleep(LOAD_STEP);
         done.lock().push(*item);
     });
@@ -201,9 +204,9 @@ fn cache_only_read_fails_until_prefetched() {
 
 #[test]
 fn priority_prefetch_does_not_queue_behind_large_reads() {
-    let (engine, _directory) = cold_engine(Some(&Arc::default()));
-    let bound = ValueBound(engine.store.options.reader_bytes);
-    let _running = engine.store.disk.large_reads.admit(crate::TenantId(0), bound.0);
+    let disk = Arc::new(SlowDisk::default());
+    let (engine, _directory) = cold_engine(Some(&disk));
+    let bound = ValueBound(16 << 20);
 
     let reads = || {
         let _bound = bound.enter();
@@ -212,6 +215,55 @@ fn priority_prefetch_does_not_queue_behind_large_reads() {
     assert_ne!(cache_only(reads).1, []);
     prefetch_with_priority(&engine, reads);
     assert_eq!(cache_only(reads).1, []);
+    assert_eq!(disk.largest_bound.load(SeqCst), 0);
+}
+
+#[test]
+fn waits_declare_the_size_of_their_values() {
+    let readers: [fn(&RocksEngine); 3] = [
+        |engine| drop(engine.get(ROWS, &key(7)).unwrap()),
+        |engine| check_get_many(engine, (0..KEYS).step_by(APART)),
+        |engine| {
+            let mut stop = |_: &[u8], _: &[u8]| ControlFlow::Break(());
+            engine.scan(ROWS, KeyRange::ALL, Direction::Forward, &mut stop).unwrap();
+        },
+    ];
+
+    for read in readers {
+        let disk = Arc::new(SlowDisk::default());
+        let (engine, _directory) = cold_engine(Some(&disk));
+        let _bound = ValueBound(16 << 20).enter();
+        read(&engine);
+        assert_eq!(disk.largest_bound.load(SeqCst), 16 << 20);
+    }
+}
+
+#[test]
+fn level_0_counts_for_a_scan_unless_its_keys_are_known_to_be_short() {
+    let write = |engine: &RocksEngine, key: &[u8], durability| {
+        let mut batch = Batch::new();
+        batch.put(ROWS, key, b"");
+        engine.write(&batch, durability).unwrap();
+    };
+    let scan_mib = |engine: &RocksEngine| {
+        let miss = || engine.store.range_miss(ROWS, KeyRange::ALL, Direction::Forward, false);
+        MemoryAccount::default().enter(miss).value_bound().0 >> 20
+    };
+
+    for is_reopened in [false, true] {
+        let (engine, _directory) = cold_engine(None);
+        let family = engine.store.family(ROWS).unwrap();
+        engine.store.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
+        (0..9).for_each(|number| write(&engine, &key(number), Durability::Synced));
+        assert_eq!(scan_mib(&engine), 4);
+
+        if is_reopened {
+            engine.store.note_existing_files();
+        } else {
+            write(&engine, &[0; 1000], Durability::Unsynced);
+        }
+        assert_eq!(scan_mib(&engine), 14);
+    }
 }
 
 #[test]

@@ -1,0 +1,170 @@
+//! Limits the memory of the large values that are being read from disk, before any operation owns them.
+//!
+//! Among the reads of one size, tenants take turns, and each tenant's reads start in order of arrival. One read
+//! of each size may always run, so that no size starves. Sizes are rounded up to powers of two, so these
+//! together take at most twice the largest.
+
+use parking_lot::{Condvar, Mutex};
+use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_tasks::block_until;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(100);
+
+pub(super) struct LargeReads {
+    bytes_max: usize,
+    by_size: Mutex<SizeClasses>,
+    read_ended: Condvar,
+}
+
+type SizeClasses = BTreeMap<usize, SizeClass>;
+
+/// The reads of one size.
+struct SizeClass {
+    /// The read that starts next holds the only permit.
+    queue: FairSemaphore,
+    running: usize,
+}
+
+impl Default for SizeClass {
+    fn default() -> SizeClass {
+        SizeClass { queue: FairSemaphore::new(1, PermitDuration::TimeSlice), running: 0 }
+    }
+}
+
+/// Counts as a read in progress until it is dropped.
+pub(super) struct AdmittedRead {
+    reads: Arc<LargeReads>,
+    size: usize,
+}
+
+impl LargeReads {
+    pub(super) fn new(bytes_max: usize) -> Arc<LargeReads> {
+        Arc::new(LargeReads { bytes_max, by_size: Mutex::default(), read_ended: Condvar::new() })
+    }
+
+    /// Blocks until a read of this size may start. Calls `on_wait` regularly, which may unwind to end the wait.
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        tenant: Tenant,
+        bytes: usize,
+        on_wait: impl Fn(),
+    ) -> AdmittedRead {
+        let size = bytes.next_power_of_two();
+        let mut pending = self.by_size.lock().entry(size).or_default().queue.acquire(tenant);
+        let _first_in_queue = loop {
+            match block_until(&mut pending, Some(INTERRUPT_CHECK_EVERY)) {
+                Some(permit) => break permit,
+                None => on_wait(),
+            }
+        };
+
+        loop {
+            let mut by_size = self.by_size.lock();
+            if let Some(admitted) = self.try_start(&mut by_size, size) {
+                return admitted;
+            }
+            self.read_ended.wait_for(&mut by_size, INTERRUPT_CHECK_EVERY);
+            drop(by_size);
+            on_wait();
+        }
+    }
+
+    /// Starts a read if there is room, and no other read of its size waits.
+    pub(super) fn try_admit(self: &Arc<Self>, bytes: usize) -> Option<AdmittedRead> {
+        let size = bytes.next_power_of_two();
+        let mut by_size = self.by_size.lock();
+        if by_size.entry(size).or_default().queue.available() == 0 {
+            return None;
+        }
+        self.try_start(&mut by_size, size)
+    }
+
+    /// A read must fit twice, to leave room for smaller ones.
+    fn try_start(self: &Arc<Self>, by_size: &mut SizeClasses, size: usize) -> Option<AdmittedRead> {
+        let total: usize = by_size.iter().map(|(size, class)| size * class.running).sum();
+        let class = by_size.entry(size).or_default();
+        if class.running > 0 && total + 2 * size > self.bytes_max {
+            return None;
+        }
+
+        class.running += 1;
+        Some(AdmittedRead { reads: self.clone(), size })
+    }
+}
+
+impl Drop for AdmittedRead {
+    fn drop(&mut self) {
+        self.reads.by_size.lock().entry(self.size).or_default().running -= 1;
+        self.reads.read_ended.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{LargeReads, Tenant};
+    use parking_lot::Mutex;
+    use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+    use std::sync::{Barrier, Once};
+    use std::thread;
+
+    /// Queues one read for each of the databases, and returns their positions in the order in which they start.
+    fn start_order(databases: &[&str]) -> Vec<usize> {
+        let reads = LargeReads::new(16);
+        let order = Mutex::new(Vec::new());
+        let queued = Barrier::new(2);
+        let read = |position: usize| {
+            let once = Once::new();
+            let report_queued = || {
+                once.call_once(|| {
+                    queued.wait();
+                });
+            };
+            let _admitted =
+                reads.admit(Tenant::of_database(databases[position]), 16, report_queued);
+            order.lock().push(position);
+        };
+
+        let first = reads.try_admit(16).unwrap();
+        thread::scope(|scope| {
+            for position in 0..databases.len() {
+                scope.spawn(move || read(position));
+                queued.wait();
+            }
+
+            let _no_read_ends = order.lock();
+            drop(first);
+            assert!(reads.try_admit(16).is_none(), "a new read overtook the waiting ones");
+        });
+        order.into_inner()
+    }
+
+    #[test]
+    fn tenants_take_turns() {
+        assert_eq!(start_order(&["a", "a", "a", "a", "b", "b", "c"]), [0, 1, 4, 6, 2, 5, 3]);
+    }
+
+    #[test]
+    fn small_reads_do_not_starve_a_large_one() {
+        let reads = LargeReads::new(64);
+        let small = Vec::from_iter(std::iter::from_fn(|| reads.try_admit(4)));
+        assert_eq!(small.len(), 15);
+        assert!(reads.try_admit(16).is_some());
+    }
+
+    #[test]
+    fn aborted_reads_leave_the_queue() {
+        let reads = LargeReads::new(16);
+        let running = reads.try_admit(16).unwrap();
+
+        // The second read waits behind the first, and its abort ends both.
+        let second = || drop(reads.admit(Tenant::ANONYMOUS, 16, || resume_unwind(Box::new(()))));
+        let first = || reads.admit(Tenant::ANONYMOUS, 16, second);
+        assert!(catch_unwind(AssertUnwindSafe(first)).is_err());
+
+        drop(running);
+        assert!(reads.try_admit(16).is_some());
+    }
+}
