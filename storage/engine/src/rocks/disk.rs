@@ -40,6 +40,9 @@ const FIRST_ROUND_READS: usize = 16;
 const SEARCH_STEP: Duration = Duration::from_millis(5);
 const LOAD_STEP: Duration = Duration::from_millis(300);
 
+/// A load of large values keeps its share of the readers' memory for a whole step, while other tenants wait.
+const LARGE_LOAD_STEP: Duration = Duration::from_millis(20);
+
 /// The limit on the threads of one parallel load. The [`DiskScheduler`] limits those of all loads.
 const LOAD_THREADS_MAX: usize = 64;
 
@@ -142,7 +145,7 @@ impl DiskMonitor {
     }
 
     /// Calls `read` for the items, on this thread and as many helper threads as are available. Stops after
-    /// [`LOAD_STEP`], and returns the items that remain.
+    /// one step, and returns the items that remain.
     ///
     /// Starting a thread takes a fraction of a slow read, so the threads are not pooled.
     fn in_parallel<'i, T: Sync>(
@@ -152,11 +155,12 @@ impl DiskMonitor {
         read: impl Fn(&T) + Sync,
     ) -> &'i [T] {
         let started = Instant::now();
+        let step = if bound == ValueBound(0) { LOAD_STEP } else { LARGE_LOAD_STEP };
         let next = AtomicUsize::new(0);
         let work = || {
             while let Some(item) = items.get(next.fetch_add(1, Relaxed)) {
                 read(item);
-                if started.elapsed() >= LOAD_STEP {
+                if started.elapsed() >= step {
                     break;
                 }
             }

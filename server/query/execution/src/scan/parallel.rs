@@ -7,6 +7,8 @@
 //! Morsels are speculative. One that is not merged leaves no trace, not even in the examined
 //! counts, so the serial scan can take over at any position. It does so when a morsel fails or
 //! would complete the batch, which makes errors and limits behave exactly as without helpers.
+//!
+//! A morsel fails instead of waiting for a slow disk, because the scan's threads would keep their CPUs.
 
 use super::access::ScanLeaf;
 use super::count_distinct::EntryUse;
@@ -15,9 +17,9 @@ use super::morsels::{MORSEL_TIME_MAX, Morsel, MorselQueue, scale_of};
 use super::multi_range::RANGES_AT_ONCE;
 use super::{Hit, Scan, range_after};
 use crate::work_stats::StatsWatch;
-use crate::{TimeSlice, Watch};
+use crate::{TimeSlice, Watch, local_failure};
 use parking_lot::{Condvar, Mutex};
-use quire_documents::{Direction, Range, ReadView};
+use quire_documents::{Direction, EngineError, Range, ReadView, cache_only};
 use quire_errors::Result;
 use quire_query::Workspace;
 use quire_query::abort::catch_abort;
@@ -26,7 +28,7 @@ use quire_query::interruption::checkpoint;
 use quire_query::pipeline::{Flow, MorselResult, MorselStages, RunningStages, Stopped};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// Maximum number of helpers per scan. One thread cannot merge the results of many more.
@@ -142,6 +144,7 @@ impl ParallelScan {
             queue: Mutex::new(MorselQueue::new(range.clone(), after.clone(), bits)),
             changed: Condvar::new(),
             ahead: AtomicUsize::new(2 * MORSELS_PER_THREAD),
+            has_missed_cache: AtomicBool::new(false),
         };
         let mut position = Some(after);
         let stopped = with_helpers(|helpers| {
@@ -188,6 +191,9 @@ impl ParallelScan {
             let mut queue = round.queue.lock();
             if let Some((scanned, through)) = queue.pop() {
                 drop(queue);
+                if scanned.is_err() && round.has_missed_cache.load(Ordering::Relaxed) {
+                    return Ok(None);
+                }
                 let Some(scanned) = self.accept(scanned, step) else { return Ok(None) };
                 *position = through;
                 if let Some(stopped) = round.merge(scanned, step)? {
@@ -234,6 +240,8 @@ struct Round<'a> {
     changed: Condvar,
     /// The number of unmerged morsels at which no more are started; zero once the round is closed.
     ahead: AtomicUsize,
+    /// Set when a morsel has failed for a reason that need not recur in the next round.
+    has_missed_cache: AtomicBool,
 }
 
 /// A finished morsel.
@@ -262,7 +270,19 @@ impl Round<'_> {
     }
 
     fn claim(&self, queue: &mut MorselQueue<Scanned>) -> Option<Morsel> {
-        queue.claim(self.ahead.load(Ordering::Relaxed), |after| self.first_key(after))
+        queue.claim(self.ahead.load(Ordering::Relaxed), |after| {
+            self.read_cached(|| self.first_key(after))
+        })
+    }
+
+    /// Runs `read`, and fails if it would have to wait for a slow disk.
+    fn read_cached<T>(&self, read: impl FnOnce() -> Result<T>) -> Result<T> {
+        let (result, misses) = cache_only(read);
+        if misses.is_empty() {
+            return result;
+        }
+        self.has_missed_cache.store(true, Ordering::Relaxed);
+        Err(local_failure(EngineError::NotCached))
     }
 
     /// Runs one step of a helper.
@@ -311,7 +331,7 @@ impl Round<'_> {
         };
         let mut slice = TimeSlice::of(MORSEL_TIME_MAX);
         let run = || scan.run(self.view, &watch, &mut slice, u64::MAX, &mut visit);
-        let stopped = catch_abort(run).flatten();
+        let stopped = self.read_cached(|| catch_abort(run).flatten());
         let is_cut_short = matches!(stopped, Ok(Stopped::Full | Stopped::Yield));
         let scanned = stopped.and_then(|_| stages.take()).map(|result| Scanned {
             result,

@@ -3,9 +3,11 @@
 use crate::node::{SequencingNode, insert};
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{Direction, ReadView};
+use quire_engine::{CacheMiss, Space, check_may_wait};
 use quire_errors::{CommandError, Result};
 use quire_execution::{
     DocumentSource, ForeignPlanner, Query, QueryStep, Scan, ScanAccess, TimeSlice, Watch, choose,
+    local_failure,
 };
 use quire_memory::MemoryBudget;
 use quire_query::filter::Filter;
@@ -28,6 +30,8 @@ struct Request {
     /// Interruption checks by helper threads.
     helper_checks: AtomicU64,
     is_killed_by_helper: bool,
+    /// Every other check of a helper misses the cache.
+    has_cold_data: bool,
 }
 
 struct Lease {
@@ -65,7 +69,13 @@ impl Supervisor for Request {
 impl Watch for Request {
     fn check(&self) -> Result<()> {
         if thread::current().name() == Some("helper") {
-            self.helper_checks.fetch_add(1, Relaxed);
+            let earlier_checks = self.helper_checks.fetch_add(1, Relaxed);
+            if self.has_cold_data && earlier_checks.is_multiple_of(2) {
+                let refusal = check_may_wait(&[CacheMiss::of_key(Space(0), b"")]);
+                return Err(local_failure(
+                    refusal.expect_err("a helper must not wait for the disk"),
+                ));
+            }
         }
         match self.is_killed_by_helper && self.helper_checks.load(Relaxed) > 0 {
             true => Err(CommandError::internal("killed")),
@@ -180,4 +190,20 @@ fn helpers_preserve_results_errors_and_examined_counts() {
     let killed = Arc::new(Request { is_killed_by_helper: true, ..Request::default() });
     let outcome = run(&node, &queries[4], &killed, true);
     assert!(outcome.is_err() || killed.helper_checks.load(Relaxed) == 0);
+}
+
+#[test]
+fn serial_scan_reads_the_data_that_helpers_miss() {
+    let node = loaded();
+    let query = (doc! {}, vec![doc! { "$group": { "_id": "$b", "all": { "$push": "$_id" } } }]);
+    let expected = run(&node, &query, &Arc::default(), false);
+
+    // On a busy machine, a query can end before its helpers are scheduled.
+    let has_missed = (0..1000).any(|_| {
+        let request = Arc::new(Request { has_cold_data: true, ..Request::default() });
+        assert!(run(&node, &query, &request, true) == expected);
+        assert_eq!(request.docs.load(Relaxed), DOCUMENTS as u64);
+        request.helper_checks.load(Relaxed) > 0
+    });
+    assert!(has_missed, "no helper scanned a morsel");
 }
