@@ -71,7 +71,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("storage/documents/src/machine/step/index_entries.rs", 1, "see stored_keys"),
     ("storage/documents/src/read.rs", 1, "strips the id that the scan selected by"),
     ("storage/documents/src/read/time_series.rs", 1, "a prefix is never longer than its key"),
-    ("storage/engine/src/cold_reads.rs", 2, "no read missed the cache; a prefetch, which the reader repeats"),
+    ("storage/engine/src/cold_reads.rs", 1, "no read missed the cache"),
     ("storage/engine/src/rocks/blob_files.rs", 1, "the next check retries"),
     ("storage/engine/src/rocks/disk.rs", 1, "a load with no rest"),
     ("storage/engine/src/rocks/maintenance.rs", 3, "statistics; cleanup in Drop"),

@@ -86,11 +86,6 @@ impl ReadView {
         quire_engine::prefetch(self.reader(), reads);
     }
 
-    /// Like [`ReadView::prefetch`], but fails if the data cannot be loaded.
-    pub fn try_prefetch(&self, reads: impl Fn()) -> Result<(), EngineError> {
-        quire_engine::try_prefetch(self.reader(), reads)
-    }
-
     pub fn get_row(
         &self,
         collection: CollectionId,

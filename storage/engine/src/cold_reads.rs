@@ -162,14 +162,9 @@ pub fn check_may_wait(misses: &[CacheMiss]) -> EngineResult<()> {
 /// Loads the data that `reads` needs in parallel, if the disk under `reader` is slow. `reads` may
 /// run several times or not at all, and must continue after a failed read.
 pub fn prefetch(reader: &dyn Read, reads: impl Fn()) {
-    let _ = try_prefetch(reader, reads);
-}
-
-/// Like [`prefetch`], but fails if the data cannot be loaded.
-pub fn try_prefetch(reader: &dyn Read, reads: impl Fn()) -> EngineResult<()> {
-    let mut failure = None;
-    prefetch_with(reader, reads, |prefetcher, misses| failure = prefetcher.load(&misses));
-    failure.map_or(Ok(()), Err)
+    prefetch_with(reader, reads, |prefetcher, misses| {
+        prefetcher.load(&misses);
+    });
 }
 
 /// Like [`prefetch`], but does not queue behind other reads of large values. It is for applying the log,
@@ -199,7 +194,7 @@ pub fn prefetch_with_priority(reader: &dyn Read, reads: impl Fn()) {
 fn prefetch_with(
     reader: &dyn Read,
     reads: impl Fn(),
-    mut load: impl FnMut(&dyn Prefetcher, Vec<CacheMiss>),
+    load: impl Fn(&dyn Prefetcher, Vec<CacheMiss>),
 ) {
     let Some(prefetcher) = reader.prefetcher() else { return };
     if is_cache_only() {

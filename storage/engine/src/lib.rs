@@ -23,7 +23,7 @@ mod rocks;
 pub use batch::{Batch, BatchOperation};
 pub use cold_reads::{
     CacheMiss, DiskScheduler, Prefetcher, ValueBound, cache_only, check_may_wait, get_each,
-    prefetch, prefetch_with_priority, try_prefetch,
+    prefetch, prefetch_with_priority,
 };
 pub use compaction_backlog::CompactionBacklog;
 pub use engine::{

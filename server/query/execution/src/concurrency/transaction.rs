@@ -222,15 +222,17 @@ impl Transaction {
         })
     }
 
-    /// Loads the stored data that the commit validates against, if the disk is slow. Fails if it cannot be
-    /// loaded, because the commit would repeat that read under the sequencer's lock.
-    pub fn prefetch_for_commit(&self, live: &ReadView) -> Result<()> {
-        let reads = || {
+    /// Loads the stored data that the commit validates against, if the disk is slow. It needs any only for a
+    /// unique index that is being built, because the build ignores write locks.
+    pub fn prefetch_for_commit(&self, live: &ReadView) {
+        if self.building_index_keys == 0 {
+            return;
+        }
+        live.prefetch(|| {
             for UncommittedChange { collection, change, .. } in &self.changes {
-                change.read_inputs(live, collection);
+                change.read_unique_values(live, collection);
             }
-        };
-        live.try_prefetch(reads).map_err(local_failure)
+        });
     }
 
     /// Returns the collection id of each change that is not locked yet.

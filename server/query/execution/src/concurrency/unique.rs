@@ -240,10 +240,15 @@ impl PreparedChange {
 
     /// Reads the stored data that validating this change reads, for prefetching. Ignores the results.
     pub(super) fn read_inputs(&self, view: &ReadView, collection: &Collection) {
-        let row_key = self.row_key.as_deref();
-        if let Some(row_key) = row_key {
+        if let Some(row_key) = &self.row_key {
             let _ = view.get_row(collection.id, row_key, &mut |_| ());
         }
+        self.read_unique_values(view, collection);
+    }
+
+    /// Like [`PreparedChange::read_inputs`], without the row.
+    pub(super) fn read_unique_values(&self, view: &ReadView, collection: &Collection) {
+        let row_key = self.row_key.as_deref();
         for (id, value) in self.new_values().take_while(|_| checkpoint().is_ok()) {
             if let Some(index) = collection.index(*id) {
                 let _ = view.find_row_with_key(index, value, row_key);

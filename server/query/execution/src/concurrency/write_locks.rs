@@ -1,8 +1,8 @@
 //! Write locks that open transactions and [key reservations](super::key_reservation) hold on rows and
 //! unique index values.
 //!
-//! Uniqueness depends on them: a commit does not look up its locked values again, so every writer must
-//! check the locks. A commit still validates the rows that it has read, like any other batch.
+//! Isolation and uniqueness depend on them: a commit does not look up its locked rows and values again, so
+//! every writer must check the locks.
 
 use super::key_names::{KeyNameRef, RowName, ValueName};
 use hashbrown::HashMap;

@@ -116,7 +116,7 @@ impl Sequencer {
     ) -> Result<(Sequenced, Option<CatalogTurn<'_>>), BatchRejection> {
         // The prefetched data could be evicted during this wait.
         self.wait_for_write_throttle().await;
-        transaction.lock().prefetch_for_commit(&self.documents.live())?;
+        transaction.lock().prefetch_for_commit(&self.documents.live());
 
         // Waiting for one turn while holding the other would delay the other tenants.
         let changes_catalog = transaction.lock().created_collections().next().is_some();

@@ -314,6 +314,39 @@ fn unique_values_are_locked_like_rows() {
 }
 
 #[test]
+fn commit_looks_up_its_rows_only_without_its_locks() {
+    for has_locks in [true, false] {
+        let mut primary = Primary::with_rows();
+        let mut transaction = primary.begin();
+        primary.set_in(&mut transaction, 1, 5).unwrap();
+        if !has_locks {
+            primary.control.end_transaction(transaction.id());
+        }
+
+        // Make the table of recent writes inconclusive, as many other writes would.
+        let later = primary.control.next_timestamp(NOW);
+        primary.control.pending.note_external_writes(later);
+
+        // This store has the same catalog but no rows, so a lookup would reject the change.
+        let empty = Primary::new().documents.live();
+        assert_eq!(primary.control.commit(&empty, &mut transaction, NOW).is_ok(), has_locks);
+    }
+}
+
+#[test]
+fn commit_rejects_a_change_that_ignores_an_own_write() {
+    let mut primary = Primary::with_rows();
+    let mut transaction = primary.begin();
+    let outdated = row_in(&mut transaction, "a", 1).unwrap();
+    primary.set_in(&mut transaction, 1, 5).unwrap();
+
+    primary
+        .write_in(&mut transaction, "a", update(1, outdated, doc! { "_id": 1, "n": 6 }))
+        .unwrap();
+    assert!(primary.commit(&mut transaction).is_err());
+}
+
+#[test]
 fn commit_without_its_locks_checks_unique_values() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();

@@ -10,6 +10,7 @@ use crate::concurrency::{
 use crate::local_failure;
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, Layout, NextIds, ReadView, Statements,
+    cache_only,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -230,12 +231,7 @@ impl ConcurrencyControl {
         if !transaction.unchecked.is_empty() {
             return Err(conflict().into());
         }
-        // The locks have kept other writers from the transaction's unique values until now.
-        if self.locks.has(transaction.id) {
-            for locked in transaction.changes.iter_mut().take(transaction.locked) {
-                locked.change.absent_at = Some(Timestamp(u64::MAX));
-            }
-        }
+        self.confirm_locked_changes(transaction);
         self.locks.release(transaction.id);
         transaction.locked = 0;
         check_created(read.catalog(), &transaction.created)?;
@@ -244,10 +240,15 @@ impl ConcurrencyControl {
         let first_part = self.reserve_part_times(size, now_millis);
         let mut draft = Draft::new(changes.len(), now_millis);
         draft.effects.extend(transaction.created.iter().cloned());
-        if let Err(rejection) = self.draft_changes(read, transaction, changes, &mut draft) {
+
+        // The other writers must not wait for a slow disk, so the client repeats the transaction instead.
+        let (drafted, misses) =
+            cache_only(|| self.draft_changes(read, transaction, changes, &mut draft));
+        if let Err(rejection) = drafted {
             self.withdraw();
-            return Err(rejection);
+            return Err(if misses.is_empty() { rejection } else { conflict().into() });
         }
+
         let mut effects = draft.effects;
         let changes_catalog = effects.iter().any(Effect::changes_catalog);
         let (session, txn_number) = (transaction.session, transaction.txn_number);
@@ -261,6 +262,23 @@ impl ConcurrencyControl {
             self.entry(read.catalog(), effects, now_millis)
         };
         Ok(PlannedEntry { changes_catalog, ..entry.with_key_cost(transaction.key_cost) })
+    }
+
+    /// Records that the locks have kept other writers from the transaction's rows and unique values until now,
+    /// so that the commit does not look them up again. A collection that the transaction created needs no locks.
+    fn confirm_locked_changes(&self, transaction: &mut Transaction) {
+        let has_locks = self.locks.has(transaction.id);
+        for locked in transaction.changes.iter_mut().take(transaction.locked) {
+            if !has_locks && !transaction.created_ids.contains(&locked.collection.id) {
+                continue;
+            }
+
+            locked.change.absent_at = Some(Timestamp(u64::MAX));
+            if let Some(seen) = &mut locked.change.seen {
+                // The transaction's own writes get later timestamps, so they are still validated.
+                seen.read_at = self.last;
+            }
+        }
     }
 
     fn draft_changes(
