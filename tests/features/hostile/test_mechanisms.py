@@ -1002,8 +1002,8 @@ def test_queued_cold_read_obeys_its_time_limit(server: Server, client: Client) -
     server.start()
     reads = [{"find": "items", "filter": {"_id": number}, "projection": {"text": 0}} for number in range(6)]
 
-    # Let the server observe a slow disk.
-    eventually(lambda: client.admin.command("ping"), "the client to reconnect")
+    # Cache the index, whose reads are small, and let the server observe a slow disk.
+    eventually(lambda: list(client.hostile.items.find({"_id": {"$gte": 0}}, ["_id"], hint="_id_")), "the client to reconnect")
     with fail_point(client, "quireDisk", "alwaysOn", target="reads", action="delay", delayMS=20):
         client.hostile.command(reads[0])
 

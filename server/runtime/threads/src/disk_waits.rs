@@ -99,7 +99,8 @@ impl DiskScheduler for DiskWaits {
         }
 
         let slot = self.helper_slots.try_acquire(tenant)?;
-        let admitted = if bytes > 0 { Some(self.large_reads.try_admit(bytes)?) } else { None };
+        let admitted =
+            if bytes > 0 { Some(self.large_reads.try_admit(tenant, bytes)?) } else { None };
         Some(Box::new((slot, admitted)))
     }
 

@@ -3,9 +3,12 @@
 //! Among the reads of one size, tenants take turns, and each tenant's reads start in order of arrival. One read
 //! of each size may always run, so that no size starves. Sizes are rounded up to powers of two, so these
 //! together take at most twice the largest.
+//!
+//! A scan needs many reads in a row, and a turn takes long if only one read fits. One *spare* read may therefore
+//! exceed the limit, for a tenant that would otherwise wait for the reads of other tenants.
 
 use parking_lot::{Condvar, Mutex};
-use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_tasks::block_until;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,6 +20,7 @@ pub(super) struct LargeReads {
     bytes_max: usize,
     by_size: Mutex<SizeClasses>,
     read_ended: Condvar,
+    spare: FairSemaphore,
 }
 
 type SizeClasses = BTreeMap<usize, SizeClass>;
@@ -25,24 +29,32 @@ type SizeClasses = BTreeMap<usize, SizeClass>;
 struct SizeClass {
     /// The read that starts next holds the only permit.
     queue: FairSemaphore,
-    running: usize,
+    /// The tenant of each read in progress.
+    running: Vec<Tenant>,
 }
 
 impl Default for SizeClass {
     fn default() -> SizeClass {
-        SizeClass { queue: FairSemaphore::new(1, PermitDuration::TimeSlice), running: 0 }
+        SizeClass { queue: FairSemaphore::new(1, PermitDuration::TimeSlice), running: Vec::new() }
     }
 }
 
 /// Counts as a read in progress until it is dropped.
 pub(super) struct AdmittedRead {
     reads: Arc<LargeReads>,
+    tenant: Tenant,
     size: usize,
+    spare: Option<FairPermit>,
 }
 
 impl LargeReads {
     pub(super) fn new(bytes_max: usize) -> Arc<LargeReads> {
-        Arc::new(LargeReads { bytes_max, by_size: Mutex::default(), read_ended: Condvar::new() })
+        Arc::new(LargeReads {
+            bytes_max,
+            by_size: Mutex::default(),
+            read_ended: Condvar::new(),
+            spare: FairSemaphore::new(1, PermitDuration::TimeSlice),
+        })
     }
 
     /// Blocks until a read of this size may start. Calls `on_wait` regularly, which may unwind to end the wait.
@@ -53,6 +65,12 @@ impl LargeReads {
         on_wait: impl Fn(),
     ) -> AdmittedRead {
         let size = bytes.next_power_of_two();
+        if let Some(admitted) =
+            self.try_admit(tenant, size).or_else(|| self.try_spare(tenant, size))
+        {
+            return admitted;
+        }
+
         let mut pending = self.by_size.lock().entry(size).or_default().queue.acquire(tenant);
         let _first_in_queue = loop {
             match block_until(&mut pending, Some(INTERRUPT_CHECK_EVERY)) {
@@ -63,7 +81,7 @@ impl LargeReads {
 
         loop {
             let mut by_size = self.by_size.lock();
-            if let Some(admitted) = self.try_start(&mut by_size, size) {
+            if let Some(admitted) = self.try_start(&mut by_size, tenant, size) {
                 return admitted;
             }
             self.read_ended.wait_for(&mut by_size, INTERRUPT_CHECK_EVERY);
@@ -73,31 +91,59 @@ impl LargeReads {
     }
 
     /// Starts a read if there is room, and no other read of its size waits.
-    pub(super) fn try_admit(self: &Arc<Self>, bytes: usize) -> Option<AdmittedRead> {
+    pub(super) fn try_admit(
+        self: &Arc<Self>,
+        tenant: Tenant,
+        bytes: usize,
+    ) -> Option<AdmittedRead> {
         let size = bytes.next_power_of_two();
         let mut by_size = self.by_size.lock();
         if by_size.entry(size).or_default().queue.available() == 0 {
             return None;
         }
-        self.try_start(&mut by_size, size)
+        self.try_start(&mut by_size, tenant, size)
     }
 
-    /// A read must fit twice, to leave room for smaller ones.
-    fn try_start(self: &Arc<Self>, by_size: &mut SizeClasses, size: usize) -> Option<AdmittedRead> {
-        let total: usize = by_size.iter().map(|(size, class)| size * class.running).sum();
-        let class = by_size.entry(size).or_default();
-        if class.running > 0 && total + 2 * size > self.bytes_max {
+    fn try_spare(self: &Arc<Self>, tenant: Tenant, size: usize) -> Option<AdmittedRead> {
+        let by_size = self.by_size.lock();
+        let running = &by_size.get(&size)?.running;
+        if running.is_empty() || running.contains(&tenant) {
             return None;
         }
 
-        class.running += 1;
-        Some(AdmittedRead { reads: self.clone(), size })
+        let spare = Some(self.spare.try_acquire(tenant)?);
+        Some(AdmittedRead { reads: self.clone(), tenant, size, spare })
+    }
+
+    /// A read must fit twice, to leave room for smaller ones.
+    fn try_start(
+        self: &Arc<Self>,
+        by_size: &mut SizeClasses,
+        tenant: Tenant,
+        size: usize,
+    ) -> Option<AdmittedRead> {
+        let total: usize = by_size.iter().map(|(size, class)| size * class.running.len()).sum();
+        let class = by_size.entry(size).or_default();
+        if !class.running.is_empty() && total + 2 * size > self.bytes_max {
+            return None;
+        }
+
+        class.running.push(tenant);
+        Some(AdmittedRead { reads: self.clone(), tenant, size, spare: None })
     }
 }
 
 impl Drop for AdmittedRead {
     fn drop(&mut self) {
-        self.reads.by_size.lock().entry(self.size).or_default().running -= 1;
+        if self.spare.is_some() {
+            return;
+        }
+
+        let mut by_size = self.reads.by_size.lock();
+        let running = &mut by_size.entry(self.size).or_default().running;
+        if let Some(position) = running.iter().position(|tenant| *tenant == self.tenant) {
+            running.swap_remove(position);
+        }
         self.reads.read_ended.notify_all();
     }
 }
@@ -127,7 +173,8 @@ mod tests {
             order.lock().push(position);
         };
 
-        let first = reads.try_admit(16).unwrap();
+        let first = reads.try_admit(Tenant::ANONYMOUS, 16).unwrap();
+        let _spare = reads.try_spare(Tenant::of_database("spare"), 16).unwrap();
         thread::scope(|scope| {
             for position in 0..databases.len() {
                 scope.spawn(move || read(position));
@@ -136,9 +183,25 @@ mod tests {
 
             let _no_read_ends = order.lock();
             drop(first);
-            assert!(reads.try_admit(16).is_none(), "a new read overtook the waiting ones");
+            assert!(
+                reads.try_admit(Tenant::ANONYMOUS, 16).is_none(),
+                "a new read overtook the waiting ones"
+            );
         });
         order.into_inner()
+    }
+
+    #[test]
+    fn only_one_read_of_another_tenant_exceeds_the_limit() {
+        let [hostile, other, third] = ["a", "b", "c"].map(Tenant::of_database);
+        let reads = LargeReads::new(16);
+        let _running = reads.try_admit(hostile, 16).unwrap();
+        assert!(reads.try_spare(hostile, 16).is_none());
+
+        for _ in 0..3 {
+            let _spare = reads.admit(other, 16, || unreachable!("the read had to wait"));
+            assert!(reads.try_spare(third, 16).is_none());
+        }
     }
 
     #[test]
@@ -149,15 +212,15 @@ mod tests {
     #[test]
     fn small_reads_do_not_starve_a_large_one() {
         let reads = LargeReads::new(64);
-        let small = Vec::from_iter(std::iter::from_fn(|| reads.try_admit(4)));
+        let small = Vec::from_iter(std::iter::from_fn(|| reads.try_admit(Tenant::ANONYMOUS, 4)));
         assert_eq!(small.len(), 15);
-        assert!(reads.try_admit(16).is_some());
+        assert!(reads.try_admit(Tenant::ANONYMOUS, 16).is_some());
     }
 
     #[test]
     fn aborted_reads_leave_the_queue() {
         let reads = LargeReads::new(16);
-        let running = reads.try_admit(16).unwrap();
+        let running = reads.try_admit(Tenant::ANONYMOUS, 16).unwrap();
 
         // The second read waits behind the first, and its abort ends both.
         let second = || drop(reads.admit(Tenant::ANONYMOUS, 16, || resume_unwind(Box::new(()))));
@@ -165,6 +228,6 @@ mod tests {
         assert!(catch_unwind(AssertUnwindSafe(first)).is_err());
 
         drop(running);
-        assert!(reads.try_admit(16).is_some());
+        assert!(reads.try_admit(Tenant::ANONYMOUS, 16).is_some());
     }
 }
