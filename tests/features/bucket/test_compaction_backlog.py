@@ -16,7 +16,7 @@ from pymongo.errors import NotPrimaryError, OperationFailure, PyMongoError
 from harness.buckets import assert_equal_states, flags, settle
 from harness.proxy import Proxy
 from harness.replica_set import ReplicaSet
-from harness.server import Server
+from harness.server import TEST_COMMANDS, Server
 from harness.waiting import eventually
 
 THROTTLED = 7600009
@@ -155,6 +155,22 @@ def test_secondary_with_a_backlog_pauses_and_catches_up(url, proxy):
 
         primary.start()
         assert_equal_states(cluster)
+
+
+@pytest.mark.tier3
+def test_paused_secondaries_with_a_long_log_elect_a_primary():
+    with ReplicaSet(auth=True).start(3, *TEST_COMMANDS) as cluster:
+        primary = cluster.primary()
+        secondaries = cluster.secondaries()
+        assert_equal_states(cluster)
+        for member in secondaries:
+            cluster.direct(member).admin.command("configureFailPoint", "rsSyncApplyStop", mode="alwaysOn")
+        cluster.direct(primary).shop.items.insert_many({"text": bytes(100_000)} for _ in range(6000))
+
+        primary.kill()
+        elected = eventually(lambda: [member for member in secondaries if cluster.hello(member)["isWritablePrimary"]], "an election")
+        assert cluster.direct(elected[0]).shop.items.count_documents({}) == 6000
+        assert cluster.direct(elected[0]).admin.command("replSetGetStatus")["term"] < 10
 
 
 @pytest.mark.tier3

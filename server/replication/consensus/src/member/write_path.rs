@@ -222,6 +222,12 @@ impl Member {
             let was_paused = self.applier.is_paused();
             let step = self.applier.next_step(&*self.log, &*self.machine, &self.core, is_due);
             if self.applier.is_paused() != was_paused {
+                tracing::info!(
+                    target: "REPL",
+                    id = 7_600_011,
+                    paused = !was_paused,
+                    "Paused or resumed applying the log"
+                );
                 self.set_candidacy(self.candidacy);
             }
 

@@ -8,7 +8,9 @@ use crate::Membership;
 use quire_log::{AppliedPosition, Entry, HardState, LogError, LogIndex, LogStore, Timestamp};
 use raft::eraftpb::{self, ConfState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
+use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Size limit of the cache of recent entries.
@@ -23,6 +25,8 @@ pub(super) struct LogView {
     applied: AppliedPosition,
     recent: VecDeque<Entry>,
     recent_bytes: usize,
+    /// Committed entries that were searched, and contain no membership change.
+    searched: RefCell<Range<u64>>,
 }
 
 impl LogView {
@@ -44,6 +48,7 @@ impl LogView {
             applied,
             recent: VecDeque::new(),
             recent_bytes: 0,
+            searched: RefCell::default(),
         }
     }
 
@@ -112,13 +117,17 @@ impl LogView {
         })
     }
 
-    /// Returns the first membership change in `low..high`.
+    /// Returns the first membership change in `low..high`, which must be committed.
+    ///
+    /// Each campaign starts with this search, and a member answers no vote request meanwhile. If the search
+    /// were repeated, members with a long backlog would split their votes in every election.
     pub(super) fn find_membership_change(
         &self,
         low: u64,
         high: u64,
     ) -> raft::Result<Option<eraftpb::Entry>> {
-        let mut next = low;
+        let mut searched = self.searched.borrow_mut();
+        let mut next = if searched.contains(&low) { searched.end } else { low };
         while next < high {
             let entries = self.read(next, high, READ_BYTES_MAX)?;
             let last = entries.last().ok_or(StorageError::Unavailable)?;
@@ -127,6 +136,7 @@ impl LogView {
             if let Some(change) = entries.into_iter().find(convert::is_membership_change) {
                 return Ok(Some(change));
             }
+            *searched = low..next;
         }
         Ok(None)
     }
@@ -232,5 +242,58 @@ impl Storage for LogView {
         metadata.term = self.applied.term.0;
         metadata.set_conf_state(self.membership.clone());
         Ok(snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_log::{EntryKind, MemorySegments, SegmentLog, Term};
+
+    const LAST: u64 = 8;
+
+    fn view_with_changes_at(changes: &[u64]) -> LogView {
+        let entry = |index| Entry {
+            index: LogIndex(index),
+            term: Term(1),
+            timestamp: Timestamp(index),
+            kind: if changes.contains(&index) {
+                EntryKind::Configuration
+            } else {
+                EntryKind::Effects
+            },
+            payload: vec![0].into(),
+        };
+        let log = SegmentLog::open(Arc::new(MemorySegments::default()), 1 << 20).unwrap();
+        log.append(&Vec::from_iter((1..=LAST).map(entry)), None).unwrap();
+
+        let membership = Membership::default();
+        LogView::new(Arc::new(log), HardState::default(), &membership, AppliedPosition::default())
+    }
+
+    #[test]
+    fn earlier_searches_hide_no_membership_change() {
+        let changes = [3, 7];
+        let view = view_with_changes_at(&changes);
+        let ranges = || (1..=LAST).flat_map(|low| (low..=LAST + 1).map(move |high| low..high));
+
+        for earlier in ranges() {
+            for range in ranges() {
+                view.find_membership_change(earlier.start, earlier.end).unwrap();
+                let found = view.find_membership_change(range.start, range.end).unwrap();
+                let expected = changes.into_iter().find(|change| range.contains(change));
+                assert_eq!(found.map(|entry| entry.index), expected, "{range:?} after {earlier:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn searched_entries_are_not_read_again() {
+        let view = view_with_changes_at(&[]);
+        assert_eq!(view.find_membership_change(1, LAST + 1), Ok(None));
+
+        // Reading a purged entry would fail.
+        view.log.restart_after(LogIndex(LAST), Term(1)).unwrap();
+        assert_eq!(view.find_membership_change(2, LAST + 1), Ok(None));
     }
 }
