@@ -334,6 +334,17 @@ fn commit_looks_up_its_rows_only_without_its_locks() {
 }
 
 #[test]
+fn first_commit_of_a_new_primary_does_not_look_up_its_rows() {
+    let mut primary = Primary::with_rows();
+    primary.lose();
+    let mut transaction = primary.begin();
+    primary.set_in(&mut transaction, 1, 5).unwrap();
+
+    let empty = Primary::new().documents.live();
+    assert!(primary.control.commit(&empty, &mut transaction, NOW).is_ok());
+}
+
+#[test]
 fn commit_rejects_a_change_that_ignores_an_own_write() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();

@@ -266,7 +266,10 @@ impl ConcurrencyControl {
 
     /// Records that the locks have kept other writers from the transaction's rows and unique values until now,
     /// so that the commit does not look them up again. A collection that the transaction created needs no locks.
-    fn confirm_locked_changes(&self, transaction: &mut Transaction) {
+    fn confirm_locked_changes(&mut self, transaction: &mut Transaction) {
+        // After a restart or failover, the table of recent writes only starts at the next timestamp.
+        self.last = self.last.next();
+
         let has_locks = self.locks.has(transaction.id);
         for locked in transaction.changes.iter_mut().take(transaction.locked) {
             if !has_locks && !transaction.created_ids.contains(&locked.collection.id) {
