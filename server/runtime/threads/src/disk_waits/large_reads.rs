@@ -5,16 +5,21 @@
 //! together take at most twice the largest.
 //!
 //! A scan needs many reads in a row, and a turn takes long if only one read fits. One *spare* read may therefore
-//! exceed the limit, for a tenant that would otherwise wait for the reads of other tenants.
+//! exceed the limit, for a tenant that would otherwise wait for a tenant with at least twice its recent read time.
+//! Tenants that keep the queue full have similar read times, and so leave the spare read to the others.
 
 use parking_lot::{Condvar, Mutex};
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_tasks::block_until;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(100);
+/// How often a waiting read checks for interruption, and for the spare read.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+const READ_TIME_HALF_LIFE: Duration = Duration::from_secs(5);
+const READ_TIME_NEGLIGIBLE: Duration = Duration::from_millis(1);
 
 pub(super) struct LargeReads {
     bytes_max: usize,
@@ -29,20 +34,56 @@ type SizeClasses = BTreeMap<usize, SizeClass>;
 struct SizeClass {
     /// The read that starts next holds the only permit.
     queue: FairSemaphore,
-    /// The tenant of each read in progress.
-    running: Vec<Tenant>,
+    running: Vec<RunningRead>,
+    /// The total duration of each tenant's completed reads, which decays exponentially.
+    read_times: HashMap<Tenant, Duration>,
+    decayed_at: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+struct RunningRead {
+    tenant: Tenant,
+    started: Instant,
 }
 
 impl Default for SizeClass {
     fn default() -> SizeClass {
-        SizeClass { queue: FairSemaphore::new(1, PermitDuration::TimeSlice), running: Vec::new() }
+        SizeClass {
+            queue: FairSemaphore::new(1, PermitDuration::TimeSlice),
+            running: Vec::new(),
+            read_times: HashMap::new(),
+            decayed_at: Instant::now(),
+        }
+    }
+}
+
+impl SizeClass {
+    fn record_read(&mut self, tenant: Tenant, duration: Duration, now: Instant) {
+        let half_lives = (now - self.decayed_at).div_duration_f64(READ_TIME_HALF_LIFE);
+        if half_lives >= 1.0 {
+            for time in self.read_times.values_mut() {
+                *time = time.mul_f64((-half_lives).exp2());
+            }
+            self.read_times.retain(|_, time| *time > READ_TIME_NEGLIGIBLE);
+            self.decayed_at = now;
+        }
+
+        *self.read_times.entry(tenant).or_default() += duration;
+    }
+
+    fn may_use_spare(&self, tenant: Tenant, now: Instant) -> bool {
+        let read_time = |tenant| self.read_times.get(&tenant).copied().unwrap_or(Duration::ZERO);
+        let is_heavier = |other: &RunningRead| {
+            read_time(other.tenant) + (now - other.started) >= 2 * read_time(tenant)
+        };
+        self.running.iter().all(|read| read.tenant != tenant) && self.running.iter().any(is_heavier)
     }
 }
 
 /// Counts as a read in progress until it is dropped.
 pub(super) struct AdmittedRead {
     reads: Arc<LargeReads>,
-    tenant: Tenant,
+    read: RunningRead,
     size: usize,
     spare: Option<FairPermit>,
 }
@@ -65,15 +106,16 @@ impl LargeReads {
         on_wait: impl Fn(),
     ) -> AdmittedRead {
         let size = bytes.next_power_of_two();
-        if let Some(admitted) =
-            self.try_admit(tenant, size).or_else(|| self.try_spare(tenant, size))
-        {
+        if let Some(admitted) = self.try_admit(tenant, size) {
             return admitted;
         }
 
         let mut pending = self.by_size.lock().entry(size).or_default().queue.acquire(tenant);
         let _first_in_queue = loop {
-            match block_until(&mut pending, Some(INTERRUPT_CHECK_EVERY)) {
+            if let Some(admitted) = self.try_spare(tenant, size) {
+                return admitted;
+            }
+            match block_until(&mut pending, Some(CHECK_EVERY)) {
                 Some(permit) => break permit,
                 None => on_wait(),
             }
@@ -84,8 +126,12 @@ impl LargeReads {
             if let Some(admitted) = self.try_start(&mut by_size, tenant, size) {
                 return admitted;
             }
-            self.read_ended.wait_for(&mut by_size, INTERRUPT_CHECK_EVERY);
+            self.read_ended.wait_for(&mut by_size, CHECK_EVERY);
             drop(by_size);
+
+            if let Some(admitted) = self.try_spare(tenant, size) {
+                return admitted;
+            }
             on_wait();
         }
     }
@@ -105,14 +151,13 @@ impl LargeReads {
     }
 
     fn try_spare(self: &Arc<Self>, tenant: Tenant, size: usize) -> Option<AdmittedRead> {
-        let by_size = self.by_size.lock();
-        let running = &by_size.get(&size)?.running;
-        if running.is_empty() || running.contains(&tenant) {
+        let read = RunningRead { tenant, started: Instant::now() };
+        if !self.by_size.lock().get(&size)?.may_use_spare(tenant, read.started) {
             return None;
         }
 
         let spare = Some(self.spare.try_acquire(tenant)?);
-        Some(AdmittedRead { reads: self.clone(), tenant, size, spare })
+        Some(AdmittedRead { reads: self.clone(), read, size, spare })
     }
 
     /// A read must fit twice, to leave room for smaller ones.
@@ -128,21 +173,24 @@ impl LargeReads {
             return None;
         }
 
-        class.running.push(tenant);
-        Some(AdmittedRead { reads: self.clone(), tenant, size, spare: None })
+        let read = RunningRead { tenant, started: Instant::now() };
+        class.running.push(read);
+        Some(AdmittedRead { reads: self.clone(), read, size, spare: None })
     }
 }
 
 impl Drop for AdmittedRead {
     fn drop(&mut self) {
+        let now = Instant::now();
+        let mut by_size = self.reads.by_size.lock();
+        let class = by_size.entry(self.size).or_default();
+        class.record_read(self.read.tenant, now - self.read.started, now);
         if self.spare.is_some() {
             return;
         }
 
-        let mut by_size = self.reads.by_size.lock();
-        let running = &mut by_size.entry(self.size).or_default().running;
-        if let Some(position) = running.iter().position(|tenant| *tenant == self.tenant) {
-            running.swap_remove(position);
+        if let Some(position) = class.running.iter().position(|read| *read == self.read) {
+            class.running.swap_remove(position);
         }
         self.reads.read_ended.notify_all();
     }
@@ -150,11 +198,18 @@ impl Drop for AdmittedRead {
 
 #[cfg(test)]
 mod tests {
-    use super::{LargeReads, Tenant};
+    use super::{LargeReads, RunningRead, SizeClass, Tenant};
     use parking_lot::Mutex;
     use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
     use std::sync::{Barrier, Once};
     use std::thread;
+    use std::time::{Duration, Instant};
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    fn record_long_read(reads: &LargeReads, tenant: Tenant) {
+        reads.by_size.lock().entry(16).or_default().record_read(tenant, HOUR, Instant::now());
+    }
 
     /// Queues one read for each of the databases, and returns their positions in the order in which they start.
     fn start_order(databases: &[&str]) -> Vec<usize> {
@@ -197,11 +252,45 @@ mod tests {
         let reads = LargeReads::new(16);
         let _running = reads.try_admit(hostile, 16).unwrap();
         assert!(reads.try_spare(hostile, 16).is_none());
+        record_long_read(&reads, hostile);
 
         for _ in 0..3 {
             let _spare = reads.admit(other, 16, || unreachable!("the read had to wait"));
             assert!(reads.try_spare(third, 16).is_none());
         }
+    }
+
+    #[test]
+    fn heavy_tenants_leave_the_spare_read_to_a_light_one() {
+        let [first, second, light] = ["a", "b", "c"].map(Tenant::of_database);
+        let mut class = SizeClass::default();
+        let now = class.decayed_at;
+        class.running.push(RunningRead { tenant: first, started: now });
+        for (tenant, millis) in [(first, 900), (second, 700), (light, 30), (light, 40)] {
+            class.record_read(tenant, Duration::from_millis(millis), now);
+        }
+        assert!(!class.may_use_spare(second, now));
+        assert!(class.may_use_spare(light, now));
+
+        // A read counts before it ends.
+        assert!(class.may_use_spare(second, now + Duration::from_secs(1)));
+
+        // Old reads are forgotten.
+        class.record_read(first, Duration::from_millis(100), now + HOUR);
+        assert!(class.may_use_spare(second, now));
+        assert_eq!(class.read_times.len(), 1);
+    }
+
+    #[test]
+    fn queued_read_takes_the_spare_one_when_it_is_free() {
+        let [hostile, other] = ["a", "b"].map(Tenant::of_database);
+        let reads = LargeReads::new(16);
+        let _running = reads.try_admit(hostile, 16).unwrap();
+        record_long_read(&reads, hostile);
+
+        let spare = Mutex::new(reads.try_spare(other, 16));
+        let end_spare = || drop(spare.lock().take().expect("the read continued to wait"));
+        assert!(reads.admit(other, 16, end_spare).spare.is_some());
     }
 
     #[test]
