@@ -19,6 +19,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The size of a chunk, the unit in which table files are downloaded, cached and evicted.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
@@ -33,6 +34,9 @@ pub(crate) const PART_BYTES: usize = PART_CHUNKS * CHUNK_BYTES;
 
 const DOWNLOAD_ATTEMPTS: usize = 2;
 
+/// The memory that one chunk can take during its download, which copies it between several buffers.
+const DOWNLOADING_CHUNK_BYTES: usize = 4 * CHUNK_BYTES;
+
 /// Transfers table files to and from the bucket, and tracks whether the bucket is available.
 pub struct TableObjects {
     pub(crate) bucket: Arc<dyn Bucket>,
@@ -40,6 +44,8 @@ pub struct TableObjects {
     pub(crate) expected_id: OnceLock<u64>,
     /// The circuit breaker: while this is `Some`, downloads fail immediately with this message.
     outage: Mutex<Option<String>>,
+    /// One permit for each chunk that downloads may add to the requested ones.
+    readahead_chunks: Semaphore,
     /// The number of reads that were served from the local disk, excluding compactions.
     pub(crate) hits: AtomicU64,
     /// The number of reads that needed a download, excluding compactions.
@@ -47,14 +53,22 @@ pub struct TableObjects {
 }
 
 impl TableObjects {
-    pub fn new(bucket: Arc<dyn Bucket>) -> TableObjects {
+    /// `readahead_bytes` limits the memory that all downloads together use for readahead.
+    pub fn new(bucket: Arc<dyn Bucket>, readahead_bytes: usize) -> TableObjects {
         TableObjects {
             bucket,
             expected_id: OnceLock::new(),
             outage: Mutex::new(None),
+            readahead_chunks: Semaphore::new(readahead_bytes / DOWNLOADING_CHUNK_BYTES),
             hits: AtomicU64::new(0),
             misses: AtomicU64::new(0),
         }
+    }
+
+    /// Reserves up to `chunks` of readahead without waiting, and leaves at least as many for other downloads.
+    pub(crate) fn reserve_readahead(&self, chunks: usize) -> Option<SemaphorePermit<'_>> {
+        let granted = chunks.min(self.readahead_chunks.available_permits() / 2);
+        self.readahead_chunks.try_acquire_many(granted as u32).ok()
     }
 
     /// Returns false if the last health check of the bucket failed. Sends no request.

@@ -112,7 +112,7 @@ impl Tiering {
     pub fn open(options: TieringOptions, store: RocksOptions) -> io::Result<TieredStorage> {
         let binding = BucketBinding::read(&options.data_directory)?;
         let bucket = quire_object_store::open(&options.url, binding.is_none())?;
-        let objects = Arc::new(TableObjects::new(bucket));
+        let objects = Arc::new(TableObjects::new(bucket, store.reader_bytes));
 
         let seed_sources = match binding {
             Some(binding) => {

@@ -16,7 +16,8 @@ pub(super) fn open(options: &RocksOptions) -> Arc<dyn Engine> {
     )
     .unwrap();
     let holder = Mutex::new(Holder::register(&*bucket, 1, 1, 0).unwrap());
-    let cache = TableCache::load(&options.path, Arc::new(TableObjects::new(bucket))).unwrap();
+    let objects = Arc::new(TableObjects::new(bucket, options.reader_bytes));
+    let cache = TableCache::load(&options.path, objects).unwrap();
     let files = Arc::new(Evicting(Arc::new((cache, holder))));
     Arc::new(
         RocksEngine::open(RocksOptions {

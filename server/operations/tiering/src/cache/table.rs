@@ -42,6 +42,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering::SeqCst};
+use tokio::sync::SemaphorePermit;
 
 /// The chunk is not on the local disk.
 const ABSENT: u8 = 0;
@@ -293,10 +294,10 @@ impl CachedTable {
         kind: TableRead,
     ) -> io::Result<()> {
         let requested = chunks_of(offset..offset + buffer.len());
-        let chunks = match kind {
+        let (chunks, _readahead) = match kind {
             TableRead::LocalOnly => return Err(io::ErrorKind::WouldBlock.into()),
             TableRead::Normal => self.with_readahead(requested),
-            TableRead::Compaction => requested,
+            TableRead::Compaction => (requested, None),
         };
 
         let data = match self.objects.download(object, self.bytes, chunks.clone()) {
@@ -327,17 +328,27 @@ impl CachedTable {
     /// Context readahead, as in Linux: a run of recently used chunks on one side of the miss
     /// indicates a scan, so about twice as many chunks are fetched on the other side. This needs no
     /// state per scan.
-    fn with_readahead(&self, chunks: Range<usize>) -> Range<usize> {
+    ///
+    /// Hundreds of point reads can miss at the end of such a run, so the added chunks need a reservation,
+    /// which the caller keeps during the download.
+    fn with_readahead(&self, chunks: Range<usize>) -> (Range<usize>, Option<SemaphorePermit<'_>>) {
         let preceding = (0..chunks.start).rev();
         let following = chunks.end..self.metadata_start();
-        let forward = self.readahead_length(preceding.clone(), following.clone());
-        let backward = self.readahead_length(following, preceding);
+        let wanted_forward = self.readahead_length(preceding.clone(), following.clone());
+        let wanted_backward = self.readahead_length(following, preceding);
+
+        let Some(reserved) = self.objects.reserve_readahead(wanted_forward + wanted_backward)
+        else {
+            return (chunks, None);
+        };
+        let forward = wanted_forward.min(reserved.num_permits());
+        let backward = reserved.num_permits() - forward;
 
         // A large file is stored as several objects, and a download cannot span two of them.
         let part_start = chunks.start / PART_CHUNKS * PART_CHUNKS;
         let start = (chunks.start - backward).max(part_start);
         let end = (chunks.end + forward).min(part_start + PART_CHUNKS);
-        start..end
+        (start..end, Some(reserved))
     }
 
     /// Returns how many chunks to prefetch for a scan in one direction. `behind` yields the chunks

@@ -24,7 +24,7 @@ impl Fixture {
         fs::write(directory.path().join("CURRENT"), "MANIFEST").unwrap();
 
         let bucket = MemoryBucket::default();
-        let objects = Arc::new(TableObjects::new(Arc::new(bucket.clone())));
+        let objects = Arc::new(TableObjects::new(Arc::new(bucket.clone()), 64 << 20));
         let cache = TableCache::load(directory.path(), objects).unwrap();
         cache.evict(0, &[]).unwrap();
         assert_eq!(cache.tables()[0].local_bytes(), FILE_BYTES, "not uploaded yet");
@@ -64,6 +64,23 @@ fn scans_in_both_directions_read_ahead() {
         }
         assert!(fixture.cache.objects.misses.load(SeqCst) < 16);
     }
+}
+
+#[test]
+fn concurrent_downloads_share_a_limit_on_readahead() {
+    let fixture = Fixture::evicted();
+    let objects = &fixture.cache.objects;
+    let others = Vec::from_iter((0..300).map(|_| objects.reserve_readahead(64).unwrap()));
+    assert_eq!(others.iter().map(|reserved| reserved.num_permits()).sum::<usize>(), 255);
+
+    for chunk in 0..20 {
+        fixture.read(chunk * CHUNK_BYTES, TableRead::Normal).unwrap();
+    }
+    assert_eq!(fixture.table().local_bytes(), 20 * CHUNK_BYTES);
+
+    drop(others);
+    fixture.read(20 * CHUNK_BYTES, TableRead::Normal).unwrap();
+    assert!(fixture.table().local_bytes() > 40 * CHUNK_BYTES);
 }
 
 #[test]
