@@ -5,13 +5,15 @@
 //! is no need to guess: the local disk counts as part of the cache, and every miss is a wait.
 
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
-use super::tombstone_scan::STEP_ENTRIES;
+use super::tombstone_scan::{SKIPPED_MAX, STEP_ENTRIES, interval_to, upper_key};
 use super::tuning::INDEX_PARTITION_BYTES;
 use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
 use crate::{Direction, EngineError, KeyRange, Space, TableFiles};
+use parking_lot::Mutex;
 use quire_allocator::MemoryAccount;
 use rocksdb::{ReadOptions, ReadTier};
+use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::thread;
@@ -41,7 +43,7 @@ const SEARCH_STEP: Duration = Duration::from_millis(5);
 const LOAD_STEP: Duration = Duration::from_millis(300);
 
 /// A load of large values keeps its share of the readers' memory for a whole step, while other tenants wait.
-const LARGE_LOAD_STEP: Duration = Duration::from_millis(20);
+pub(super) const LARGE_LOAD_STEP: Duration = Duration::from_millis(20);
 
 /// The limit on the threads of one parallel load. The [`DiskScheduler`] limits those of all loads.
 const LOAD_THREADS_MAX: usize = 64;
@@ -230,10 +232,13 @@ impl Store {
     /// Loads the misses into the block cache, and returns the first failure.
     fn load_in_parallel(&self, mut misses: &[&CacheMiss]) -> Option<EngineError> {
         let failure = OnceLock::new();
-        let load = |miss: &&CacheMiss| {
-            if let Some(error) = self.load_one(ReadOptions::default(), miss) {
+        let at_tombstones = Mutex::new(Vec::new());
+        let load = |miss: &&CacheMiss| match self.load_one(skipping(SKIPPED_MAX), miss) {
+            Some(error) if skipped_too_many(&error) => at_tombstones.lock().push((*miss).clone()),
+            Some(error) => {
                 failure.get_or_init(|| error);
             }
+            None => {}
         };
 
         while let Some(bound) = misses.iter().map(|miss| miss.value_bound()).max() {
@@ -242,7 +247,35 @@ impl Store {
                 (self.options.on_long_read)();
             }
         }
-        failure.into_inner()
+
+        let load_rest =
+            || at_tombstones.into_inner().iter().find_map(|miss| self.load_tombstones(miss));
+        failure.into_inner().or_else(load_rest).map(to_engine_error)
+    }
+
+    /// Loads one step of the run of tombstones at the start of a range, and returns the failure, if any.
+    fn load_tombstones(&self, miss: &CacheMiss) -> Option<rocksdb::Error> {
+        let CacheMiss::Range { space, value_bound, bounds, direction, .. } = miss else {
+            return None;
+        };
+        let range = as_range(bounds);
+        let mut keys = interval_to(range, upper_key(range)?);
+
+        (self.options.on_long_read)();
+        self.skip_one_cold_step(
+            ReadOptions::default,
+            *value_bound,
+            (*space, *direction),
+            &mut keys,
+        );
+        if keys.is_empty() {
+            return None;
+        }
+
+        // If the step has ended at a failed read, this one reports it.
+        let rest = CacheMiss::of_range(*space, keys.as_range(), *direction, false);
+        let failure = self.disk.wait(*value_bound, || self.load_one(skipping(SKIPPED_MAX), &rest));
+        failure.filter(|error| !skipped_too_many(error))
     }
 
     /// Removes the misses that the cache can answer by now.
@@ -259,12 +292,16 @@ impl Store {
 
     fn is_cached(&self, miss: &CacheMiss) -> bool {
         !self
-            .touch(self.disk.cache_only(ReadOptions::default()), miss, 0)
+            .touch(self.disk.cache_only(skipping(STEP_ENTRIES)), miss, 0)
             .is_err_and(|error| is_cache_miss(&error))
     }
 
     /// Loads one miss into the block cache, and returns the failure, if any.
-    pub(super) fn load_one(&self, mut reads: ReadOptions, miss: &CacheMiss) -> Option<EngineError> {
+    pub(super) fn load_one(
+        &self,
+        mut reads: ReadOptions,
+        miss: &CacheMiss,
+    ) -> Option<rocksdb::Error> {
         let bytes = match miss {
             // RocksDB has no readahead for backward scans.
             CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
@@ -274,14 +311,13 @@ impl Store {
             CacheMiss::Range { .. } | CacheMiss::Key { .. } => 0,
         };
 
-        let loaded = self.disk.measure(|| self.touch(reads, miss, bytes));
-        loaded.err().filter(|error| !skipped_too_many(error)).map(to_engine_error)
+        self.disk.measure(|| self.touch(reads, miss, bytes)).err()
     }
 
     /// Reads a key, or the first entry of a range and about `bytes` more, and discards the data.
     fn touch(
         &self,
-        mut reads: ReadOptions,
+        reads: ReadOptions,
         miss: &CacheMiss,
         mut bytes: usize,
     ) -> Result<(), rocksdb::Error> {
@@ -289,15 +325,16 @@ impl Store {
         let Ok(family) = self.family(*space) else { return Ok(()) };
         match miss {
             CacheMiss::Key { key, .. } => self.db.get_pinned_cf_opt(family, key, &reads).map(drop),
-            CacheMiss::Range { bounds: (lower, upper), direction, .. } => {
-                let (lower, upper) = (lower.as_ref(), upper.as_ref());
-                let range =
-                    KeyRange { lower: lower.map(Vec::as_slice), upper: upper.map(Vec::as_slice) };
-                reads.set_max_skippable_internal_keys(STEP_ENTRIES);
-                let Ok(mut entries) = self.iterator(reads, (*space, *direction), range) else {
+            CacheMiss::Range { bounds, direction, .. } => {
+                let Ok(mut entries) = self.iterator(reads, (*space, *direction), as_range(bounds))
+                else {
                     return Ok(());
                 };
+
+                // The invisible entries in between can be much larger than the counted ones.
+                let started = Instant::now();
                 while let Some((key, value)) = entries.item()
+                    && started.elapsed() < LOAD_STEP
                     && let Some(left) = bytes.checked_sub(key.len() + value.len() + 1)
                 {
                     bytes = left;
@@ -311,6 +348,17 @@ impl Store {
     pub(super) fn prefetcher(&self) -> Option<&dyn Prefetcher> {
         self.disk.needs_prefetching().then_some(self)
     }
+}
+
+/// Returns options with which an iterator gives up after this many consecutive invisible entries.
+fn skipping(entries: u64) -> ReadOptions {
+    let mut reads = ReadOptions::default();
+    reads.set_max_skippable_internal_keys(entries);
+    reads
+}
+
+fn as_range((lower, upper): &(Bound<Vec<u8>>, Bound<Vec<u8>>)) -> KeyRange<'_> {
+    KeyRange { lower: lower.as_ref().map(Vec::as_slice), upper: upper.as_ref().map(Vec::as_slice) }
 }
 
 impl Prefetcher for Store {

@@ -9,21 +9,24 @@
 //! scan can yield or be aborted.
 //!
 //! An iterator also gives up when it misses the block cache, so that the scan can wait for the disk.
+//! Invisible entries can be large, so a read from a slow disk skips only a few of them.
 
 #[cfg(test)]
 mod tests;
 
 use super::Store;
+use super::disk::LARGE_LOAD_STEP;
 use super::empty_ranges::KeyInterval;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::multi_range_scan::remaining_range;
 use super::read::{RocksSnapshot, successor};
-use crate::cold_reads::check_may_wait;
+use crate::cold_reads::{ValueBound, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use quire_file_hook::{SeekEnd, partial_seek};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
+use std::time::Instant;
 
 /// An iterator gives up after skipping this many consecutive tombstones and invisible versions,
 /// which costs about as much as creating a few iterators.
@@ -64,19 +67,11 @@ impl Store {
             return self.family(space).map(|_| ());
         }
         let scan = (space, direction);
-        let mut pass = |range: KeyRange<'_>, limit| {
-            let options = || {
-                let mut reads = ReadOptions::default();
-                reads.set_snapshot(snapshot);
-                reads.set_max_skippable_internal_keys(limit);
-                reads
-            };
-            self.pass(options, scan, range, visit)
-        };
+        let mut pass = |range: KeyRange<'_>, limit| self.pass(snapshot, limit, scan, range, visit);
         // Only copies of a whole key space have no upper bound.
         let Some(to) = upper_key(range) else { return pass(range, NO_LIMIT).map(|_| ()) };
         let (PassEnd::Interrupted, last) = pass(range, SKIPPED_MAX)? else { return Ok(()) };
-        let mut rest = KeyInterval { from: lower_key(range).unwrap_or_default(), to };
+        let mut rest = interval_to(range, to);
         last.iter().for_each(|last| rest.start_after(last, direction));
         let mut limit = SKIPPED_MAX;
         loop {
@@ -114,15 +109,25 @@ impl Store {
     }
 
     /// Like [`visit_all`], but continues with a new iterator after each cache miss, so it never
-    /// returns [`PassEnd::Missed`]. The options must name a snapshot.
+    /// returns [`PassEnd::Missed`]. Skips at most `limit` consecutive entries.
     fn pass(
         &self,
-        options: impl Fn() -> ReadOptions,
+        snapshot: &RocksSnapshot<'_>,
+        limit: u64,
         scan @ (space, direction): (Space, Direction),
         range: KeyRange<'_>,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<(PassEnd, Option<Vec<u8>>)> {
-        let mut entries = self.iterator(self.disk.cache_only(options()), scan, range)?;
+        let options = |limit| {
+            let mut reads = ReadOptions::default();
+            reads.set_snapshot(snapshot);
+            reads.set_max_skippable_internal_keys(limit);
+            reads
+        };
+        // This limit also grows if steps make no progress, and `NO_LIMIT` remains as it is.
+        let cold_limit = limit.div_ceil(LONG_RUN) * SKIPPED_MAX;
+
+        let mut entries = self.iterator(self.disk.cache_only(options(limit)), scan, range)?;
         let (mut last, mut has_loaded) = (None, false);
         loop {
             let (end, reached) = visit_all(entries, direction, visit)?;
@@ -135,20 +140,21 @@ impl Store {
             if rest.is_empty() {
                 return Ok((PassEnd::Exhausted, last));
             }
-            let with_disk = || self.disk.measure(|| self.iterator(options(), scan, rest));
+            let with_disk = |limit| self.disk.measure(|| self.iterator(options(limit), scan, rest));
             if !self.disk.is_slow() {
-                entries = with_disk()?;
+                entries = with_disk(limit)?;
                 continue;
             }
             let miss = self.range_miss(space, rest, direction, has_advanced);
             check_may_wait(std::slice::from_ref(&miss))?;
             entries = if has_loaded && !has_advanced {
-                // The cache did not keep the loaded data, so read the rest directly.
-                self.disk.wait(miss.value_bound(), with_disk)?
+                // The cache did not keep the loaded data, so read the rest directly. If the load has
+                // reached its limit instead, so does this read.
+                self.disk.wait(miss.value_bound(), || with_disk(cold_limit))?
             } else {
                 // Only load the data during the wait, because the visitor needs a CPU.
-                self.disk.wait(miss.value_bound(), || self.load_one(options(), &miss));
-                self.iterator(self.disk.cache_only(options()), scan, rest)?
+                self.disk.wait(miss.value_bound(), || self.load_one(options(cold_limit), &miss));
+                self.iterator(self.disk.cache_only(options(limit)), scan, rest)?
             };
             has_loaded = true;
         }
@@ -166,27 +172,54 @@ impl Store {
             reads.set_snapshot(snapshot);
             reads
         };
-        let mut end = self.seek_one_step(self.without_waiting(options()), scan, keys);
-        if end == SeekEnd::Failed {
-            let miss = self.range_miss(space, keys.as_range(), direction, false);
-            check_may_wait(std::slice::from_ref(&miss))?;
-            end = self.disk.wait(miss.value_bound(), || self.seek_one_step(options(), scan, keys));
-        }
-
-        match (end, direction) {
-            (SeekEnd::At(key), _) => keys.start_at(&key, direction),
-            (SeekEnd::Exhausted, Direction::Forward) => keys.from.clone_from(&keys.to),
-            (SeekEnd::Exhausted, Direction::Backward) => keys.to.clone_from(&keys.from),
-            (SeekEnd::Failed, _) => {}
+        match self.seek(self.without_waiting(options()), STEP_ENTRIES, scan, keys) {
+            SeekEnd::Failed => {
+                let miss = self.range_miss(space, keys.as_range(), direction, false);
+                check_may_wait(std::slice::from_ref(&miss))?;
+                self.skip_one_cold_step(options, miss.value_bound(), scan, keys);
+            }
+            end => advance(keys, end, direction),
         }
         Ok(())
+    }
+
+    /// Makes one step in several short waits for the disk. Stops early at a visible key or a failed read.
+    pub(super) fn skip_one_cold_step(
+        &self,
+        options: impl Fn() -> ReadOptions,
+        bound: ValueBound,
+        scan @ (_, direction): (Space, Direction),
+        keys: &mut KeyInterval,
+    ) {
+        let mut skipped = 0;
+        let mut seek_during_one_wait = || {
+            let started = Instant::now();
+            loop {
+                let before = keys.clone();
+                advance(keys, self.seek(options(), SKIPPED_MAX, scan, &before), direction);
+                // Consecutive seeks overlap, and together must load all that a cache-only step needs.
+                skipped += SKIPPED_MAX / 2;
+
+                if skipped >= STEP_ENTRIES || keys.is_empty() || *keys == before {
+                    return ControlFlow::Break(());
+                }
+                if started.elapsed() >= LARGE_LOAD_STEP {
+                    return ControlFlow::Continue(());
+                }
+            }
+        };
+
+        while self.disk.wait(bound, &mut seek_during_one_wait).is_continue() {
+            (self.options.on_long_read)();
+        }
     }
 
     /// Seeks the first live key of `keys` in the current state, and records the range that it crosses as
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let end = self.seek_one_step(self.without_waiting(ReadOptions::default()), scan, &keys);
+        let end =
+            self.seek(self.without_waiting(ReadOptions::default()), STEP_ENTRIES, scan, &keys);
 
         // The iterator's state is no newer than this.
         let since = self.db.latest_sequence_number();
@@ -198,15 +231,16 @@ impl Store {
         self.empty.end_probe(scan.0, found);
     }
 
-    /// Seeks the first visible key of `keys`, but stops after [`STEP_ENTRIES`] invisible entries.
-    fn seek_one_step(
+    /// Seeks the first visible key of `keys`, but stops after `limit` invisible entries.
+    fn seek(
         &self,
         mut reads: ReadOptions,
+        limit: u64,
         (space, direction): (Space, Direction),
         keys: &KeyInterval,
     ) -> SeekEnd {
         reads.set_iterate_range(keys.from.as_slice()..keys.to.as_slice());
-        reads.set_max_skippable_internal_keys(STEP_ENTRIES);
+        reads.set_max_skippable_internal_keys(limit);
         let Some(family) = self.options.spaces.get(usize::from(space.0)) else {
             return SeekEnd::Failed;
         };
@@ -243,6 +277,16 @@ impl Store {
     }
 }
 
+/// Removes the keys that a seek has crossed.
+fn advance(keys: &mut KeyInterval, end: SeekEnd, direction: Direction) {
+    match (end, direction) {
+        (SeekEnd::At(key), _) => keys.start_at(&key, direction),
+        (SeekEnd::Exhausted, Direction::Forward) => keys.from.clone_from(&keys.to),
+        (SeekEnd::Exhausted, Direction::Backward) => keys.to.clone_from(&keys.from),
+        (SeekEnd::Failed, _) => {}
+    }
+}
+
 /// Visits an iterator's entries. Also returns the last key after which the visitor continued.
 fn visit_all(
     mut entries: DBRawIteratorWithThreadMode<'_, DB>,
@@ -269,6 +313,11 @@ fn visit_all(
     }
 }
 
+/// Returns the keys from the start of `range` up to `to`.
+pub(super) fn interval_to(range: KeyRange<'_>, to: Vec<u8>) -> KeyInterval {
+    KeyInterval { from: lower_key(range).unwrap_or_default(), to }
+}
+
 /// Returns the range's inclusive lower bound.
 fn lower_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
     match range.lower {
@@ -279,7 +328,7 @@ fn lower_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
 }
 
 /// Returns the range's exclusive upper bound.
-fn upper_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
+pub(super) fn upper_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
     match range.upper {
         Bound::Included(key) => Some(successor(key)),
         Bound::Excluded(key) => Some(key.to_vec()),

@@ -2,8 +2,8 @@
 
 use super::{LOAD_STEP, LOAD_THREADS_MAX, SAMPLE_MICROS_MAX, SLOW_MICROS};
 use crate::{
-    Batch, Direction, DiskScheduler, Durability, Engine, KeyRange, Overlay, Read, RocksEngine,
-    RocksOptions, Space, ValueBound, cache_only, prefetch_with_priority,
+    Batch, Direction, DiskScheduler, Durability, Engine, EngineResult, KeyRange, Overlay, Read,
+    RocksEngine, RocksOptions, Space, ValueBound, cache_only, prefetch, prefetch_with_priority,
 };
 use quire_allocator::MemoryAccount;
 use std::ops::ControlFlow;
@@ -277,4 +277,55 @@ fn cache_only_scan_crosses_cached_tombstones() {
     let range = KeyRange::between(&from, &to);
     let scan = || engine.scan(ROWS, range, Direction::Forward, &mut |_, _| unreachable!());
     cache_only(scan).0.unwrap();
+}
+
+fn scanned_keys(
+    reader: &dyn Read,
+    direction: Direction,
+    count: usize,
+) -> EngineResult<Vec<Vec<u8>>> {
+    let mut found = Vec::new();
+    reader.scan(ROWS, KeyRange::between(&key(0), &key(KEYS)), direction, &mut |key, _| {
+        found.push(key.to_vec());
+        if found.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    found.sort();
+    Ok(found)
+}
+
+/// Returns a cold store in which tombstones in the memtable hide all keys but the `live` ones.
+fn cold_engine_with_only(live: &[u32]) -> (RocksEngine, TempDir) {
+    let (engine, directory) = cold_engine(Some(&Arc::default()));
+    let mut batch = Batch::new();
+    for number in (0..KEYS).filter(|number| !live.contains(number)) {
+        batch.delete(ROWS, &key(number));
+    }
+    engine.write(&batch, Durability::Unsynced).unwrap();
+    (engine, directory)
+}
+
+#[test]
+fn cold_runs_of_any_length_hide_no_key() {
+    let mut live = vec![500];
+    for gap in (1..70).chain([600]) {
+        live.push(live.last().unwrap() + gap);
+    }
+    let expected = Vec::from_iter(live.iter().map(|number| key(*number)));
+
+    for direction in [Direction::Forward, Direction::Backward] {
+        let (engine, _directory) = cold_engine_with_only(&live);
+        assert_eq!(scanned_keys(&engine, direction, usize::MAX).unwrap(), expected);
+    }
+}
+
+#[test]
+fn prefetch_crosses_a_cold_run() {
+    for direction in [Direction::Forward, Direction::Backward] {
+        let (engine, _directory) = cold_engine_with_only(&[KEYS / 2]);
+        let first = || scanned_keys(&engine, direction, 1);
+        assert!(cache_only(first).0.is_err());
+
+        prefetch(&engine, || drop(first()));
+        assert_eq!(cache_only(first).0.unwrap(), [key(KEYS / 2)]);
+    }
 }
