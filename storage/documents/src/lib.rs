@@ -39,7 +39,8 @@ pub use effect::{
 pub use format_version::FormatVersion;
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{
-    Documents, JournalContent, RESIDENT_SPACES, RowJournal, StoredBytes, UncommittedState,
+    Documents, ID_PREFIXED_SPACES, JournalContent, RESIDENT_SPACES, RowJournal, StoredBytes,
+    UncommittedState,
 };
 pub use open::{FORMAT_VERSION, OpenError};
 pub use read::{

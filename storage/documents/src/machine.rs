@@ -73,6 +73,9 @@ const BLOCKING_BYTES_MAX: usize = 1 << 20;
 /// The key spaces that applying a log entry depends on. They must stay on the local disk.
 pub const RESIDENT_SPACES: &[Space] = &[space(KeySpace::Meta), space(KeySpace::Sessions)];
 
+/// The key spaces whose keys start with the id of a collection or index.
+pub const ID_PREFIXED_SPACES: &[Space] = &[space(KeySpace::Rows), space(KeySpace::Index)];
+
 /// The replicated document store.
 pub struct Documents {
     engine: Arc<dyn Engine>,

@@ -67,3 +67,22 @@ def test_scan_across_newer_documents_obeys_its_time_limit(s3, url, monkeypatch, 
             with pytest.raises(ExecutionTimeout):
                 hostile.command("find", "items", hint={"$natural": direction}, readConcern=snapshot, maxTimeMS=1000)
             assert status(client)["downloadedBytes"] - before < 50_000_000
+
+
+def test_backward_scan_does_not_read_a_dropped_neighbour(url):
+    with ReplicaSet().start(1, *flags(url, 2)[:-1], "--memoryLimitGB=0.5") as cluster, cluster.client() as client:
+        for database in [client.first, client.hostile, client.other]:
+            database.items.insert_one({"_id": 1})
+        for _ in range(20):
+            client.hostile.items.insert_many({"payload": os.urandom(10_000)} for _ in range(500))
+
+        # The retained snapshot keeps the documents, which the compaction moves into the level of their tombstone.
+        client.first.command("find", "items", readConcern={"level": "snapshot"})
+        client.hostile.items.drop()
+        client.first.items.insert_one({})
+        client.first.command("compact", "items", force=True)
+        settle(client)
+
+        before = status(client)["downloadedBytes"]
+        assert list(client.other.items.find().sort("$natural", -1)) == [{"_id": 1}]
+        assert status(client)["downloadedBytes"] - before < 10_000_000

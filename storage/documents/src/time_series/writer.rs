@@ -342,8 +342,8 @@ impl BlockWriter<'_> {
             KeyRange { lower: done.unwrap_or(all.bounds().0), upper: Bound::Excluded(key) };
         let (mut before, mut bytes, mut outcome) = (StoredBefore::default(), 0, Ok(()));
         let space = self.layer.space();
-        // A backward seek in an empty range ignores the lower bound while it steps over the keys of
-        // a recently dropped collection.
+        // A backward seek in an empty range ignores the lower bound, and reads the blocks of
+        // another partition or collection.
         let mut is_empty = true;
         let mut read_bytes = 0;
         self.stored.scan(space, between, Direction::Forward, &mut |_, value| {

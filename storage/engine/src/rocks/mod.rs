@@ -19,6 +19,7 @@ mod multi_range_scan;
 mod options;
 mod read;
 mod scan_cache;
+mod sentinels;
 #[cfg(test)]
 mod tests;
 mod tombstone_scan;
@@ -147,6 +148,7 @@ impl Store {
         for (space, operation) in batch.iter() {
             let family = self.family(space)?;
             if let BatchOperation::Put { key, .. } | BatchOperation::Delete { key } = operation {
+                debug_assert!(!self.sentinels(space).is_sentinel(key));
                 self.disk.note_written_key(key);
             }
 
@@ -156,6 +158,9 @@ impl Store {
                 // RocksDB rejects a range with reversed bounds.
                 BatchOperation::DeleteRange { from, to } if from < to => {
                     translated.delete_range_cf(family, from, to);
+                    if let Some(sentinel) = self.sentinels(space).after_deletion(from) {
+                        translated.put_cf(family, sentinel, b"");
+                    }
                 }
                 BatchOperation::DeleteRange { .. } => {}
             }

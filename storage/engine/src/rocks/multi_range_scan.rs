@@ -10,7 +10,7 @@
 
 use super::Store;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
-use super::tombstone_scan::SKIPPED_MAX;
+use super::tombstone_scan::{SKIPPED_MAX, lower_key, upper_key};
 use crate::cold_reads::{CacheMiss, Prefetcher, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
@@ -48,21 +48,23 @@ impl Store {
         scan_single: &SingleRangeScanner<'_>,
     ) -> EngineResult<()> {
         let family = self.family(space)?;
-        let ranges: Vec<&KeyRange<'_>> = ranges.iter().filter(|range| !range.is_empty()).collect();
+        let sentinels = self.sentinels(space);
+        let visit = &mut sentinels.hide(visit);
+        let ranges = ranges.iter().map(|range| sentinels.exclude(*range));
+        let ranges: Vec<KeyRange<'_>> = ranges.filter(|range| !range.is_empty()).collect();
+
         let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else { return Ok(()) };
-        let (lowest, highest) = match direction {
-            Direction::Forward => (first.lower, last.upper),
-            Direction::Backward => (last.lower, first.upper),
+        let span = match direction {
+            Direction::Forward => KeyRange { lower: first.lower, upper: last.upper },
+            Direction::Backward => KeyRange { lower: last.lower, upper: first.upper },
         };
         let open = || {
             let mut reads = options();
-            if let Bound::Included(key) | Bound::Excluded(key) = lowest {
-                reads.set_iterate_lower_bound(key);
+            if let Some(from) = lower_key(span) {
+                reads.set_iterate_lower_bound(from);
             }
-            match highest {
-                Bound::Included(key) => reads.set_iterate_upper_bound([key, &[0]].concat()),
-                Bound::Excluded(key) => reads.set_iterate_upper_bound(key),
-                Bound::Unbounded => {}
+            if let Some(to) = upper_key(span) {
+                reads.set_iterate_upper_bound(to);
             }
             reads.set_max_skippable_internal_keys(SKIPPED_MAX);
             self.db.raw_iterator_cf_opt(family, self.disk.cache_only(reads))
@@ -71,7 +73,7 @@ impl Store {
         let mut shared = None;
         let mut last_key = Vec::new();
         let mut prefetched_to = 0;
-        for (position, &range) in ranges.iter().enumerate() {
+        for (position, range) in ranges.iter().enumerate() {
             let entries = shared.get_or_insert_with(open);
             match walk(entries, (range, direction), &mut last_key, visit)? {
                 RangeEnd::Passed => {}
@@ -83,7 +85,7 @@ impl Store {
                     if count < SHORT_RANGE && position >= prefetched_to && self.disk.is_slow() {
                         prefetched_to = position + PREFETCHED_MAX;
                         let miss =
-                            |it: &&KeyRange<'_>| self.range_miss(space, **it, direction, false);
+                            |range: &KeyRange<'_>| self.range_miss(space, *range, direction, false);
                         let ahead = ranges.iter().skip(position).take(PREFETCHED_MAX);
                         let misses: Vec<CacheMiss> = ahead.map(miss).collect();
                         check_may_wait(&misses)?;

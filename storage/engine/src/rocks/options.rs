@@ -35,6 +35,9 @@ pub struct RocksOptions {
     /// Key spaces whose files must stay on the local disk, even with [`RocksOptions::table_files`].
     /// They must not have blob files.
     pub resident_spaces: &'static [Space],
+    /// Key spaces in which each key is longer than the four-byte id that it starts with. The engine reserves
+    /// the ids themselves as keys, so this must not be turned off for an existing store.
+    pub id_prefixed_spaces: &'static [Space],
     /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
@@ -68,6 +71,7 @@ impl RocksOptions {
             hot_key_spaces: &[],
             large_value_spaces: &[],
             resident_spaces: &[],
+            id_prefixed_spaces: &[],
             cache_bytes: 256 << 20,
             memtable_bytes: DEFAULT_MEMTABLE_BYTES,
             reader_bytes: 64 << 20,

@@ -63,6 +63,9 @@ impl Store {
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
+        let sentinels = self.sentinels(space);
+        let range = sentinels.exclude(range);
+        let visit = &mut sentinels.hide(visit);
         if range.is_empty() {
             return self.family(space).map(|_| ());
         }
@@ -319,7 +322,7 @@ pub(super) fn interval_to(range: KeyRange<'_>, to: Vec<u8>) -> KeyInterval {
 }
 
 /// Returns the range's inclusive lower bound.
-fn lower_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
+pub(super) fn lower_key(range: KeyRange<'_>) -> Option<Vec<u8>> {
     match range.lower {
         Bound::Included(key) => Some(key.to_vec()),
         Bound::Excluded(key) => Some(successor(key)),
