@@ -5,7 +5,7 @@
 //! is no need to guess: the local disk counts as part of the cache, and every miss is a wait.
 
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
-use super::tombstone_scan::{SKIPPED_MAX, STEP_ENTRIES, interval_to, upper_key};
+use super::tombstone_scan::{SKIPPED_MAX, STEP_ENTRIES, auxiliary_reads, interval_to, upper_key};
 use super::tuning::INDEX_PARTITION_BYTES;
 use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
@@ -262,12 +262,7 @@ impl Store {
         let mut keys = interval_to(range, upper_key(range)?);
 
         (self.options.on_long_read)();
-        self.skip_one_cold_step(
-            ReadOptions::default,
-            *value_bound,
-            (*space, *direction),
-            &mut keys,
-        );
+        self.skip_one_cold_step(auxiliary_reads, *value_bound, (*space, *direction), &mut keys);
         if keys.is_empty() {
             return None;
         }
@@ -352,7 +347,7 @@ impl Store {
 
 /// Returns options with which an iterator gives up after this many consecutive invisible entries.
 fn skipping(entries: u64) -> ReadOptions {
-    let mut reads = ReadOptions::default();
+    let mut reads = auxiliary_reads();
     reads.set_max_skippable_internal_keys(entries);
     reads
 }

@@ -60,9 +60,11 @@ impl Sentinels {
 
 #[cfg(test)]
 mod tests {
+    use crate::cold_reads::{CacheMiss, Prefetcher};
     use crate::{Batch, Direction, Durability, Engine, KeyRange, Read, Space};
     use crate::{MemoryFileSystem, RocksEngine, RocksOptions};
     use std::ops::ControlFlow;
+    use std::sync::Arc;
 
     const SPACE: Space = Space(0);
 
@@ -98,28 +100,38 @@ mod tests {
         found
     }
 
-    /// Deletes id 255 under a snapshot, and returns the number of blocks that backward scans of id 256 read.
-    fn blocks_read_after_deletion(id_prefixed_spaces: &'static [Space]) -> u64 {
+    fn live_keys() -> [Vec<u8>; 3] {
+        [key(254, 0), key(256, 1), key(256, 9)]
+    }
+
+    /// Returns a store in which id 255 is deleted, and an earlier snapshot. That id starts with a run of tombstones.
+    fn with_deleted_id(id_prefixed_spaces: &'static [Space]) -> (RocksEngine, Arc<dyn Read>) {
         let memory_files = Some(MemoryFileSystem::new().unwrap());
         let options = RocksOptions::data("/data", &["index"]);
         let engine =
             RocksEngine::open(RocksOptions { id_prefixed_spaces, memory_files, ..options })
                 .unwrap();
 
-        let live = [key(254, 0), key(256, 1), key(256, 9)];
         let mut inserts = Batch::new();
-        live.iter().for_each(|key| inserts.put(SPACE, key, &[]));
+        live_keys().iter().for_each(|key| inserts.put(SPACE, key, &[]));
         (0..4000).for_each(|number| inserts.put(SPACE, &key(255, number), &[0; 1000]));
+        (0..100).for_each(|number| inserts.delete(SPACE, &key(255, number)));
         engine.write(&inserts, Durability::Unsynced).unwrap();
 
         let snapshot = engine.snapshot();
         let mut deletion = Batch::new();
         deletion.delete_range(SPACE, &[0, 0, 0, 255], &[0, 0, 1]);
         engine.write(&deletion, Durability::Synced).unwrap();
+        (engine, snapshot)
+    }
 
+    /// Returns the number of blocks that backward scans of id 256 read.
+    fn blocks_read_after_deletion(id_prefixed_spaces: &'static [Space]) -> u64 {
+        let (engine, snapshot) = with_deleted_id(id_prefixed_spaces);
+        let live = live_keys();
         for direction in [Direction::Forward, Direction::Backward] {
             assert_eq!(scan(&engine, &[KeyRange::ALL], direction), live);
-            assert_eq!(scan(&*snapshot, &[KeyRange::ALL], direction).len(), 4003);
+            assert_eq!(scan(&*snapshot, &[KeyRange::ALL], direction).len(), 3903);
         }
 
         let [start, end] = [256, 257].map(u32::to_be_bytes);
@@ -130,6 +142,20 @@ mod tests {
             assert_eq!(scan(&engine, ranges, Direction::Backward), live[1..]);
         }
         data_blocks_read(&engine) - before
+    }
+
+    #[test]
+    fn probes_and_prefetches_stop_within_a_deleted_id() {
+        let (engine, snapshot) = with_deleted_id(&[SPACE]);
+        let [start, end] = [255, 256].map(u32::to_be_bytes);
+        let range = KeyRange::between(&start, &end);
+        let before = data_blocks_read(&engine);
+
+        snapshot
+            .scan(SPACE, range, Direction::Forward, &mut |_, _| ControlFlow::Break(()))
+            .unwrap();
+        engine.store.load(&[CacheMiss::of_range(SPACE, range, Direction::Backward, false)]);
+        assert!(data_blocks_read(&engine) - before < 50);
     }
 
     #[test]

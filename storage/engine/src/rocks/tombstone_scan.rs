@@ -221,8 +221,7 @@ impl Store {
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let end =
-            self.seek(self.without_waiting(ReadOptions::default()), STEP_ENTRIES, scan, &keys);
+        let end = self.seek(self.without_waiting(auxiliary_reads()), STEP_ENTRIES, scan, &keys);
 
         // The iterator's state is no newer than this.
         let since = self.db.latest_sequence_number();
@@ -278,6 +277,20 @@ impl Store {
         }
         Ok(entries)
     }
+}
+
+/// Returns the options for probes and prefetches, which read the current state and return no data.
+///
+/// Their reader's snapshot can have a collection that has since been dropped. RocksDB would cross all of its keys in
+/// one call, so these reads treat them as live.
+pub(super) fn auxiliary_reads() -> ReadOptions {
+    let mut reads = ReadOptions::default();
+    #[expect(
+        deprecated,
+        reason = "RocksDB has no limit on the keys that it skips under a range tombstone"
+    )]
+    reads.set_ignore_range_deletions(true);
+    reads
 }
 
 /// Removes the keys that a seek has crossed.
