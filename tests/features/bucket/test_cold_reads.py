@@ -86,3 +86,26 @@ def test_backward_scan_does_not_read_a_dropped_neighbour(url):
         before = status(client)["downloadedBytes"]
         assert list(client.other.items.find().sort("$natural", -1)) == [{"_id": 1}]
         assert status(client)["downloadedBytes"] - before < 10_000_000
+
+
+def test_snapshot_read_does_not_cross_a_dropped_index(url):
+    with ReplicaSet().start(1, *flags(url, 2)[:-1], "--memoryLimitGB=0.5") as cluster, cluster.client() as client:
+        hostile = client.hostile
+        hostile.first.insert_one({})
+        hostile.items.create_index("key")
+        hostile.items.create_index("batch")
+        for batch in range(50):
+            hostile.items.insert_many({"key": os.urandom(1000), "batch": batch} for _ in range(1000))
+        snapshot = {"level": "snapshot"}
+        snapshot["atClusterTime"] = hostile.command("find", "first", readConcern=snapshot)["cursor"]["atClusterTime"]
+
+        hostile.items.drop_index("key_1")
+        hostile.first.insert_one({})
+        hostile.command("compact", "first", force=True)
+        settle(client)
+
+        # The planner compares the two indexes.
+        before = status(client)["downloadedBytes"]
+        query = {"key": {"$gte": b""}, "batch": {"$gte": 0}}
+        assert hostile.command("find", "items", filter=query, sort={"key": 1}, limit=1, readConcern=snapshot)["cursor"]["firstBatch"]
+        assert status(client)["downloadedBytes"] - before < 10_000_000

@@ -1,14 +1,15 @@
 //! Cardinality estimates and trial runs for the query planner.
 //!
 //! Estimates always use the current data, even if the query reads an older snapshot; the chosen
-//! plan is valid for both.
+//! plan is valid for both. An index that has since been dropped is not read, because the storage engine would skip
+//! all of its keys without a checkpoint.
 
 use super::{PlanCacheEntry, UsableIndexes, access};
 use crate::collection_cache::plans_of;
 use crate::scan::scan_index_ranges;
 use crate::{EntryUse, Hit, Scan, ScanAccess, TimeSlice, Watch, local_failure};
 use quire_bson::RawDoc;
-use quire_documents::{Collection, Direction, Documents, Index, Range};
+use quire_documents::{Collection, Direction, Documents, Index, Range, ReadView};
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_query::interruption::checkpoint;
@@ -55,6 +56,11 @@ impl StoredStatistics<'_> {
     }
 }
 
+fn exists_in(view: &ReadView, index: &Index) -> bool {
+    let collection = view.catalog().collection(index.collection);
+    collection.is_some_and(|collection| collection.index(index.id).is_some())
+}
+
 /// Lets a candidate plan's trial run be interrupted, but does not add the run's work to the query's
 /// execution statistics.
 struct TrialWatch;
@@ -72,8 +78,8 @@ impl IndexStatistics for StoredStatistics<'_> {
         let Some(index) = self.index(index) else { return self.documents() };
         // Seeking to a range costs as much as reading a key, even if the range is empty.
         let mut count = ranges.len() as u64;
-        if count < limit {
-            let view = self.documents.live();
+        let view = self.documents.live();
+        if count < limit && exists_in(&view, index) {
             scan_index_ranges(&view, (index, ranges, Direction::Forward), &mut |_| {
                 count += 1;
                 if count < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -103,6 +109,11 @@ impl IndexStatistics for StoredStatistics<'_> {
     }
 
     fn try_plan(&self, plan: &QueryPlan, wanted: u64, limit: u64) -> Result<PlanTrial> {
+        let view = self.documents.live();
+        if !self.collection.indexes.iter().all(|index| exists_in(&view, index)) {
+            return Ok(PlanTrial::default());
+        }
+
         let mut access = access(&plan.access, self.indexes);
         if let ScanAccess::Index { checks, key_filter, entry_use, .. } = &mut access {
             // In a plan's trial run, fetch a document for every index key, so that counting the
@@ -118,7 +129,6 @@ impl IndexStatistics for StoredStatistics<'_> {
             let continues = trial.examined < limit && trial.matching < wanted;
             Ok(if continues { Flow::More } else { Flow::Full })
         };
-        let view = self.documents.live();
         for _ in 0..TRIAL_SLICES_MAX {
             let slice = &mut TimeSlice::begin();
             if scan.run(&view, &TrialWatch, slice, wanted, &mut visit)? != Stopped::Yield {
