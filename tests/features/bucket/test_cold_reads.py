@@ -1,9 +1,7 @@
 """Limits on the memory and the duration of reads from a slow bucket."""
 
 import os
-import re
 from concurrent.futures import ThreadPoolExecutor, wait
-from pathlib import Path
 
 import pytest
 from pymongo.errors import ExecutionTimeout
@@ -45,8 +43,7 @@ def test_readers_of_consecutive_documents_obey_the_memory_limit(s3, url, monkeyp
                     list(threads.map(read, [number] * READERS))
                 first.result()
 
-        peak_kib = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]
-        assert int(peak_kib) / 1024 <= 512 * 1.1
+        assert server.peak_memory_kib() / 1024 <= 512 * 1.1
 
 
 @pytest.mark.parametrize("direction", [1, -1])

@@ -189,8 +189,7 @@ def test_backlog_of_long_keys_obeys_the_memory_limit(url, proxy):
             write_until_blocked(server, lambda: with_timeout(insert), 1000)
         insert()
 
-        peak_kib = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]
-        assert int(peak_kib) / 1024 < 512 * 1.1
+        assert server.peak_memory_kib() / 1024 < 512 * 1.1
 
 
 @pytest.mark.tier3

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from datetime import datetime, timedelta
-from pathlib import Path
 
 import pytest
 from migration import Migration
@@ -23,8 +21,7 @@ def shop(migration: Migration) -> Database:
 
 
 def assert_within_limit(migration: Migration) -> None:
-    status = Path(f"/proc/{migration.target.primary().pid}/status").read_text()
-    assert int(re.search(r"VmHWM:\s+(\d+)", status)[1]) < LIMIT_KIB * 1.1
+    assert migration.target.primary().peak_memory_kib() < LIMIT_KIB * 1.1
 
 
 def test_buckets_with_large_metadata_are_unpacked_in_small_batches(migration: Migration, shop: Database) -> None:

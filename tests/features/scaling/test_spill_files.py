@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from monitored_server import MIB, Document, ObservedServer
 from pymongo.command_cursor import CommandCursor
@@ -13,7 +11,7 @@ OUT_OF_DISK_SPACE = 14031
 
 
 def disk_bytes(server: ObservedServer) -> int:
-    return sum(file.stat().st_blocks * 512 for file in Path(server.process.directory, "_tmp").iterdir())
+    return sum(file.st_blocks * 512 for file in server.process.data_files("_tmp/*").values())
 
 
 def sorted_cursor(server: ObservedServer) -> CommandCursor[Document]:

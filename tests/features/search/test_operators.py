@@ -3,7 +3,6 @@
 import json
 import math
 import random
-import re
 import time
 from contextlib import suppress
 from datetime import datetime
@@ -320,4 +319,4 @@ def test_expensive_queries_end(db, server):
     ]:
         with server.client(socketTimeoutMS=30_000) as client, suppress(OperationFailure):
             client[db.name][collection.name].aggregate([{"$search": spec}], maxTimeMS=1000)
-    assert int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]) < 800_000
+    assert server.peak_memory_kib() < 800_000

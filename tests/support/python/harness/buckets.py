@@ -43,11 +43,7 @@ def assert_filled(client: Client) -> None:
 
 
 def disk_bytes(server: Server) -> int:
-    total = 0
-    for path in Path(server.directory).glob("data*/*.sst"):
-        with suppress(FileNotFoundError):
-            total += path.stat().st_blocks * 512
-    return total
+    return sum(file.st_blocks * 512 for file in server.data_files("data*/*.sst").values())
 
 
 def needed_objects(server: Server, minimum_bytes: int = 0) -> set[str]:

@@ -11,6 +11,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -169,8 +170,19 @@ class Server:
             time.sleep(0.01)
         raise AssertionError(f"no log line with id {log_id}:\n{self.log()}")
 
-    def data_files(self) -> list[Path]:
-        return sorted(path for path in Path(self.directory).rglob("*") if path.is_file())
+    def data_files(self, pattern: str) -> dict[Path, os.stat_result]:
+        """Returns the files whose paths end with `pattern`. Unlike `Path.rglob`, tolerates concurrent deletions."""
+        found = {}
+        for directory, _, names in os.walk(self.directory):
+            for path in (Path(directory, name) for name in names):
+                if path.match(pattern):
+                    with suppress(FileNotFoundError):
+                        found[path] = path.stat()
+        return found
+
+    def peak_memory_kib(self) -> int:
+        lines = Path(f"/proc/{self.pid}/status").read_text().splitlines()
+        return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM"))
 
     def _end(self, number: int, timeout: float) -> int:
         assert self._process is not None, "the server is not running"
