@@ -7,7 +7,7 @@ use super::Documents;
 use crate::engine_keys::key_range;
 use crate::layers::KeyLayer;
 use crate::read::prefixed_range;
-use crate::{Collection, CollectionCounts, Index, IndexStorage};
+use crate::{Collection, CollectionCounts, Index, IndexStorage, ReadView};
 use quire_engine::{Direction, LARGE_VALUE_BYTES};
 use quire_keys::Range;
 use std::ops::ControlFlow;
@@ -36,13 +36,19 @@ pub struct StoredBytes {
 }
 
 impl Documents {
-    pub fn stored_bytes(&self, collection: &Collection, counts: CollectionCounts) -> StoredBytes {
+    /// Estimates the size of a collection of `view`.
+    pub fn stored_bytes(
+        &self,
+        view: &ReadView,
+        collection: &Collection,
+        counts: CollectionCounts,
+    ) -> StoredBytes {
         if collection.is_view() {
             return StoredBytes::default();
         }
         let _bound = collection.value_bound().enter();
         let own = KeyLayer::Rows(collection.id.0);
-        let key_bytes = self.key_length(own, ROWS_SAMPLED);
+        let key_bytes = key_length(view, own, ROWS_SAMPLED);
         let keys = counts.documents.saturating_mul(key_bytes);
         let row_bytes =
             counts.documents.saturating_mul(REVISION_BYTES).saturating_add(counts.bytes);
@@ -54,7 +60,7 @@ impl Documents {
         let mut indexes = Vec::with_capacity(collection.indexes.len());
         let mut free_entries = 0_u64;
         let mut entries = |index: &Index| {
-            let (stored, free) = self.stored_entries(index, counts.documents);
+            let (stored, free) = self.stored_entries(view, index, counts.documents);
             free_entries = free_entries.saturating_add(free);
             stored
         };
@@ -108,7 +114,7 @@ impl Documents {
     }
 
     /// Estimates an index's live and reclaimable bytes.
-    fn stored_entries(&self, index: &Index, documents: u64) -> (u64, u64) {
+    fn stored_entries(&self, view: &ReadView, index: &Index, documents: u64) -> (u64, u64) {
         let own = KeyLayer::Entries(index.id.0);
         let estimate = self.estimate(own);
         // A multikey index has an unknown number of entries, so the document count gives no upper
@@ -116,7 +122,7 @@ impl Documents {
         if index.is_multikey() {
             return (estimate, 0);
         }
-        let key_bytes = self.key_length(own, ENTRIES_SAMPLED);
+        let key_bytes = key_length(view, own, ENTRIES_SAMPLED);
         let stored = estimate.min(documents.saturating_mul(key_bytes));
         (stored, estimate.saturating_sub(stored))
     }
@@ -135,27 +141,27 @@ impl Documents {
         };
         layers.map(bytes).fold(0, u64::saturating_add)
     }
+}
 
-    /// Returns the average length of sampled keys. For an index, adds the length of the value.
-    fn key_length(&self, own: KeyLayer, sampled: u64) -> u64 {
-        let (mut count, mut bytes) = (0_u64, 0_u64);
-        let mut look = |key: &[u8], value: &[u8]| {
-            count += 1;
-            let extra = if matches!(own, KeyLayer::Entries(_)) { value.len() } else { 0 };
-            bytes = bytes.saturating_add(key.len() as u64 + extra as u64);
-            let is_large = (key.len() + value.len()) as u64 >= LARGE_VALUE_BYTES;
-            if count < sampled && !is_large {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            }
-        };
-        // Ignore read errors: this is only an estimate.
-        let (live, range) = (self.live(), own.range());
-        let all = key_range(&range);
-        let _ = live.reader().scan(own.space(), all, Direction::Forward, &mut look);
-        bytes.checked_div(count).unwrap_or(0)
-    }
+/// Returns the average length of sampled keys. For an index, adds the length of the value.
+fn key_length(view: &ReadView, own: KeyLayer, sampled: u64) -> u64 {
+    let (mut count, mut bytes) = (0_u64, 0_u64);
+    let mut look = |key: &[u8], value: &[u8]| {
+        count += 1;
+        let extra = if matches!(own, KeyLayer::Entries(_)) { value.len() } else { 0 };
+        bytes = bytes.saturating_add(key.len() as u64 + extra as u64);
+        let is_large = (key.len() + value.len()) as u64 >= LARGE_VALUE_BYTES;
+        if count < sampled && !is_large {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    };
+    // Ignore read errors: this is only an estimate.
+    let range = own.range();
+    let all = key_range(&range);
+    let _ = view.reader().scan(own.space(), all, Direction::Forward, &mut look);
+    bytes.checked_div(count).unwrap_or(0)
 }
 
 fn share(stored: u64, part: u64, plain: u64) -> u64 {

@@ -183,7 +183,7 @@ fn time_series_uses_third_of_disk_space() {
         documents.compact(collection).unwrap();
         let counts = view.counts(id).unwrap();
         assert_eq!(counts.documents, u64::from(DAY));
-        let stored = documents.stored_bytes(collection, counts);
+        let stored = documents.stored_bytes(&view, collection, counts);
         (stored.rows, stored.rows + stored.indexes.iter().sum::<u64>())
     });
     let [(_, series), (rows, ordinary)] = bytes;

@@ -63,8 +63,26 @@ def test_history_retains_only_read_versions() -> None:
         client.db.command("compact", "c", force=True)
 
         def table_bytes() -> int:
-            files = members.members[0].data_files()
-            return sum(path.stat().st_size for path in files if path.suffix in (".sst", ".blob"))
+            files = members.members[0].data_files("*")
+            return sum(file.st_size for path, file in files.items() if path.suffix in (".sst", ".blob"))
 
         # All versions together take 400 MB.
         until(lambda: 0 < table_bytes() < 100 << 20, "the data files to shrink", timeout=30.0)
+
+
+def test_dropped_index_is_not_planned_as_empty() -> None:
+    with ReplicaSet().start(1) as members, members.client() as client:
+        client.db.c.create_index("dropped")
+        client.db.c.create_index("kept")
+        client.db.c.insert_many({"_id": n, "dropped": n, "kept": n} for n in range(2000))
+        snapshot = {"level": "snapshot"}
+        snapshot["atClusterTime"] = client.db.command("find", "c", limit=1, readConcern=snapshot)["cursor"]["atClusterTime"]
+        client.db.c.drop_index("dropped_1")
+
+        def keys_examined() -> int:
+            return client.admin.command("serverStatus")["metrics"]["queryExecutor"]["scanned"]
+
+        before = keys_examined()
+        query = {"dropped": {"$gte": 0}, "kept": {"$gte": 1990}}
+        assert len(client.db.command("find", "c", filter=query, readConcern=snapshot)["cursor"]["firstBatch"]) == 10
+        assert 10 <= keys_examined() - before < 100

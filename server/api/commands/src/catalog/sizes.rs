@@ -27,7 +27,7 @@ impl Sizes {
         checkpoint()?;
         let counts = view.counts(collection.id).map_err(local_failure)?;
         let documents = &server.groups().of(collection.namespace.database()).documents;
-        let mut stored = documents.stored_bytes(collection, counts);
+        let mut stored = documents.stored_bytes(view, collection, counts);
         let shown = collection.visible_indexes();
         // Internal indexes come first in the list. Count them as collection storage.
         let first_shown = stored.indexes.len().saturating_sub(shown.len());

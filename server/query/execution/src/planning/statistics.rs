@@ -2,7 +2,7 @@
 //!
 //! Estimates always use the current data, even if the query reads an older snapshot; the chosen
 //! plan is valid for both. An index that has since been dropped is not read, because the storage engine would skip
-//! all of its keys without a checkpoint.
+//! all of its keys without a checkpoint. It counts as expensive, so that an index with a known cost is preferred.
 
 use super::{PlanCacheEntry, UsableIndexes, access};
 use crate::collection_cache::plans_of;
@@ -76,10 +76,14 @@ impl Watch for TrialWatch {
 impl IndexStatistics for StoredStatistics<'_> {
     fn count(&self, index: Option<usize>, ranges: &[Range], limit: u64) -> Result<u64> {
         let Some(index) = self.index(index) else { return self.documents() };
+        let view = self.documents.live();
+        if !exists_in(&view, index) {
+            return Ok(limit);
+        }
+
         // Seeking to a range costs as much as reading a key, even if the range is empty.
         let mut count = ranges.len() as u64;
-        let view = self.documents.live();
-        if count < limit && exists_in(&view, index) {
+        if count < limit {
             scan_index_ranges(&view, (index, ranges, Direction::Forward), &mut |_| {
                 count += 1;
                 if count < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -111,7 +115,7 @@ impl IndexStatistics for StoredStatistics<'_> {
     fn try_plan(&self, plan: &QueryPlan, wanted: u64, limit: u64) -> Result<PlanTrial> {
         let view = self.documents.live();
         if !self.collection.indexes.iter().all(|index| exists_in(&view, index)) {
-            return Ok(PlanTrial::default());
+            return Ok(PlanTrial { examined: limit, matching: 0 });
         }
 
         let mut access = access(&plan.access, self.indexes);
