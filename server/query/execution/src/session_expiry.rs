@@ -4,6 +4,7 @@
 //! concurrently keeps its record, because a record is deleted only if it has not changed since it
 //! was read.
 
+use crate::blocking::blocking_if;
 use crate::wait::yield_now;
 use crate::{Sequencer, Watch, local_failure};
 use quire_documents::{Effect, SessionHeader, SessionKey};
@@ -30,9 +31,11 @@ pub async fn expire_sessions(
             }
             ControlFlow::Continue(())
         };
-        let view = sequencer.documents().view();
-        after = view.scan_sessions(after, KEYS_MAX, &mut visit).map_err(local_failure)?;
-        drop(view);
+
+        // The key limit does not count the deleted records that the scan crosses.
+        let scan = || sequencer.documents().view().scan_sessions(after, KEYS_MAX, &mut visit);
+        after = blocking_if(true, scan).map_err(local_failure)?;
+
         let count = effects.len() as u64;
         if count > 0 {
             sequencer.append(effects).await?;

@@ -4,7 +4,7 @@ use super::ReadView;
 use crate::engine_keys::{key_range, space};
 use crate::session::{SessionHeader, SessionKey, StatementResult, Statements, decode_results};
 use quire_engine::{Direction, EngineError};
-use quire_keys::{Key, KeySpace, Range};
+use quire_keys::{Key, KeySpace, Range, SESSION_BYTES};
 use quire_records::codec::MalformedRecord;
 use std::ops::{Bound, ControlFlow};
 
@@ -80,15 +80,14 @@ impl ReadView {
         keys_max: usize,
         visit: &mut dyn FnMut(SessionKey, SessionHeader) -> ControlFlow<()>,
     ) -> Result<Option<SessionKey>, EngineError> {
+        let last_key_of = |session| Key::SessionPart { session: &session, part: u32::MAX }.encode();
         let lower = match after {
             None => Bound::Unbounded,
-            // Start after the last possible key of the previous session.
-            Some(session) => {
-                let part = Key::SessionPart { session: &session.to_bytes(), part: u32::MAX };
-                Bound::Excluded(part.encode())
-            }
+            Some(session) => Bound::Excluded(last_key_of(session.to_bytes())),
         };
-        let range = Range { lower, upper: Bound::Unbounded };
+        // The engine crosses tombstones in steps only if the range has an upper bound.
+        let range = Range { lower, upper: Bound::Included(last_key_of([u8::MAX; SESSION_BYTES])) };
+
         let (mut seen, mut last, mut outcome) = (0_usize, None, Ok(()));
         let mut stopped = false;
         let sessions = space(KeySpace::Sessions);
