@@ -39,7 +39,7 @@ pub use effect::{
 pub use format_version::FormatVersion;
 pub use index::{IndexEntry, IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{
-    Documents, ID_PREFIXED_SPACES, JournalContent, RESIDENT_SPACES, RowJournal, StoredBytes,
+    Documents, JournalContent, KEYS_BY_ID, RESIDENT_SPACES, RowJournal, StoredBytes,
     UncommittedState,
 };
 pub use open::{FORMAT_VERSION, OpenError};

@@ -48,7 +48,8 @@ use layer_source::LayerSource;
 use parking_lot::{Mutex, RwLock};
 use proposed::ProposedEffects;
 use quire_engine::{
-    Batch, CompactionBacklog, Durability, Engine, EngineError, Read, Space, forbid_remote_reads,
+    Batch, CompactionBacklog, Durability, Engine, EngineError, KeysById, Read, Space,
+    forbid_remote_reads,
 };
 use quire_keys::{Key, KeySpace};
 use quire_log::{
@@ -73,8 +74,13 @@ const BLOCKING_BYTES_MAX: usize = 1 << 20;
 /// The key spaces that applying a log entry depends on. They must stay on the local disk.
 pub const RESIDENT_SPACES: &[Space] = &[space(KeySpace::Meta), space(KeySpace::Sessions)];
 
-/// The key spaces whose keys start with the id of a collection or index.
-pub const ID_PREFIXED_SPACES: &[Space] = &[space(KeySpace::Rows), space(KeySpace::Index)];
+/// The keys that are range-deleted when a collection or index is dropped.
+pub const KEYS_BY_ID: &[KeysById] = &[
+    KeysById { space: space(KeySpace::Rows), prefix: &[] },
+    KeysById { space: space(KeySpace::Index), prefix: &[] },
+    KeysById { space: space(KeySpace::Meta), prefix: &KeySpace::Rows.deferred_change_prefix() },
+    KeysById { space: space(KeySpace::Meta), prefix: &KeySpace::Index.deferred_change_prefix() },
+];
 
 /// The replicated document store.
 pub struct Documents {

@@ -13,6 +13,13 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Space(pub u8);
 
+/// Keys that are grouped by collection or index: each consists of `prefix`, a four-byte id, and at least one more byte.
+#[derive(Clone, Copy, Debug)]
+pub struct KeysById {
+    pub space: Space,
+    pub prefix: &'static [u8],
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     Forward,

@@ -27,7 +27,7 @@ pub use cold_reads::{
 };
 pub use compaction_backlog::CompactionBacklog;
 pub use engine::{
-    BucketStats, Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange,
+    BucketStats, Direction, Durability, Engine, EngineStats, EntryVisitor, KeyRange, KeysById,
     LARGE_VALUE_BYTES, Read, ScanProgressVisitor, Space,
 };
 pub use error::{EngineError, EngineResult};

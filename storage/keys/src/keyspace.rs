@@ -25,6 +25,9 @@
 //! In time series collections, adjacent rows or index entries may be combined into one column
 //! block, stored under the last key with a value that starts with 0x40.
 //!
+//! Among rows, index entries and time series changes, a key that ends with the id is a sentinel. The
+//! storage engine writes it after a dropped range, and hides it from scans.
+//!
 //! A row key is a record id (the insertion timestamp, a big-endian u64) or, in a clustered
 //! collection, the `_id` encoded by [`crate::encode_value`]. It is always the last component, so it
 //! needs no terminator.
@@ -52,6 +55,11 @@ impl KeySpace {
             KeySpace::Index => 2,
             KeySpace::Sessions => 3,
         }
+    }
+
+    /// Returns the bytes that precede a key of this space in a [`Key::DeferredChange`].
+    pub const fn deferred_change_prefix(self) -> [u8; 2] {
+        [DEFERRED_CHANGE, self.number()]
     }
 
     pub const fn name(self) -> &'static str {

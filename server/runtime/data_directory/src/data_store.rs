@@ -28,7 +28,7 @@ pub fn options(
     options.short_key_spaces = &["rows"];
     options.large_value_spaces = &["rows"];
     options.resident_spaces = quire_documents::RESIDENT_SPACES;
-    options.id_prefixed_spaces = quire_documents::ID_PREFIXED_SPACES;
+    options.keys_by_id = quire_documents::KEYS_BY_ID;
     options.on_long_read = quire_query::abort::on_long_step;
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);

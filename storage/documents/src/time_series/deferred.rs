@@ -165,3 +165,22 @@ pub(super) fn scan_merged(
         ControlFlow::Break(()) => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::KEYS_BY_ID;
+    use quire_engine::KeysById;
+
+    #[test]
+    fn engine_is_told_the_layout_of_deleted_ranges() {
+        for layer in [KeyLayer::Rows(7), KeyLayer::Entries(7)] {
+            let start = stored_range(layer).lower;
+            let matches = |keys: &KeysById| {
+                keys.space == META
+                    && start == Bound::Included([keys.prefix, &[0, 0, 0, 7]].concat())
+            };
+            assert!(KEYS_BY_ID.iter().any(matches), "{start:?}");
+        }
+    }
+}

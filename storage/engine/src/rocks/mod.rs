@@ -48,6 +48,9 @@ use std::sync::Arc;
 /// lengths.
 const RECORD_OVERHEAD_BYTES: usize = 16;
 
+/// The length of the collection or index id in a key.
+const ID_BYTES: usize = size_of::<u32>();
+
 /// The RocksDB engine. The store is flushed and closed when the engine and all its snapshots have
 /// been dropped.
 pub struct RocksEngine {

@@ -1,6 +1,6 @@
 //! Caller-configurable RocksDB options. Fixed settings are in `tuning`.
 
-use crate::{DiskScheduler, EngineError, EngineResult, Space, TableFiles};
+use crate::{DiskScheduler, EngineError, EngineResult, KeysById, Space, TableFiles};
 use rocksdb::Env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,9 +35,9 @@ pub struct RocksOptions {
     /// Key spaces whose files must stay on the local disk, even with [`RocksOptions::table_files`].
     /// They must not have blob files.
     pub resident_spaces: &'static [Space],
-    /// Key spaces in which each key is longer than the four-byte id that it starts with. The engine reserves
-    /// the ids themselves as keys, so this must not be turned off for an existing store.
-    pub id_prefixed_spaces: &'static [Space],
+    /// The keys that are range-deleted one id at a time. The engine reserves the keys that end with
+    /// the id, so no entry may be removed for an existing store.
+    pub keys_by_id: &'static [KeysById],
     /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
@@ -71,7 +71,7 @@ impl RocksOptions {
             hot_key_spaces: &[],
             large_value_spaces: &[],
             resident_spaces: &[],
-            id_prefixed_spaces: &[],
+            keys_by_id: &[],
             cache_bytes: 256 << 20,
             memtable_bytes: DEFAULT_MEMTABLE_BYTES,
             reader_bytes: 64 << 20,

@@ -4,37 +4,43 @@
 //! reaches the start of a collection would therefore step over all keys of a dropped predecessor, in one call that
 //! cannot be interrupted. A snapshot can keep these keys for long.
 //!
-//! In the [`RocksOptions::id_prefixed_spaces`](super::RocksOptions::id_prefixed_spaces), deleting the range of
+//! Among the [`RocksOptions::keys_by_id`](super::RocksOptions::keys_by_id), deleting the range of
 //! an id also writes the next id as a key. This sentinel precedes the keys of the next id, and is deleted with
 //! them. Scans do not return it.
 
-use super::Store;
-use crate::{EntryVisitor, KeyRange, Space};
+use super::{ID_BYTES, Store};
+use crate::{EntryVisitor, KeyRange, KeysById, Space};
 use std::ops::{Bound, ControlFlow};
-
-const ID_BYTES: usize = size_of::<u32>();
 
 /// Recognises the sentinels of one key space.
 #[derive(Clone, Copy)]
 pub(super) struct Sentinels {
-    is_enabled: bool,
+    space: Space,
+    keys_by_id: &'static [KeysById],
 }
 
 impl Store {
     pub(super) fn sentinels(&self, space: Space) -> Sentinels {
-        Sentinels { is_enabled: self.options.id_prefixed_spaces.contains(&space) }
+        Sentinels { space, keys_by_id: self.options.keys_by_id }
     }
 }
 
 impl Sentinels {
+    /// Returns the prefix and the id of a sentinel, or `None` for another key.
+    fn parse(self, key: &[u8]) -> Option<(&[u8], u32)> {
+        let (prefix, id) = key.split_last_chunk::<ID_BYTES>()?;
+        let matches = |keys: &KeysById| keys.space == self.space && keys.prefix == prefix;
+        self.keys_by_id.iter().any(matches).then_some((prefix, u32::from_be_bytes(*id)))
+    }
+
     pub(super) fn is_sentinel(self, key: &[u8]) -> bool {
-        self.is_enabled && key.len() == ID_BYTES
+        self.parse(key).is_some()
     }
 
     /// Returns the sentinel to write for a deleted range that starts at `from`.
-    pub(super) fn after_deletion(self, from: &[u8]) -> Option<[u8; ID_BYTES]> {
-        let id = u32::from_be_bytes(from.try_into().ok()?);
-        self.is_enabled.then_some(id.checked_add(1)?.to_be_bytes())
+    pub(super) fn after_deletion(self, from: &[u8]) -> Option<Vec<u8>> {
+        let (prefix, id) = self.parse(from)?;
+        Some([prefix, &id.checked_add(1)?.to_be_bytes()].concat())
     }
 
     /// Moves the lower bound past a sentinel, because an iterator looks beyond each key within its bounds.
@@ -61,15 +67,22 @@ impl Sentinels {
 #[cfg(test)]
 mod tests {
     use crate::cold_reads::{CacheMiss, Prefetcher};
-    use crate::{Batch, Direction, Durability, Engine, KeyRange, Read, Space};
+    use crate::{Batch, Direction, Durability, Engine, KeyRange, KeysById, Read, Space};
     use crate::{MemoryFileSystem, RocksEngine, RocksOptions};
     use std::ops::ControlFlow;
     use std::sync::Arc;
 
     const SPACE: Space = Space(0);
+    const PREFIX: &[u8] = &[9, 1];
+    const BY_ID: &[KeysById] =
+        &[KeysById { space: Space(1), prefix: &[] }, KeysById { space: SPACE, prefix: PREFIX }];
+
+    fn start_of(id: u32) -> Vec<u8> {
+        [PREFIX, &id.to_be_bytes()].concat()
+    }
 
     fn key(id: u32, number: u32) -> Vec<u8> {
-        [id.to_be_bytes(), number.to_be_bytes()].concat()
+        [&start_of(id)[..], &number.to_be_bytes()].concat()
     }
 
     fn data_blocks_read(engine: &RocksEngine) -> u64 {
@@ -100,17 +113,17 @@ mod tests {
         found
     }
 
-    fn live_keys() -> [Vec<u8>; 3] {
-        [key(254, 0), key(256, 1), key(256, 9)]
+    /// The first two keys have the lengths of sentinels.
+    fn live_keys() -> [Vec<u8>; 5] {
+        [vec![7; 4], vec![7; 6], key(254, 0), key(256, 1), key(256, 9)]
     }
 
     /// Returns a store in which id 255 is deleted, and an earlier snapshot. That id starts with a run of tombstones.
-    fn with_deleted_id(id_prefixed_spaces: &'static [Space]) -> (RocksEngine, Arc<dyn Read>) {
+    fn with_deleted_id(keys_by_id: &'static [KeysById]) -> (RocksEngine, Arc<dyn Read>) {
         let memory_files = Some(MemoryFileSystem::new().unwrap());
         let options = RocksOptions::data("/data", &["index"]);
         let engine =
-            RocksEngine::open(RocksOptions { id_prefixed_spaces, memory_files, ..options })
-                .unwrap();
+            RocksEngine::open(RocksOptions { keys_by_id, memory_files, ..options }).unwrap();
 
         let mut inserts = Batch::new();
         live_keys().iter().for_each(|key| inserts.put(SPACE, key, &[]));
@@ -120,34 +133,34 @@ mod tests {
 
         let snapshot = engine.snapshot();
         let mut deletion = Batch::new();
-        deletion.delete_range(SPACE, &[0, 0, 0, 255], &[0, 0, 1]);
+        deletion.delete_range(SPACE, &start_of(255), &[PREFIX, &[0, 0, 1]].concat());
         engine.write(&deletion, Durability::Synced).unwrap();
         (engine, snapshot)
     }
 
     /// Returns the number of blocks that backward scans of id 256 read.
-    fn blocks_read_after_deletion(id_prefixed_spaces: &'static [Space]) -> u64 {
-        let (engine, snapshot) = with_deleted_id(id_prefixed_spaces);
+    fn blocks_read_after_deletion(keys_by_id: &'static [KeysById]) -> u64 {
+        let (engine, snapshot) = with_deleted_id(keys_by_id);
         let live = live_keys();
         for direction in [Direction::Forward, Direction::Backward] {
             assert_eq!(scan(&engine, &[KeyRange::ALL], direction), live);
-            assert_eq!(scan(&*snapshot, &[KeyRange::ALL], direction).len(), 3903);
+            assert_eq!(scan(&*snapshot, &[KeyRange::ALL], direction).len(), 3905);
         }
 
-        let [start, end] = [256, 257].map(u32::to_be_bytes);
+        let [start, end] = [256, 257].map(start_of);
         let middle = key(256, 5);
         let halves = [KeyRange::between(&middle, &end), KeyRange::between(&start, &middle)];
         let before = data_blocks_read(&engine);
         for ranges in [&[KeyRange::between(&start, &end)][..], &halves] {
-            assert_eq!(scan(&engine, ranges, Direction::Backward), live[1..]);
+            assert_eq!(scan(&engine, ranges, Direction::Backward), live[3..]);
         }
         data_blocks_read(&engine) - before
     }
 
     #[test]
     fn probes_and_prefetches_stop_within_a_deleted_id() {
-        let (engine, snapshot) = with_deleted_id(&[SPACE]);
-        let [start, end] = [255, 256].map(u32::to_be_bytes);
+        let (engine, snapshot) = with_deleted_id(BY_ID);
+        let [start, end] = [255, 256].map(start_of);
         let range = KeyRange::between(&start, &end);
         let before = data_blocks_read(&engine);
 
@@ -160,7 +173,7 @@ mod tests {
 
     #[test]
     fn backward_scan_stops_before_a_deleted_id() {
-        assert!(blocks_read_after_deletion(&[SPACE]) < 20);
+        assert!(blocks_read_after_deletion(BY_ID) < 20);
         assert!(blocks_read_after_deletion(&[]) > 200, "RocksDB no longer needs sentinels");
     }
 }

@@ -1,13 +1,12 @@
 //! Maps keys to scan cache shards (areas) by their collection or index id.
 
+use crate::rocks::ID_BYTES;
 use crate::{Batch, BatchOperation, Space};
 
 /// The maximum number of key spaces that can use the scan cache.
 pub(super) const MAX_CACHED_SPACES: usize = 8;
 /// Number of cache shards per key space; 64, so that a set of shards fits in one word.
 pub(super) const AREAS: usize = u64::BITS as usize;
-/// Length of the collection or index id that prefixes each key.
-pub(super) const ID_BYTES: usize = 4;
 
 /// A bit set of scan cache shards, with one word per key space.
 #[derive(Clone, Copy, Default)]

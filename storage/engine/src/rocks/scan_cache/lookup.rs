@@ -8,8 +8,9 @@
 
 use super::ScanCache;
 use super::area::{PageArea, PageSearchResult};
-use super::area_set::{ID_BYTES, area_of};
+use super::area_set::area_of;
 use super::page::{PageLookupResult, ScanPage, ScanPageBuilder};
+use crate::rocks::ID_BYTES;
 use crate::rocks::read::successor;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use std::ops::ControlFlow;

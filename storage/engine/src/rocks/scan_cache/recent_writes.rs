@@ -1,8 +1,9 @@
 //! Tracks recent writes to a scan cache shard, to detect whether a scanned range has been modified
 //! since its snapshot.
 
-use super::area_set::{ID_BYTES, common_id};
+use super::area_set::common_id;
 use crate::BatchOperation;
+use crate::rocks::ID_BYTES;
 use std::collections::VecDeque;
 
 /// Maximum number of recent writes whose keys each scan cache shard remembers.

@@ -2,8 +2,8 @@
 
 use super::ScanCache;
 use super::area::PageArea;
-use super::area_set::ID_BYTES;
 use super::page::{ScanPage, ScanPageBuilder};
+use crate::rocks::ID_BYTES;
 use crate::rocks::read::successor;
 use std::sync::Arc;
 
