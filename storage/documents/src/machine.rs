@@ -82,6 +82,9 @@ pub const KEYS_BY_ID: &[KeysById] = &[
     KeysById { space: space(KeySpace::Meta), prefix: &KeySpace::Index.deferred_change_prefix() },
 ];
 
+/// The key spaces in which other ranges are deleted, and later written again.
+pub const RANGE_DELETED_SPACES: &[Space] = &[space(KeySpace::Sessions)];
+
 /// The replicated document store.
 pub struct Documents {
     engine: Arc<dyn Engine>,

@@ -29,6 +29,7 @@ pub fn options(
     options.large_value_spaces = &["rows"];
     options.resident_spaces = quire_documents::RESIDENT_SPACES;
     options.keys_by_id = quire_documents::KEYS_BY_ID;
+    options.range_deleted_spaces = quire_documents::RANGE_DELETED_SPACES;
     options.on_long_read = quire_query::abort::on_long_step;
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);

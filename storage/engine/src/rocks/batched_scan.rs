@@ -5,8 +5,8 @@
 //! its iterator, and visits the copies.
 
 use super::Store;
+use super::deleted_ranges::ScanSource;
 use super::multi_range_scan::remaining_range;
-use super::read::RocksSnapshot;
 use crate::cold_reads::is_cache_only;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use std::borrow::Cow;
@@ -87,16 +87,16 @@ impl EntryBatch {
 }
 
 impl Store {
-    pub(super) fn scan(
+    pub(super) fn scan_source(
         &self,
-        snapshot: &RocksSnapshot<'_>,
+        source: ScanSource<'_>,
         space: Space,
         range: KeyRange<'_>,
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
         self.scan_within_limit(&[range], direction, visit, |rest, visit| match rest {
-            [rest] => self.scan_in_place(snapshot, space, *rest, direction, visit),
+            [rest] => self.scan_in_place(source, space, *rest, direction, visit),
             _ => Ok(()),
         })
     }

@@ -4,8 +4,9 @@
 //! are treated as waits only while recent ones were slow. With table files in object storage there
 //! is no need to guess: the local disk counts as part of the cache, and every miss is a wait.
 
+use super::deleted_ranges::ignoring_range_tombstones;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
-use super::tombstone_scan::{SKIPPED_MAX, STEP_ENTRIES, auxiliary_reads, interval_to, upper_key};
+use super::tombstone_scan::{SKIPPED_MAX, STEP_ENTRIES, interval_to, upper_key};
 use super::tuning::INDEX_PARTITION_BYTES;
 use super::{RocksOptions, Store};
 use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
@@ -262,7 +263,12 @@ impl Store {
         let mut keys = interval_to(range, upper_key(range)?);
 
         (self.options.on_long_read)();
-        self.skip_one_cold_step(auxiliary_reads, *value_bound, (*space, *direction), &mut keys);
+        self.skip_one_cold_step(
+            ignoring_range_tombstones,
+            *value_bound,
+            (*space, *direction),
+            &mut keys,
+        );
         if keys.is_empty() {
             return None;
         }
@@ -347,7 +353,7 @@ impl Store {
 
 /// Returns options with which an iterator gives up after this many consecutive invisible entries.
 fn skipping(entries: u64) -> ReadOptions {
-    let mut reads = auxiliary_reads();
+    let mut reads = ignoring_range_tombstones();
     reads.set_max_skippable_internal_keys(entries);
     reads
 }

@@ -10,6 +10,7 @@
 
 mod batched_scan;
 mod blob_files;
+mod deleted_ranges;
 mod disk;
 mod empty_ranges;
 mod errors;
@@ -19,7 +20,6 @@ mod multi_range_scan;
 mod options;
 mod read;
 mod scan_cache;
-mod sentinels;
 #[cfg(test)]
 mod tests;
 mod tombstone_scan;
@@ -64,6 +64,7 @@ struct Store {
     cache: Cache,
     pages: scan_cache::ScanCache,
     empty: EmptyRanges,
+    deleted_ids: deleted_ranges::DeletedIds,
     disk: disk::DiskMonitor,
     live_reads: read::LookupOptions,
     durable_reads: ReadOptions,
@@ -100,6 +101,7 @@ impl RocksEngine {
             cache,
             pages,
             empty: EmptyRanges::default(),
+            deleted_ids: deleted_ranges::DeletedIds::default(),
             live_reads: read::LookupOptions::new(&disk, ReadOptions::default),
             disk,
             durable_reads,
@@ -160,6 +162,7 @@ impl Store {
                 BatchOperation::Delete { key } => translated.delete_cf(family, key),
                 // RocksDB rejects a range with reversed bounds.
                 BatchOperation::DeleteRange { from, to } if from < to => {
+                    self.note_range_deletion(space, from);
                     translated.delete_range_cf(family, from, to);
                     if let Some(sentinel) = self.sentinels(space).after_deletion(from) {
                         translated.put_cf(family, sentinel, b"");

@@ -70,19 +70,27 @@ impl Store {
             self.db.raw_iterator_cf_opt(family, self.disk.cache_only(reads))
         };
 
+        // Only `scan_single` can enter a deleted range.
+        let may_be_deleted = self.may_be_deleted(space, span);
         let mut shared = None;
         let mut last_key = Vec::new();
         let mut prefetched_to = 0;
         for (position, range) in ranges.iter().enumerate() {
-            let entries = shared.get_or_insert_with(open);
-            match walk(entries, (range, direction), &mut last_key, visit)? {
+            let end = match may_be_deleted {
+                true => RangeEnd::Within(0),
+                false => {
+                    walk(shared.get_or_insert_with(open), (range, direction), &mut last_key, visit)?
+                }
+            };
+            match end {
                 RangeEnd::Passed => {}
                 RangeEnd::Last => return Ok(()),
                 RangeEnd::Within(count) => {
                     // The rest of the range may wait for the disk, during which no blocks should be pinned.
                     shared = None;
 
-                    if count < SHORT_RANGE && position >= prefetched_to && self.disk.is_slow() {
+                    let has_missed_early = count < SHORT_RANGE && !may_be_deleted;
+                    if has_missed_early && position >= prefetched_to && self.disk.is_slow() {
                         prefetched_to = position + PREFETCHED_MAX;
                         let miss =
                             |range: &KeyRange<'_>| self.range_miss(space, *range, direction, false);

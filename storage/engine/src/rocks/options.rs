@@ -38,6 +38,8 @@ pub struct RocksOptions {
     /// The keys that are range-deleted one id at a time. The engine reserves the keys that end with
     /// the id, so no entry may be removed for an existing store.
     pub keys_by_id: &'static [KeysById],
+    /// Key spaces in which arbitrary ranges are deleted. Scanning them takes a point lookup for each key.
+    pub range_deleted_spaces: &'static [Space],
     /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
@@ -72,6 +74,7 @@ impl RocksOptions {
             large_value_spaces: &[],
             resident_spaces: &[],
             keys_by_id: &[],
+            range_deleted_spaces: &[],
             cache_bytes: 256 << 20,
             memtable_bytes: DEFAULT_MEMTABLE_BYTES,
             reader_bytes: 64 << 20,

@@ -109,7 +109,7 @@ impl Snapshot {
 }
 
 impl Store {
-    fn get_with(
+    pub(super) fn get_with(
         &self,
         reads: &LookupOptions,
         space: Space,

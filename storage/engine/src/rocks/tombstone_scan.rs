@@ -15,11 +15,12 @@
 mod tests;
 
 use super::Store;
+use super::deleted_ranges::{ScanSource, ignoring_range_tombstones};
 use super::disk::LARGE_LOAD_STEP;
 use super::empty_ranges::KeyInterval;
 use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::multi_range_scan::remaining_range;
-use super::read::{RocksSnapshot, successor};
+use super::read::successor;
 use crate::cold_reads::{ValueBound, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
@@ -57,7 +58,7 @@ impl Store {
     /// Scans a range, and keeps an iterator open while the visitor runs.
     pub(super) fn scan_in_place(
         &self,
-        snapshot: &RocksSnapshot<'_>,
+        source: ScanSource<'_>,
         space: Space,
         range: KeyRange<'_>,
         direction: Direction,
@@ -70,7 +71,7 @@ impl Store {
             return self.family(space).map(|_| ());
         }
         let scan = (space, direction);
-        let mut pass = |range: KeyRange<'_>, limit| self.pass(snapshot, limit, scan, range, visit);
+        let mut pass = |range: KeyRange<'_>, limit| self.pass(source, limit, scan, range, visit);
         // Only copies of a whole key space have no upper bound.
         let Some(to) = upper_key(range) else { return pass(range, NO_LIMIT).map(|_| ()) };
         let (PassEnd::Interrupted, last) = pass(range, SKIPPED_MAX)? else { return Ok(()) };
@@ -78,7 +79,7 @@ impl Store {
         last.iter().for_each(|last| rest.start_after(last, direction));
         let mut limit = SKIPPED_MAX;
         loop {
-            let mut part = self.empty.next_part(scan, &mut rest, snapshot.sequence_number());
+            let mut part = self.empty.next_part(scan, &mut rest, source.snapshot.sequence_number());
             if part.is_empty() {
                 return Ok(());
             }
@@ -94,7 +95,7 @@ impl Store {
                     let before = part.clone();
                     if limit >= LONG_RUN {
                         (self.options.on_long_read)();
-                        self.skip_one_step(snapshot, scan, &mut part)?;
+                        self.skip_one_step(source, scan, &mut part)?;
                     }
                     self.probe(scan, &before);
 
@@ -115,15 +116,14 @@ impl Store {
     /// returns [`PassEnd::Missed`]. Skips at most `limit` consecutive entries.
     fn pass(
         &self,
-        snapshot: &RocksSnapshot<'_>,
+        source: ScanSource<'_>,
         limit: u64,
         scan @ (space, direction): (Space, Direction),
         range: KeyRange<'_>,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<(PassEnd, Option<Vec<u8>>)> {
         let options = |limit| {
-            let mut reads = ReadOptions::default();
-            reads.set_snapshot(snapshot);
+            let mut reads = source.options();
             reads.set_max_skippable_internal_keys(limit);
             reads
         };
@@ -166,15 +166,11 @@ impl Store {
     /// Removes a bounded number of invisible entries from the start of `keys`.
     fn skip_one_step(
         &self,
-        snapshot: &RocksSnapshot<'_>,
+        source: ScanSource<'_>,
         scan @ (space, direction): (Space, Direction),
         keys: &mut KeyInterval,
     ) -> EngineResult<()> {
-        let options = || {
-            let mut reads = ReadOptions::default();
-            reads.set_snapshot(snapshot);
-            reads
-        };
+        let options = || source.options();
         match self.seek(self.without_waiting(options()), STEP_ENTRIES, scan, keys) {
             SeekEnd::Failed => {
                 let miss = self.range_miss(space, keys.as_range(), direction, false);
@@ -221,7 +217,8 @@ impl Store {
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let end = self.seek(self.without_waiting(auxiliary_reads()), STEP_ENTRIES, scan, &keys);
+        let end =
+            self.seek(self.without_waiting(ignoring_range_tombstones()), STEP_ENTRIES, scan, &keys);
 
         // The iterator's state is no newer than this.
         let since = self.db.latest_sequence_number();
@@ -277,20 +274,6 @@ impl Store {
         }
         Ok(entries)
     }
-}
-
-/// Returns the options for probes and prefetches, which read the current state and return no data.
-///
-/// Their reader's snapshot can have a collection that has since been dropped. RocksDB would cross all of its keys in
-/// one call, so these reads treat them as live.
-pub(super) fn auxiliary_reads() -> ReadOptions {
-    let mut reads = ReadOptions::default();
-    #[expect(
-        deprecated,
-        reason = "RocksDB has no limit on the keys that it skips under a range tombstone"
-    )]
-    reads.set_ignore_range_deletions(true);
-    reads
 }
 
 /// Removes the keys that a seek has crossed.

@@ -2,7 +2,7 @@
 //!
 //! Estimates always use the current data, even if the query reads an older snapshot; the chosen
 //! plan is valid for both. An index that has since been dropped is not read, because the storage engine would skip
-//! all of its keys without a checkpoint. It counts as expensive, so that an index with a known cost is preferred.
+//! all of its keys. It counts as expensive, so that an index with a known cost is preferred.
 
 use super::{PlanCacheEntry, UsableIndexes, access};
 use crate::collection_cache::plans_of;
