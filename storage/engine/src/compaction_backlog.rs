@@ -1,4 +1,4 @@
-//! The backlog of a store that never stalls writes, and relies on its callers to slow down (design record 0023).
+//! The compaction backlog, which callers limit by slowing down before RocksDB would stall all writes (design record 0023).
 
 /// RocksDB compacts level 0 at four files, but a burst of writes can leave this many.
 const NORMAL_FILES_MAX: u64 = 16;

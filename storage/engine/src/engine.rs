@@ -196,7 +196,7 @@ pub trait Engine: Read {
     /// the excess.
     fn limit_caches(&self, _bytes: usize) {}
 
-    /// Returns `None` if the engine limits its backlog by itself, by stalling writes.
+    /// Returns `None` if the engine needs no compactions.
     fn compaction_backlog(&self) -> Option<CompactionBacklog> {
         None
     }

@@ -85,7 +85,7 @@ impl Store {
         if range.is_empty() {
             return Ok(());
         }
-        if self.has_high_backlog() {
+        if self.options.table_files.is_some() && self.has_high_backlog() {
             return Err(EngineError::CompactionBacklog);
         }
 
@@ -137,13 +137,15 @@ impl Store {
     }
 
     pub(super) fn compaction_backlog(&self) -> Option<CompactionBacklog> {
-        self.options.table_files.as_ref()?;
-
         let files =
             self.all_families().into_iter().map(|family| self.level_0_files(family)).max()?;
         let affordable = self.options.cache_bytes / BACKLOG_FILE_BYTES;
-        let files_max = affordable.clamp(BACKLOG_LIMIT_MIN, BACKLOG_LIMIT_MAX) as u64;
-        Some(CompactionBacklog { files, files_max })
+        let files_max = match self.options.table_files {
+            // More room lets writes continue during an outage.
+            Some(_) => affordable.clamp(BACKLOG_LIMIT_MIN, BACKLOG_LIMIT_MAX),
+            None => BACKLOG_LIMIT_MIN,
+        };
+        Some(CompactionBacklog { files, files_max: files_max as u64 })
     }
 
     pub(super) fn level_0_files(&self, family: &ColumnFamily) -> u64 {
@@ -199,5 +201,31 @@ impl Drop for FileDeletionGuard<'_> {
     fn drop(&mut self) {
         // On failure, obsolete files remain until the next startup removes them.
         let _ = self.db.enable_file_deletions();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        Batch, Durability, Engine, KeyRange, MemoryFileSystem, RocksEngine, RocksOptions, Space,
+    };
+
+    #[test]
+    fn local_store_reports_its_backlog_and_can_be_compacted() {
+        let memory_files = Some(MemoryFileSystem::new().unwrap());
+        let options = RocksOptions { memory_files, ..RocksOptions::data("/data", &["rows"]) };
+        let engine = RocksEngine::open(options).unwrap();
+        let family = engine.store.family(Space(0)).unwrap();
+        engine.store.db.set_options_cf(family, &[("disable_auto_compactions", "true")]).unwrap();
+
+        let mut batch = Batch::new();
+        batch.put(Space(0), b"key", b"");
+        for _ in 0..41 {
+            engine.write(&batch, Durability::Synced).unwrap();
+        }
+        assert!(engine.compaction_backlog().unwrap().is_overrun());
+
+        engine.compact(Space(0), KeyRange::ALL).unwrap();
+        assert!(!engine.compaction_backlog().unwrap().is_high());
     }
 }

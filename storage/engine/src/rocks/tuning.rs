@@ -57,6 +57,9 @@ pub(super) const INDEX_PARTITION_BYTES: usize = 1 << 20;
 const NO_WRITE_STALLS: &str = "level0_slowdown_writes_trigger=1000000;\
     level0_stop_writes_trigger=1000000;\
     soft_pending_compaction_bytes_limit=0;hard_pending_compaction_bytes_limit=0";
+/// A local store stalls writes only beyond the backlog's limit. That restrains the writers which bypass the log,
+/// such as a restore.
+const LATE_WRITE_STALLS: &str = "level0_slowdown_writes_trigger=48;level0_stop_writes_trigger=56";
 /// A compaction builds a table's index in memory, so tables are smaller if the cache is.
 const TABLE_BYTES_MIN: usize = 16 << 20;
 const TABLE_BYTES_MAX: usize = 64 << 20;
@@ -165,9 +168,8 @@ pub(super) fn space(
     space.set_target_file_size_base(
         (options.cache_bytes / 4).clamp(TABLE_BYTES_MIN, TABLE_BYTES_MAX) as u64,
     );
-    if options.table_files.is_some() {
-        space = space.get_options_from_string(NO_WRITE_STALLS)?;
-    }
+    let stalls = if options.table_files.is_some() { NO_WRITE_STALLS } else { LATE_WRITE_STALLS };
+    space = space.get_options_from_string(stalls)?;
     if options.hot_key_spaces.contains(&name) {
         space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;
     }
