@@ -99,6 +99,7 @@ pub struct Documents {
     catalog_version: AtomicU64,
     user_data_version: AtomicU64,
     written_bytes: AtomicU64,
+    range_deletions: AtomicU64,
     apply_time: Mutex<Duration>,
     /// Set after a storage write returned an error, since the write may nevertheless have taken
     /// effect.
@@ -160,6 +161,7 @@ impl Documents {
             catalog_version: AtomicU64::new(0),
             user_data_version: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
+            range_deletions: AtomicU64::new(0),
             apply_time: Mutex::default(),
             is_write_uncertain: AtomicBool::new(false),
             retry_from: Mutex::new(None),
@@ -302,6 +304,11 @@ impl Documents {
     /// Returns the bytes that applied entries have written to the engine since startup.
     pub fn written_bytes(&self) -> u64 {
         self.written_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of key ranges that applied entries have deleted since startup.
+    pub fn range_deletions(&self) -> u64 {
+        self.range_deletions.load(Ordering::Relaxed)
     }
 
     /// Returns the total time spent applying log entries since startup.
@@ -466,6 +473,7 @@ impl Documents {
         }
         self.recent_sessions.update(sessions);
         self.written_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
+        self.range_deletions.fetch_add(batch.range_deletions() as u64, Ordering::Relaxed);
         Ok(())
     }
 

@@ -79,6 +79,12 @@ impl Batch {
         self.push(Kind::DeleteRange, space, from, to);
     }
 
+    pub fn range_deletions(&self) -> usize {
+        self.iter()
+            .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }))
+            .count()
+    }
+
     /// Appends all operations of another batch.
     pub fn append(&mut self, other: &Batch) {
         let offset = self.arena.len();

@@ -34,6 +34,10 @@ const RECENT_BYTES_MAX: u64 = 16 << 20;
 /// oldest expire early.
 const PINNED_MAX: usize = 100_000;
 
+/// Any snapshot is released after this many range deletions. The engine keeps their tombstones in memory, and
+/// the time of a compaction grows with the product of tombstones and snapshots.
+const RANGE_DELETIONS_MAX: u64 = 50_000;
+
 const WINDOW: u32 = 300;
 
 /// A snapshot of the data at one timestamp, readable until the history window expires.
@@ -83,6 +87,8 @@ struct RetainedSnapshot {
     until: Option<Timestamp>,
     /// The value of [`Documents::written_bytes`] when the snapshot was taken.
     written_bytes: u64,
+    /// The value of [`Documents::range_deletions`] at that time.
+    range_deletions: u64,
     is_pinned: bool,
 }
 
@@ -194,7 +200,7 @@ impl SnapshotHistory {
             states.pin(time);
         }
         states.end_newest(first);
-        states.expire(second, window, self.documents.written_bytes());
+        states.expire(second, window, &self.documents);
         Ok(if since <= SINGLE_STEP_SECONDS { 1 } else { entries.len() })
     }
 
@@ -233,6 +239,7 @@ impl SnapshotHistory {
             snapshot: Arc::clone(&snapshot),
             until: Some(states.started).filter(|started| *started > at),
             written_bytes: self.documents.written_bytes(),
+            range_deletions: self.documents.range_deletions(),
             is_pinned: false,
         });
         Ok(snapshot)
@@ -264,13 +271,14 @@ impl States {
         }
     }
 
-    fn expire(&mut self, now: u32, window: u32, written_bytes: u64) {
+    fn expire(&mut self, now: u32, window: u32, documents: &Documents) {
         let is_over = |retained: &RetainedSnapshot| {
             retained.until.is_some_and(|until| now.saturating_sub(until.seconds()) > window)
+                || documents.range_deletions() - retained.range_deletions > RANGE_DELETIONS_MAX
         };
         let is_due = |retained: &RetainedSnapshot| {
             is_over(retained)
-                || written_bytes.saturating_sub(retained.written_bytes) > RECENT_BYTES_MAX
+                || documents.written_bytes() - retained.written_bytes > RECENT_BYTES_MAX
         };
         while self.recent.len() > RECENT_MAX || self.recent.front().is_some_and(is_due) {
             self.old.extend(self.recent.pop_front().filter(|retained| retained.is_pinned));

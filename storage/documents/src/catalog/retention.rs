@@ -9,6 +9,9 @@ const MAP_ENTRY_BYTES: usize = 128;
 /// The memory of a collection's entry and its caches, apart from its definitions.
 const ENTRY_BYTES: usize = 8 << 10;
 
+/// The memory of a range tombstone in the storage engine, including a compaction's copy.
+const TOMBSTONE_BYTES: usize = 512;
+
 /// The sizes of all entries that were added and replaced since the catalog was loaded. They are not part
 /// of the replicated state.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,6 +60,14 @@ impl Catalog {
             bytes += replaced_since.min(version.entry_bytes()) + version.map_bytes();
             successor = version;
         }
-        bytes
+        bytes + self.tombstone_bytes_since(successor)
+    }
+
+    /// Estimates the tombstones that a reader of `old` retains for the collections and indexes that were both created
+    /// and dropped after it. Any of the newer ids may have been dropped.
+    fn tombstone_bytes_since(&self, old: &Catalog) -> usize {
+        let collections = self.ids.collection.0.saturating_sub(old.ids.collection.0);
+        let indexes = self.ids.index.0.saturating_sub(old.ids.index.0);
+        (collections as usize + indexes as usize) * TOMBSTONE_BYTES
     }
 }

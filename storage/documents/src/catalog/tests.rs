@@ -203,6 +203,18 @@ fn old_versions_retain_only_the_definitions_that_they_had() {
 }
 
 #[test]
+fn old_version_retains_the_tombstones_of_later_collections() {
+    let mut current = catalog(&[]);
+    let old = Arc::new(current.clone());
+    for id in 1..=2000 {
+        current.change(&create(id, "a.b", Layout::ById)).unwrap();
+        current.change(&Effect::DropCollection { id: CollectionId(id) }).unwrap();
+    }
+    assert!(current.bytes_retained_by(vec![old]) > 1 << 20);
+    assert_eq!(current.bytes_retained_by(Vec::new()), 0);
+}
+
+#[test]
 fn bound_on_document_size_is_stored() {
     let mut catalog = catalog(&[create(1, "a.b", Layout::ById)]);
     catalog.raise_document_bound(CollectionId(1), 3_000_000);

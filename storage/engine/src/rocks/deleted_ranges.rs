@@ -11,6 +11,7 @@ mod sentinels;
 #[cfg(test)]
 mod tests;
 
+use super::errors::to_engine_error;
 use super::read::{LookupOptions, RocksSnapshot};
 use super::{ID_BYTES, Store};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
@@ -18,6 +19,11 @@ use parking_lot::RwLock;
 use rocksdb::ReadOptions;
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
+use std::sync::atomic::Ordering;
+
+/// Range tombstones stay in memory until they are compacted away. After this many, bottommost compactions
+/// are no longer delayed.
+const DELAYED_TOMBSTONES_MAX: u64 = 50_000;
 
 /// An id, and the position of its entry in [`RocksOptions::keys_by_id`](super::RocksOptions::keys_by_id).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,10 +98,18 @@ impl Store {
     }
 
     /// Must be called before the range tombstone is written, so that every scan that sees it is verified.
-    pub(super) fn note_range_deletion(&self, space: Space, from: &[u8]) {
+    pub(super) fn note_range_deletion(&self, space: Space, from: &[u8]) -> EngineResult<()> {
         if let Some(id) = self.id_of(space, from) {
             self.deleted_ids.insert(id);
         }
+
+        if self.range_deletions.fetch_add(1, Ordering::Relaxed) == DELAYED_TOMBSTONES_MAX {
+            let no_delay = [("bottommost_file_compaction_delay", "0")];
+            for family in self.all_families() {
+                self.db.set_options_cf(family, &no_delay).map_err(to_engine_error)?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn may_be_deleted(&self, space: Space, range: KeyRange<'_>) -> bool {

@@ -43,6 +43,7 @@ use rocksdb::{
 };
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// Upper bound on RocksDB's overhead per write batch record: a tag, the column family id and two
 /// lengths.
@@ -65,6 +66,7 @@ struct Store {
     pages: scan_cache::ScanCache,
     empty: EmptyRanges,
     deleted_ids: deleted_ranges::DeletedIds,
+    range_deletions: AtomicU64,
     disk: disk::DiskMonitor,
     live_reads: read::LookupOptions,
     durable_reads: ReadOptions,
@@ -102,6 +104,7 @@ impl RocksEngine {
             pages,
             empty: EmptyRanges::default(),
             deleted_ids: deleted_ranges::DeletedIds::default(),
+            range_deletions: AtomicU64::new(0),
             live_reads: read::LookupOptions::new(&disk, ReadOptions::default),
             disk,
             durable_reads,
@@ -162,7 +165,7 @@ impl Store {
                 BatchOperation::Delete { key } => translated.delete_cf(family, key),
                 // RocksDB rejects a range with reversed bounds.
                 BatchOperation::DeleteRange { from, to } if from < to => {
-                    self.note_range_deletion(space, from);
+                    self.note_range_deletion(space, from)?;
                     translated.delete_range_cf(family, from, to);
                     if let Some(sentinel) = self.sentinels(space).after_deletion(from) {
                         translated.put_cf(family, sentinel, b"");

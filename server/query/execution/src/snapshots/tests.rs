@@ -1,4 +1,4 @@
-use super::{RECENT_BYTES_MAX, RECENT_MAX, SnapshotUnavailable};
+use super::{RANGE_DELETIONS_MAX, RECENT_BYTES_MAX, RECENT_MAX, SnapshotUnavailable};
 use crate::wait::Signal;
 use crate::{NotifyingStateMachine, SnapshotHistory};
 use quire_bson::{DocBuf, doc};
@@ -21,15 +21,7 @@ impl Log {
         let documents = Arc::new(Documents::open(engine).unwrap());
         let machine = NotifyingStateMachine::new(documents, Arc::new(Signal::default()));
         let mut log = Log { machine, next: 1 };
-        let create = Effect::CreateCollection {
-            id: COLLECTION,
-            namespace: Namespace::new("db", "c").unwrap(),
-            uuid: [0; 16],
-            options: DocBuf::new(),
-            layout: Layout::ById,
-            id_index: IndexId(1),
-        };
-        let entry = log.entry(Timestamp::new(1, 0), create);
+        let entry = log.entry(Timestamp::new(1, 0), create(COLLECTION));
         log.machine.apply(&[entry]).unwrap();
         log
     }
@@ -73,6 +65,17 @@ impl Log {
             Err(SnapshotUnavailable::Gone) => None,
             Err(SnapshotUnavailable::Engine(error)) => panic!("{error}"),
         }
+    }
+}
+
+fn create(id: CollectionId) -> Effect {
+    Effect::CreateCollection {
+        id,
+        namespace: Namespace::new("db", &format!("c{}", id.0)).unwrap(),
+        uuid: u128::from(id.0).to_be_bytes(),
+        options: DocBuf::new(),
+        layout: Layout::ById,
+        id_index: IndexId(id.0),
     }
 }
 
@@ -227,4 +230,31 @@ fn reapplied_batch_skips_applied_entries() {
     log.machine.apply(&entries).unwrap();
     assert_eq!(log.documents_at(at(10, 1)), Some(1));
     assert_eq!(log.documents_at(at(10, 2)), Some(2));
+}
+
+#[test]
+fn pinned_snapshot_expires_after_many_drops() {
+    let mut log = Log::new();
+    log.write(&[at(10, 1)]);
+    let pinned = log.history().newest().unwrap();
+
+    let drops = u32::try_from(RANGE_DELETIONS_MAX).unwrap() + 1;
+    for id in (2..2 + drops).map(CollectionId) {
+        assert!(pinned.view().is_some());
+        let [created, revision, dropped] = [0, 1, 2].map(|step| at(10, 3 * id.0 + step));
+        let doc = DocBuf::from(&doc! {"_id": 1}).into();
+        let entries = [
+            log.entry(created, create(id)),
+            log.entry(
+                revision,
+                Effect::InsertRow { collection: id, revision, doc, partial: Vec::new() },
+            ),
+            log.entry(dropped, Effect::DropCollection { id }),
+        ];
+        log.machine.apply(&entries).unwrap();
+    }
+
+    log.write(&[at(11, 1)]);
+    assert!(pinned.view().is_none());
+    assert_eq!(log.documents_at(at(11, 1)), Some(2));
 }

@@ -1,10 +1,12 @@
 //! The cost and the results of scans in and beside deleted ranges.
 
+use super::DELAYED_TOMBSTONES_MAX;
 use crate::cold_reads::{CacheMiss, Prefetcher};
 use crate::{Batch, Direction, Durability, Engine, KeyRange, KeysById, Read, Space};
 use crate::{MemoryFileSystem, RocksEngine, RocksOptions};
 use proptest::collection::vec;
 use proptest::prelude::*;
+use rocksdb::WaitForCompactOptions;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -129,6 +131,29 @@ fn blocks_read_within_deletion(keys_by_id: &'static [KeysById]) -> u64 {
 fn scan_within_a_deleted_id_keeps_to_its_bounds() {
     assert!(blocks_read_within_deletion(BY_ID) < 100);
     assert!(blocks_read_within_deletion(&[]) > 200, "RocksDB no longer needs verified scans");
+}
+
+#[test]
+fn many_tombstones_are_compacted_when_their_snapshot_is_released() {
+    let (engine, snapshot) = with_deleted_id(BY_ID);
+    let mut deletions = Batch::new();
+    for id in (1000..).take(DELAYED_TOMBSTONES_MAX.try_into().unwrap()) {
+        deletions.delete_range(SPACE, &start_of(id), &start_of(id + 1));
+    }
+    engine.write(&deletions, Durability::Synced).unwrap();
+    engine.compact(SPACE, KeyRange::ALL).unwrap();
+
+    let db = &engine.store.db;
+    let tombstones = || db.live_files().unwrap().iter().map(|file| file.num_deletions).sum::<u64>();
+    assert!(tombstones() > DELAYED_TOMBSTONES_MAX);
+
+    // RocksDB considers only the files that are older than the latest write.
+    let mut later = Batch::new();
+    later.put(SPACE, &key(1, 1), &[]);
+    engine.write(&later, Durability::Unsynced).unwrap();
+    drop(snapshot);
+    db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+    assert_eq!(tombstones(), 0);
 }
 
 proptest! {
