@@ -606,6 +606,10 @@ impl Documents {
         }
         outcome.batch.append(&merged);
         self.compress_time_series(&mut outcome, &visible).map_err(fatal)?;
+        if let Some(changed) = &mut outcome.catalog {
+            Arc::make_mut(changed).record_tombstones(outcome.batch.range_deletions());
+        }
+
         let changed_counts = std::mem::take(&mut outcome.counts);
         let changes_catalog = outcome.catalog.is_some();
         let changes_user_data = outcome.changes_user_data;

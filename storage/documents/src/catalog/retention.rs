@@ -18,6 +18,8 @@ const TOMBSTONE_BYTES: usize = 512;
 pub(super) struct DefinitionTotals {
     added: usize,
     replaced: usize,
+    /// The number of range tombstones that these changes wrote.
+    tombstones: usize,
 }
 
 impl DefinitionTotals {
@@ -60,14 +62,14 @@ impl Catalog {
             bytes += replaced_since.min(version.entry_bytes()) + version.map_bytes();
             successor = version;
         }
-        bytes + self.tombstone_bytes_since(successor)
+
+        // The oldest version's reader retains all later tombstones, even those of collections that it never saw.
+        let tombstones = self.totals.tombstones.saturating_sub(successor.totals.tombstones);
+        bytes + tombstones * TOMBSTONE_BYTES
     }
 
-    /// Estimates the tombstones that a reader of `old` retains for the collections and indexes that were both created
-    /// and dropped after it. Any of the newer ids may have been dropped.
-    fn tombstone_bytes_since(&self, old: &Catalog) -> usize {
-        let collections = self.ids.collection.0.saturating_sub(old.ids.collection.0);
-        let indexes = self.ids.index.0.saturating_sub(old.ids.index.0);
-        (collections as usize + indexes as usize) * TOMBSTONE_BYTES
+    /// Counts the range tombstones that are written together with this version.
+    pub(crate) fn record_tombstones(&mut self, count: usize) {
+        self.totals.tombstones += count;
     }
 }

@@ -210,6 +210,9 @@ fn old_version_retains_the_tombstones_of_later_collections() {
         current.change(&create(id, "a.b", Layout::ById)).unwrap();
         current.change(&Effect::DropCollection { id: CollectionId(id) }).unwrap();
     }
+    assert_eq!(current.bytes_retained_by(vec![old.clone()]), 0, "ids alone retain nothing");
+
+    current.record_tombstones(4000);
     assert!(current.bytes_retained_by(vec![old]) > 1 << 20);
     assert_eq!(current.bytes_retained_by(Vec::new()), 0);
 }

@@ -237,6 +237,7 @@ fn pinned_snapshot_expires_after_many_drops() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
     let pinned = log.history().newest().unwrap();
+    let old_catalog = pinned.view().unwrap().catalog().clone();
 
     let drops = u32::try_from(RANGE_DELETIONS_MAX).unwrap() + 1;
     for id in (2..2 + drops).map(CollectionId) {
@@ -257,4 +258,5 @@ fn pinned_snapshot_expires_after_many_drops() {
     log.write(&[at(11, 1)]);
     assert!(pinned.view().is_none());
     assert_eq!(log.documents_at(at(11, 1)), Some(2));
+    assert!(log.history().documents.catalog().bytes_retained_by(vec![old_catalog]) > 10 << 20);
 }
