@@ -220,9 +220,9 @@ def test_backup_and_restore(tmp_path: Path) -> None:
 def test_damaged_index_is_rebuilt_and_reported() -> None:
     with Server() as server, server.client() as client:
         assert_equals_scan(populate(client.shop.c, 20_000))
-        eventually(lambda: server.data_files("*.segment"), "a segment file")
+        eventually(lambda: server.data_files("search/*/*.segment"), "a segment file")
         server.stop()
-        for path in server.data_files("*.segment"):
+        for path in server.data_files("search/*/*.segment"):
             data = bytearray(path.read_bytes())
             data[len(data) // 2] ^= 1
             path.write_bytes(data)
@@ -231,7 +231,7 @@ def test_damaged_index_is_rebuilt_and_reported() -> None:
         server.wait_for_log(7500002)
         assert any("damaged" in it.get("message", "") for it in client.shop.c.list_search_indexes())
         client.shop.c.drop()
-        eventually(lambda: not server.data_files("*.segment"), "the files to be removed")
+        eventually(lambda: not server.data_files("search/*/*.segment"), "the files to be removed")
 
 
 @pytest.mark.tier2
