@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Snapshots, and all other readers together, may each retain the memory limit divided by these. The
-/// first is more than one tenant's changes can reserve, so that they end no other tenant's readers.
+/// first is more than one tenant's replaced definitions can reserve, so that these end no other tenant's readers.
 const DIVISOR_WHILE_CACHES_SHRINK: usize = 3;
 const DIVISOR_NEAR_LIMIT: usize = 16;
 
