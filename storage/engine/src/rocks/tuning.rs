@@ -54,9 +54,8 @@ const BOUNDED_INDEX: &str = "target_file_size_is_upper_bound=true;\
     metadata_cache_options={top_level_index_pinning=kFlushedAndSimilar;partition_pinning=kNone}}";
 pub(super) const INDEX_PARTITION_BYTES: usize = 1 << 20;
 /// A write must not wait for compactions that read from object storage. See [`crate::CompactionBacklog`].
-const NO_WRITE_STALLS: &str = "level0_slowdown_writes_trigger=1000000;\
-    level0_stop_writes_trigger=1000000;\
-    soft_pending_compaction_bytes_limit=0;hard_pending_compaction_bytes_limit=0";
+const NO_WRITE_STALLS: &str =
+    "level0_slowdown_writes_trigger=1000000;level0_stop_writes_trigger=1000000";
 /// A local store stalls writes only beyond the backlog's limit. That restrains the writers which bypass the log,
 /// such as a restore.
 const LATE_WRITE_STALLS: &str = "level0_slowdown_writes_trigger=48;level0_stop_writes_trigger=56";
@@ -170,6 +169,9 @@ pub(super) fn space(
     );
     let stalls = if options.table_files.is_some() { NO_WRITE_STALLS } else { LATE_WRITE_STALLS };
     space = space.get_options_from_string(stalls)?;
+    // These limits would stall all tenants. An oversized lower level slows the compactions of level 0 instead.
+    space.set_soft_pending_compaction_bytes_limit(0);
+    space.set_hard_pending_compaction_bytes_limit(0);
     if options.hot_key_spaces.contains(&name) {
         space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;
     }
