@@ -29,6 +29,11 @@ impl CompactionBacklog {
         self.files_max.saturating_sub(self.files)
     }
 
+    /// Returns whether less than a fifth of the room for excess files is free.
+    pub fn is_near_limit(self) -> bool {
+        self.free_files() < self.files_max.saturating_sub(NORMAL_FILES_MAX) / 5
+    }
+
     /// Returns whether even the writes that the primary has admitted must wait.
     pub fn is_overrun(self) -> bool {
         self.files > self.files_max + TOLERATED_FILES

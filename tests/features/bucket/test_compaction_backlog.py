@@ -114,6 +114,40 @@ def test_only_the_database_that_causes_the_backlog_waits(url, proxy):
 
 
 @pytest.mark.tier3
+@pytest.mark.parametrize("attack", ["drops", "inserts", "transactions"])
+def test_new_databases_do_not_use_up_the_room(url, proxy, attack):
+    with behind(proxy), ReplicaSet(auth=True).start(1, *options(url)) as cluster:
+        evict_an_index(cluster)
+        server = cluster.primary()
+        client = cluster.direct(server)
+        client.shop.items.insert_one({})
+
+        def write_to_new_database():
+            items = client[os.urandom(8).hex()].items
+            documents = [{"text": bytes(20_000)} for _ in range(200)]
+            match attack:
+                case "drops":
+                    items.create_indexes([IndexModel(f"field{n}") for n in range(63)])
+                    items.insert_one({})
+                    items.drop()
+                case "inserts":
+                    items.insert_many(documents)
+                case "transactions":
+                    with client.start_session() as session, session.start_transaction():
+                        items.insert_many(documents, session=session)
+
+        with failing_downloads(proxy):
+            write_until_blocked(server, lambda: add_table_file(client.hostile, with_timeout), 40)
+            write_until_blocked(server, lambda: with_timeout(write_to_new_database), 1000)
+            for _ in range(40):
+                with pymongo.timeout(30):
+                    client.shop.items.insert_one({})
+
+        with pymongo.timeout(180):
+            write_to_new_database()
+
+
+@pytest.mark.tier3
 def test_step_down_ends_the_wait(url, proxy):
     with behind(proxy), ReplicaSet(auth=True).start(3, *options(url)) as cluster, ThreadPoolExecutor() as threads:
         evict_an_index(cluster)

@@ -5,6 +5,7 @@
 
 use super::catalog_turns::CatalogTurn;
 use super::rejection::lost;
+use super::write_throttle::WriteThrottle;
 use super::{LogShare, ProposalPace, Sequencer};
 use crate::catalog_check::{ReplacedEntries, check_catalog_change};
 use crate::commit_deadline::CommitDeadline;
@@ -89,8 +90,15 @@ impl Sequencer {
     /// Waits for the current tenant's turn. The future is boxed, so that it does not enlarge those of all writes.
     pub(super) fn catalog_turn(&self) -> BoxedFuture<'_, CatalogTurn<'_>> {
         Box::pin(async {
-            self.wait_for_write_throttle().await;
-            self.catalog_turns.acquire(self.clock.as_ref()).await
+            loop {
+                self.write_throttle.wait_until(WriteThrottle::admits_catalog_change).await;
+                let turn = self.catalog_turns.acquire(self.clock.as_ref()).await;
+
+                // The changes that were ahead in the queue may have increased the backlog.
+                if self.write_throttle.admits_catalog_change() {
+                    return turn;
+                }
+            }
         })
     }
 

@@ -7,6 +7,7 @@ use super::catalog_turns::CatalogTurn;
 use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
 use super::releases::Release;
+use super::write_throttle::WriteThrottle;
 use super::{LogShare, ProposalPace, Sequenced, Sequencer, State};
 use crate::CommitDeadline;
 use crate::blocking::blocking_if;
@@ -114,12 +115,17 @@ impl Sequencer {
         transaction: &Mutex<Transaction>,
         deadline: &CommitDeadline,
     ) -> Result<(Sequenced, Option<CatalogTurn<'_>>), BatchRejection> {
+        let changes_catalog = transaction.lock().created_collections().next().is_some();
+
         // The prefetched data could be evicted during this wait.
-        self.wait_for_write_throttle().await;
+        if changes_catalog {
+            self.write_throttle.wait_until(WriteThrottle::admits_catalog_change).await;
+        } else {
+            self.wait_for_write_throttle().await;
+        }
         transaction.lock().prefetch_for_commit(&self.documents.live());
 
         // Waiting for one turn while holding the other would delay the other tenants.
-        let changes_catalog = transaction.lock().created_collections().next().is_some();
         let mut catalog_turn = None;
         let mut _log_turn = None;
         if changes_catalog {

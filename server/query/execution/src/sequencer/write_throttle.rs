@@ -2,6 +2,7 @@
 //!
 //! Each new level 0 file is attributed to the tenants in proportion to their writes since the previous one.
 //! Every tenant has a token bucket, whose rate falls to zero as its files approach the number that is still free.
+//! Near the limit, all catalog changes wait, because each new database would get a token bucket of its own.
 //!
 //! The sequencer enforces the throttle under its lock, for all kinds of writes. Writers also wait for it
 //! before they take a turn, so that they do not plan their writes again and again.
@@ -10,7 +11,7 @@ use super::Sequencer;
 use crate::concurrency::PlannedEntry;
 use crate::wait::Signal;
 use parking_lot::Mutex;
-use quire_documents::CompactionBacklog;
+use quire_documents::{CompactionBacklog, Effect};
 use quire_memory::Tenant;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -21,7 +22,7 @@ pub const WRITE_THROTTLE_INTERVAL: Duration = Duration::from_millis(100);
 /// The rate of a tenant that has caused none of the backlog.
 const BYTES_PER_INTERVAL: f64 = 16e6;
 
-/// A drop is a short entry, but a few of them can cause a flush through their range tombstones.
+/// A drop is a short effect, but a few of them can cause a flush through their range tombstones.
 const CATALOG_CHANGE_BYTES: usize = 1 << 20;
 
 /// The memtable space of the applied position and the counts, which each entry writes.
@@ -40,6 +41,22 @@ impl WriteThrottle {
         self.shares.lock().as_ref().is_none_or(|shares| shares.admits(Tenant::current()))
     }
 
+    /// Returns whether the current tenant may propose an entry that changes the catalog.
+    pub(super) fn admits_catalog_change(&self) -> bool {
+        let shares = self.shares.lock();
+        shares.as_ref().is_none_or(|shares| shares.admits_catalog_change(Tenant::current()))
+    }
+
+    pub(super) async fn wait_until(&self, is_admitted: impl Fn(&WriteThrottle) -> bool) {
+        loop {
+            let generation = self.refilled.generation();
+            if is_admitted(self) {
+                return;
+            }
+            self.refilled.changed_since(generation).await;
+        }
+    }
+
     /// Charges the current tenant for a proposed entry.
     pub(super) fn charge(&self, entry: &PlannedEntry) {
         if let Some(shares) = &mut *self.shares.lock() {
@@ -53,23 +70,18 @@ fn memtable_bytes(entry: &PlannedEntry) -> usize {
     let parts = entry.parts.iter().flat_map(|(_, part)| &part.effects);
     let effects = entry.effects.effects.iter().chain(parts);
     let effect_bytes: usize =
-        effects.map(|effect| effect.encoded_bytes() + effect.omitted_bytes()).sum();
+        effects.clone().map(|effect| effect.encoded_bytes() + effect.omitted_bytes()).sum();
 
-    let fixed_bytes = if entry.changes_catalog { CATALOG_CHANGE_BYTES } else { ENTRY_BYTES };
+    let drops = effects.filter(|effect| matches!(effect, Effect::DropCollection { .. })).count();
+    let fixed_bytes =
+        if entry.changes_catalog { drops.max(1) * CATALOG_CHANGE_BYTES } else { ENTRY_BYTES };
     fixed_bytes + effect_bytes + entry.key_cost
 }
 
 impl Sequencer {
     /// Waits until the current tenant may propose an entry.
     pub(crate) async fn wait_for_write_throttle(&self) {
-        let throttle = &self.write_throttle;
-        loop {
-            let generation = throttle.refilled.generation();
-            if throttle.admits() {
-                return;
-            }
-            throttle.refilled.changed_since(generation).await;
-        }
+        self.write_throttle.wait_until(WriteThrottle::admits).await;
     }
 
     /// Measures the compaction backlog, and refills the tenants' token buckets.
@@ -143,6 +155,10 @@ impl BacklogShares {
             Some(share) => share.spent < share.tokens(self.backlog),
             None => self.backlog.free_files() > 0,
         }
+    }
+
+    fn admits_catalog_change(&self, tenant: Tenant) -> bool {
+        !self.backlog.is_near_limit() && self.admits(tenant)
     }
 
     fn charge(&mut self, tenant: Tenant, bytes: usize) {
@@ -237,6 +253,17 @@ mod tests {
         }
         assert!(!backlog_of(store.bytes).is_overrun());
         assert!(!store.write("new", 1));
+    }
+
+    #[test]
+    fn new_databases_leave_room_for_existing_ones() {
+        let mut store = StuckStore::new();
+        for database in (0..1000).map(|number| number.to_string()) {
+            if store.shares.admits_catalog_change(Tenant::of_database(&database)) {
+                assert_eq!(store.flood(&database, MIB), 0);
+            }
+        }
+        assert!((1..=3).contains(&store.shares.backlog.free_files()));
     }
 
     #[test]
