@@ -4,6 +4,7 @@
 //! at every level. Such values are rejected before they are built.
 
 use crate::limits::abort::abort_point;
+use crate::limits::interruption::checkpoint;
 use quire_bson::{Bson, Document};
 use quire_errors::{Code, CommandError, Result};
 
@@ -14,9 +15,18 @@ const BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The size of a decoded array element or field, excluding its contents.
 pub(super) const ELEMENT_BYTES: usize = size_of::<Bson>();
 
+/// A larger value takes too long to build and convert on a thread that serves other clients.
+const SMALL_BYTES_MAX: usize = 1 << 20;
+
+/// Fails if `bytes` exceeds the limit. For a large value, this is also a checkpoint.
 #[inline]
 pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
     abort_point();
+    if bytes <= SMALL_BYTES_MAX {
+        return Ok(());
+    }
+
+    checkpoint()?;
     if bytes <= BYTES_MAX { Ok(()) } else { Err(too_large(bytes, what)) }
 }
 

@@ -5,6 +5,7 @@ mod array;
 mod conversion;
 mod core;
 mod dates;
+mod interruption;
 mod numbers;
 mod objects;
 mod post_8_0;

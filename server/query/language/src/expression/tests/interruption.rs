@@ -1,0 +1,44 @@
+//! Tests that building one large value can be interrupted.
+
+use super::*;
+use crate::limits::interruption::{Supervisor, advance_epoch, supervised};
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Fails after more checkpoints than parsing and evaluating a few operands need.
+#[derive(Default)]
+struct CheckpointLimit(AtomicUsize);
+
+impl Supervisor for CheckpointLimit {
+    fn on_start(&self) -> Result<()> {
+        self.on_tick()
+    }
+
+    fn on_tick(&self) -> Result<()> {
+        advance_epoch();
+        match self.0.fetch_add(1, Ordering::Relaxed) < 100 {
+            true => Ok(()),
+            false => Err(CommandError::internal("interrupted")),
+        }
+    }
+
+    fn on_end(&self) {}
+}
+
+#[test]
+fn building_a_large_array_is_interruptible() {
+    let expressions = [
+        doc! { "$range": [0, "$length"] },
+        doc! { "$concatArrays": ["$list", "$list"] },
+        doc! { "$reverseArray": "$list" },
+    ];
+
+    for expression in expressions {
+        let evaluate_with = |length: i32| {
+            let document = doc! { "length": length, "list": Vec::from_iter(0..length) };
+            let supervisor: Arc<dyn Supervisor> = Arc::new(CheckpointLimit::default());
+            supervised(&mut Some(supervisor), || evaluate(expression.clone(), document))
+        };
+        assert!(evaluate_with(10).is_ok(), "{expression}");
+        assert!(evaluate_with(100_000).is_err(), "{expression}");
+    }
+}
