@@ -169,17 +169,20 @@ pub struct Follower {
     /// The last log index that the member is known to have.
     pub matched: u64,
     pub applied: u64,
+    /// Whether the member's compaction backlog leaves no room for writes.
+    pub is_backlog_full: bool,
 }
 
 impl Follower {
     /// Returns whether the member could soon accept writes. A new leader must first apply its whole log.
-    pub(crate) fn has_nearly_applied(&self, last: u64) -> bool {
-        self.applied.min(self.matched).saturating_add(LAG_MAX) >= last
+    pub(crate) fn can_accept_writes_soon(&self, last: u64) -> bool {
+        !self.is_backlog_full && self.applied.min(self.matched).saturating_add(LAG_MAX) >= last
     }
 }
 
 /// Chooses the target of a leadership transfer among electable, ready, caught-up members. Prefers
-/// one that has applied nearly all of its log, then the highest priority, then the highest applied index.
+/// the highest priority, then the highest applied index. A member that cannot accept writes soon is chosen only if
+/// none can, even if it is the first to acknowledge the last entry.
 pub fn successor(
     config: &ReplicaSetConfig,
     own: MemberId,
@@ -188,18 +191,20 @@ pub fn successor(
 ) -> Option<MemberId> {
     let fit = followers.iter().filter_map(|follower| {
         let member = config.member(follower.member)?;
-        let is_fit = member.id != own
-            && member.is_electable()
-            && follower.is_ready
-            && follower.votes
-            && follower.matched >= last;
+        let is_fit =
+            member.id != own && member.is_electable() && follower.is_ready && follower.votes;
         is_fit.then_some((member, follower))
     });
-    let best = fit.max_by(|(a, their), (b, other)| {
-        let by_lag = their.has_nearly_applied(last).cmp(&other.has_nearly_applied(last));
+
+    let do_all_lag = !fit.clone().any(|(_, follower)| follower.can_accept_writes_soon(last));
+    let caught_up = fit.filter(|(_, follower)| {
+        follower.matched >= last && (do_all_lag || follower.can_accept_writes_soon(last))
+    });
+
+    let best = caught_up.max_by(|(a, their), (b, other)| {
         let by_priority = a.effective_priority().total_cmp(&b.effective_priority());
         // Break ties by the lowest `_id`, so that the choice is deterministic.
-        by_lag.then(by_priority).then(their.applied.cmp(&other.applied)).then(reverse(a.id, b.id))
+        by_priority.then(their.applied.cmp(&other.applied)).then(reverse(a.id, b.id))
     });
     best.map(|(member, _)| member.id)
 }

@@ -108,7 +108,7 @@ fn takeover_delay_follows_priority() {
 }
 
 fn follower(member: MemberId, matched: u64, applied: u64) -> Follower {
-    Follower { member, is_ready: true, votes: true, matched, applied }
+    Follower { member, is_ready: true, votes: true, matched, applied, is_backlog_full: false }
 }
 
 #[test]
@@ -128,6 +128,18 @@ fn long_apply_backlog_outweighs_priority() {
     let followers = [follower(0, 5000, 10), follower(2, 5000, 4990)];
     assert_eq!(successor(&config(), 1, &followers, 5000), Some(2));
     assert_eq!(successor(&config(), 1, &followers[..1], 5000), Some(0));
+}
+
+#[test]
+fn transfer_waits_for_the_member_without_a_backlog() {
+    let choose = |followers: &[Follower]| successor(&config(), 1, followers, 5000);
+    let not_compacting = Follower { is_backlog_full: true, ..follower(0, 5000, 5000) };
+
+    for lagging in [follower(0, 5000, 10), not_compacting] {
+        assert_eq!(choose(&[lagging, follower(2, 4999, 4990)]), None);
+        assert_eq!(choose(&[lagging, follower(2, 5000, 4990)]), Some(2));
+        assert_eq!(choose(&[lagging]), Some(0));
+    }
 }
 
 #[test]

@@ -24,6 +24,8 @@ pub(super) struct Gossip {
     /// The format version of the sender's data, and the newest one that its release supports.
     pub(super) formats: (FormatVersion, FormatVersion),
     pub(super) frozen: bool,
+    /// Whether the sender's compaction backlog leaves no room for writes.
+    pub(super) is_backlog_full: bool,
     pub(super) elected_millis: i64,
     /// Whether the sender requests the receiver's state in reply.
     pub(super) wants_reply: bool,
@@ -45,6 +47,7 @@ impl Gossip {
             "format": i32::from(self.formats.0.0),
             "newest": i32::from(self.formats.1.0),
             "frozen": self.frozen,
+            "backlogFull": self.is_backlog_full,
             "elected": self.elected_millis,
             "asks": self.wants_reply,
         };
@@ -76,6 +79,7 @@ impl Gossip {
             applied_index: long("i")?,
             formats: (format("format")?, format("newest")?),
             frozen: flag("frozen")?,
+            is_backlog_full: flag("backlogFull") == Some(true),
             elected_millis: long("elected")?,
             wants_reply: flag("asks")?,
             detail: match doc.get("detail") {
@@ -108,6 +112,7 @@ impl ReplicaSet {
         let parts = self.parts.get()?;
         let applied = parts.replica.applied();
         let formats = (parts.sequencer.documents().format_version(), FormatVersion::newest());
+        let backlog = parts.sequencer.documents().compaction_backlog();
         let inner = self.inner.lock();
         let local_status = inner.local_status(self.startup.node);
         let config = local_status.bound_config.as_ref().map(|detail| &detail.config);
@@ -121,6 +126,7 @@ impl ReplicaSet {
             applied_index: i64::try_from(applied.index.0).unwrap_or(i64::MAX),
             formats,
             frozen: self.is_ineligible(&inner),
+            is_backlog_full: backlog.is_some_and(|backlog| backlog.free_files() == 0),
             elected_millis: inner.elected.map_or(0, |elected| elected.at_millis),
             wants_reply,
             detail: Vec::new(),
@@ -246,6 +252,7 @@ mod tests {
             applied_index: 9,
             formats: (super::FormatVersion(4), super::FormatVersion(5)),
             frozen: true,
+            is_backlog_full: true,
             elected_millis: 10,
             wants_reply: false,
             detail: vec![1, 2],

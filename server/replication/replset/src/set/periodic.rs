@@ -169,7 +169,8 @@ impl ReplicaSet {
         let better = self.followers().into_iter().filter_map(|follower| {
             let member = detail.config.member(follower.member)?;
             let delay = election_policy::takeover_delay_millis(&detail.config, member, own)?;
-            let is_fit = follower.is_ready && follower.votes && follower.has_nearly_applied(last.0);
+            let is_fit =
+                follower.is_ready && follower.votes && follower.can_accept_writes_soon(last.0);
             is_fit.then_some((delay, follower.member))
         });
         let Some((delay, member)) = better.min() else { return };

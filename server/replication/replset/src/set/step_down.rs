@@ -80,7 +80,8 @@ impl ReplicaSet {
             if self.inner.lock().view.role != Role::Leader {
                 return Ok(());
             }
-            let successor = self.successor();
+            let successor =
+                self.successor().filter(|node| options.force || self.can_accept_writes_soon(*node));
             let is_late = Instant::now() >= deadline;
             let is_waiting = |transfer_started: Option<Instant>| {
                 transfer_started.is_some_and(|at| at.elapsed() < HANDOVER_TIMEOUT)
@@ -120,6 +121,15 @@ impl ReplicaSet {
         detail.node_of(next)
     }
 
+    /// Returns whether the node could accept writes soon after its election.
+    fn can_accept_writes_soon(&self, node: RaftId) -> bool {
+        let (last, _) = self.log_position();
+        let member = self.bound_config().and_then(|detail| Some(detail.member_of(node)?.id));
+        self.followers().iter().any(|follower| {
+            Some(follower.member) == member && follower.can_accept_writes_soon(last.0)
+        })
+    }
+
     pub(super) fn followers(&self) -> Vec<Follower> {
         let inner = self.inner.lock();
         let Some(detail) = inner.bound_config.clone() else { return Vec::new() };
@@ -138,6 +148,7 @@ impl ReplicaSet {
                 votes: inner.view.membership.is_voter(*node),
                 matched: peer.durable.0,
                 applied: peer.applied.0,
+                is_backlog_full: heard.is_some_and(|heard| heard.gossip.is_backlog_full),
             })
         };
         detail.nodes.iter().filter_map(follower).collect()
