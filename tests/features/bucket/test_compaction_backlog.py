@@ -148,6 +148,54 @@ def test_new_databases_do_not_use_up_the_room(url, proxy, attack):
 
 
 @pytest.mark.tier3
+def test_throttled_catalog_change_does_not_block_other_requests(url, proxy):
+    with behind(proxy), ReplicaSet(auth=True).start(1, *options(url)) as cluster, ThreadPoolExecutor() as threads:
+        evict_an_index(cluster)
+        server = cluster.primary()
+        client = cluster.direct(server)
+        client.admin.command("setParameter", transactionLifetimeLimitSeconds=3600)
+        items = client.shop.items
+        items.create_index("existing")
+
+        def write_to_new_database():
+            client[os.urandom(8).hex()].items.insert_many({"text": bytes(20_000)} for _ in range(200))
+
+        with failing_downloads(proxy), client.start_session() as session:
+            # The index waits first for this transaction, and then for the throttle.
+            with session.start_transaction():
+                items.insert_one({}, session=session)
+                waiting = threads.submit(items.create_index, "new")
+                write_until_blocked(server, lambda: add_table_file(client.hostile, with_timeout), 40)
+                write_until_blocked(server, lambda: with_timeout(write_to_new_database), 1000)
+
+            with pymongo.timeout(30):
+                session.with_transaction(lambda session: items.insert_one({}, session=session))
+                items.create_index("existing")
+                client.shop.missing.drop()
+
+        waiting.result(180)
+
+
+@pytest.mark.tier3
+def test_step_down_needs_a_secondary_that_applies_its_log():
+    with ReplicaSet(auth=True).start(3, *TEST_COMMANDS) as cluster:
+        client = cluster.direct(cluster.primary())
+        secondaries = cluster.secondaries()
+        assert_equal_states(cluster)
+        for member in secondaries:
+            cluster.direct(member).admin.command("configureFailPoint", "rsSyncApplyStop", mode="alwaysOn")
+        for _ in range(1500):
+            client.shop.items.insert_one({})
+
+        with pytest.raises(OperationFailure, match="No electable secondaries caught up"):
+            client.admin.command("replSetStepDown", 60, secondaryCatchUpPeriodSecs=1)
+
+        cluster.direct(secondaries[1]).admin.command("configureFailPoint", "rsSyncApplyStop", mode="off")
+        client.admin.command("replSetStepDown", 120, secondaryCatchUpPeriodSecs=60)
+        assert cluster.primary() is secondaries[1]
+
+
+@pytest.mark.tier3
 def test_step_down_ends_the_wait(url, proxy):
     with behind(proxy), ReplicaSet(auth=True).start(3, *options(url)) as cluster, ThreadPoolExecutor() as threads:
         evict_an_index(cluster)
@@ -180,6 +228,11 @@ def test_secondary_with_a_backlog_pauses_and_catches_up(url, proxy):
             cluster.direct(primary).shop.items.insert_one({})
             [healthy] = set(cluster.members) - {primary, isolated}
             eventually(cluster.direct(healthy).shop.items.find_one, "the healthy member to catch up")
+
+            cluster.direct(healthy).admin.command("replSetFreeze", 600)
+            with pytest.raises(OperationFailure, match="No electable secondaries caught up"):
+                cluster.direct(primary).admin.command("replSetStepDown", 60, secondaryCatchUpPeriodSecs=3)
+            cluster.direct(healthy).admin.command("replSetFreeze", 0)
 
             # The paused member is needed for a majority, but is not elected.
             primary.kill()

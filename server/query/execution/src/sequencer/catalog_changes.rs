@@ -5,7 +5,6 @@
 
 use super::catalog_turns::CatalogTurn;
 use super::rejection::lost;
-use super::write_throttle::WriteThrottle;
 use super::{LogShare, ProposalPace, Sequencer};
 use crate::catalog_check::{ReplacedEntries, check_catalog_change};
 use crate::commit_deadline::CommitDeadline;
@@ -58,6 +57,11 @@ impl Sequencer {
     ) -> Result<T> {
         let mut closed = Vec::new();
         loop {
+            // Transactions must not be blocked for as long as the throttle lasts.
+            if !self.write_throttle.admits() {
+                closed.clear();
+            }
+
             let turn = deadline.wait_prerequisite(self.catalog_turn()).await?;
             let rejection = match self.propose_catalog_change(&mut plan) {
                 Ok((None, value)) => return Ok(value),
@@ -73,6 +77,12 @@ impl Sequencer {
 
             drop(turn);
             match rejection {
+                BatchRejection::CatalogBusy { .. }
+                    if !self.write_throttle.admits_catalog_change() =>
+                {
+                    closed.clear();
+                    deadline.wait_prerequisite(self.wait_for_catalog_throttle()).await?;
+                }
                 BatchRejection::CatalogBusy { generation } => {
                     deadline.wait_prerequisite(self.applied.changed_since(generation)).await?;
                 }
@@ -90,15 +100,8 @@ impl Sequencer {
     /// Waits for the current tenant's turn. The future is boxed, so that it does not enlarge those of all writes.
     pub(super) fn catalog_turn(&self) -> BoxedFuture<'_, CatalogTurn<'_>> {
         Box::pin(async {
-            loop {
-                self.write_throttle.wait_until(WriteThrottle::admits_catalog_change).await;
-                let turn = self.catalog_turns.acquire(self.clock.as_ref()).await;
-
-                // The changes that were ahead in the queue may have increased the backlog.
-                if self.write_throttle.admits_catalog_change() {
-                    return turn;
-                }
-            }
+            self.wait_for_write_throttle().await;
+            self.catalog_turns.acquire(self.clock.as_ref()).await
         })
     }
 
@@ -122,6 +125,9 @@ impl Sequencer {
             return Ok((None, value));
         }
         check_catalog_change(&catalog, &effects)?;
+        if !self.write_throttle.admits_catalog_change() {
+            return Err(state.busy());
+        }
         state.control.check_collections_unlocked(&effects)?;
         let replaced = ReplacedEntries::reserve(&catalog, &effects)?;
 

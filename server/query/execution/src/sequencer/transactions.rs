@@ -7,7 +7,6 @@ use super::catalog_turns::CatalogTurn;
 use super::cold_reads::try_from_cache;
 use super::commit_wait::ProposalStatus;
 use super::releases::Release;
-use super::write_throttle::WriteThrottle;
 use super::{LogShare, ProposalPace, Sequenced, Sequencer, State};
 use crate::CommitDeadline;
 use crate::blocking::blocking_if;
@@ -119,7 +118,7 @@ impl Sequencer {
 
         // The prefetched data could be evicted during this wait.
         if changes_catalog {
-            self.write_throttle.wait_until(WriteThrottle::admits_catalog_change).await;
+            self.wait_for_catalog_throttle().await;
         } else {
             self.wait_for_write_throttle().await;
         }
@@ -155,6 +154,11 @@ impl Sequencer {
             if state.control.needs_split(transaction) && self.replica.has_parts_waiting() {
                 return Err(state.busy());
             }
+            let changes_catalog = transaction.created_collections().next().is_some();
+            if changes_catalog && !self.write_throttle.admits_catalog_change() {
+                return Err(state.busy());
+            }
+
             long_hold = is_long.then(|| self.long_holds.begin());
             let (live, now) = (self.documents.live(), self.clock.now_millis());
             let planned = state.control.commit(&live, transaction, now);

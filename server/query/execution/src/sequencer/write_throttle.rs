@@ -47,7 +47,7 @@ impl WriteThrottle {
         shares.as_ref().is_none_or(|shares| shares.admits_catalog_change(Tenant::current()))
     }
 
-    pub(super) async fn wait_until(&self, is_admitted: impl Fn(&WriteThrottle) -> bool) {
+    async fn wait_until(&self, is_admitted: impl Fn(&WriteThrottle) -> bool) {
         loop {
             let generation = self.refilled.generation();
             if is_admitted(self) {
@@ -84,6 +84,11 @@ impl Sequencer {
         self.write_throttle.wait_until(WriteThrottle::admits).await;
     }
 
+    /// Waits until the current tenant may propose an entry that changes the catalog.
+    pub(super) async fn wait_for_catalog_throttle(&self) {
+        self.write_throttle.wait_until(WriteThrottle::admits_catalog_change).await;
+    }
+
     /// Measures the compaction backlog, and refills the tenants' token buckets.
     pub fn update_write_throttle(&self) {
         let backlog = self.documents.compaction_backlog().filter(|backlog| backlog.is_high());
@@ -92,6 +97,15 @@ impl Sequencer {
         let backlog = backlog.filter(|_| self.replica.is_writable());
 
         let mut shares = self.write_throttle.shares.lock();
+        let was_near_limit = shares.as_ref().is_some_and(|shares| shares.backlog.is_near_limit());
+        if !was_near_limit && backlog.is_some_and(CompactionBacklog::is_near_limit) {
+            tracing::warn!(
+                target: "STORAGE",
+                id = 7_600_012,
+                "The compaction backlog is near its limit; delaying all changes to collections and indexes"
+            );
+        }
+
         match (&mut *shares, backlog) {
             (None, None) => return,
             (None, Some(backlog)) => {
