@@ -229,10 +229,12 @@ def test_secondary_with_a_backlog_pauses_and_catches_up(url, proxy):
             [healthy] = set(cluster.members) - {primary, isolated}
             eventually(cluster.direct(healthy).shop.items.find_one, "the healthy member to catch up")
 
-            cluster.direct(healthy).admin.command("replSetFreeze", 600)
+            # The primary does not hand over to the paused member, even if the other one is unavailable.
+            cluster.direct(healthy).admin.command("replSetMaintenance", True)
+            eventually(lambda: "RECOVERING" in [it["stateStr"] for it in cluster.admin("replSetGetStatus")["members"]], "the primary to notice")
             with pytest.raises(OperationFailure, match="No electable secondaries caught up"):
                 cluster.direct(primary).admin.command("replSetStepDown", 60, secondaryCatchUpPeriodSecs=3)
-            cluster.direct(healthy).admin.command("replSetFreeze", 0)
+            cluster.direct(healthy).admin.command("replSetMaintenance", False)
 
             # The paused member is needed for a majority, but is not elected.
             primary.kill()
