@@ -196,10 +196,12 @@ pub fn successor(
         is_fit.then_some((member, follower))
     });
 
-    let do_all_lag = !fit.clone().any(|(_, follower)| follower.can_accept_writes_soon(last));
-    let caught_up = fit.filter(|(_, follower)| {
-        follower.matched >= last && (do_all_lag || follower.can_accept_writes_soon(last))
-    });
+    // A lagging member will catch up, whereas a full backlog can last as long as an outage.
+    let readiness =
+        |follower: &Follower| (follower.can_accept_writes_soon(last), !follower.is_backlog_full);
+    let best_readiness = fit.clone().map(|(_, follower)| readiness(follower)).max()?;
+    let caught_up = fit
+        .filter(|(_, follower)| follower.matched >= last && readiness(follower) == best_readiness);
 
     let best = caught_up.max_by(|(a, their), (b, other)| {
         let by_priority = a.effective_priority().total_cmp(&b.effective_priority());

@@ -140,6 +140,9 @@ fn transfer_waits_for_the_member_without_a_backlog() {
         assert_eq!(choose(&[lagging, follower(2, 5000, 4990)]), Some(2));
         assert_eq!(choose(&[lagging]), Some(0));
     }
+
+    assert_eq!(choose(&[not_compacting, follower(2, 10, 10)]), None);
+    assert_eq!(choose(&[not_compacting, follower(2, 5000, 10)]), Some(2));
 }
 
 #[test]
