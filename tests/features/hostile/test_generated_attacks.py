@@ -12,11 +12,13 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
+from decimal import Decimal
 from tempfile import TemporaryDirectory
 
 import generator
 import pytest
 from attacker import Attacker, prepare
+from bson import Decimal128
 from generator import Attack, Example
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib, repeating
 from operands import stored
@@ -51,6 +53,21 @@ SKEWED_ARRAYS = {
     "common prefixes": ["\u0301" * 60_000 + last for last in "abcdefghij"],
     "expanding strings": ["\ufdfa" * 1000] * 2000,
 }
+
+# Comparing a decimal with an equal double is slow, and so is adding decimals of very different magnitudes.
+SLOW_NUMBERS = {
+    "doubles": [2.0**-48] * 20_000,
+    "decimals": [Decimal128(Decimal(2.0**-48))] * 20_000,
+    "different": [Decimal128(Decimal(2.0**-48))] * 19_999 + [1],
+    "extremes": [Decimal128("1" * 34 + "E-6100"), Decimal128("9" * 34 + "E+6100")] * 10_000,
+}
+# References to a stored array multiply the work without allocating memory.
+REPEATED_REFERENCES = [
+    ["$different", ["$doubles"] * 400],
+    [["$doubles"] * 400, "$different"],
+    [["$decimals"] * 100, ["$doubles"] * 100],
+    {"$concatArrays": ["$extremes"] * 50},
+]
 
 FILTER_TABLES = {"field_filter", "top_level_filter"}
 STORED_FILTERS = {
@@ -180,6 +197,19 @@ def test_every_operator_on_arrays_under_a_collation(examples: list[Example], arr
             command["pipeline"].insert(0, source)
             assert client.hostile.command(command, check=False).get("code") != INTERNAL_ERROR, example.entry
         assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.mark.tier2
+def test_every_operator_on_slow_numbers(examples: list[Example]) -> None:
+    one_for_each_entry = {example.entry: example for example in examples if example.table in EXPRESSION_TABLES}
+
+    # The server's teardown fails after a stall.
+    with Server("--memoryLimitGB=2", "--emulateVersion", "9.0") as server, server.client() as client:
+        client.hostile.items.insert_one(stored(2) | SLOW_NUMBERS)
+        for example in one_for_each_entry.values():
+            for operand in REPEATED_REFERENCES:
+                command = example.build("items", operand) | {"maxTimeMS": 300}
+                assert client.hostile.command(command, check=False).get("code") != INTERNAL_ERROR, example.entry
 
 
 @pytest.mark.tier2

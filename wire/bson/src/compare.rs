@@ -25,6 +25,7 @@
 //! | 65 | code with scope | code, scope |
 //! | 127 | max key | equal |
 
+use crate::hooks::{call_checkpoint_hook, interruptible_elements};
 use crate::number;
 use crate::raw::{RawDoc, RawValue};
 use crate::validate::DEPTH_MAX;
@@ -119,7 +120,7 @@ fn docs_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
         return a.as_bytes().cmp(b.as_bytes());
     }
     let mut right = b.iter();
-    for x in a {
+    for x in interruptible_elements(a) {
         let Some(y) = right.next() else { return Ordering::Greater };
         if x == y {
             continue;
@@ -140,7 +141,7 @@ fn arrays_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
         return a.as_bytes().cmp(b.as_bytes());
     }
     let mut right = b.iter();
-    for x in a {
+    for x in interruptible_elements(a) {
         let Some(y) = right.next() else { return Ordering::Greater };
         if (x.tag(), x.value_bytes()) == (y.tag(), y.value_bytes()) {
             continue;
@@ -190,6 +191,7 @@ fn documents_at(a: &Document, b: &Document, depth: usize) -> Ordering {
     let rank = |value: &Bson| canonical_type_of_tag(value.element_type() as u8);
     let mut right = b.iter();
     for (key, x) in a {
+        call_checkpoint_hook();
         let Some((other, y)) = right.next() else { return Ordering::Greater };
         let order = rank(x)
             .cmp(&rank(y))
@@ -206,7 +208,8 @@ fn items_at(a: &[Bson], b: &[Bson], depth: usize) -> Ordering {
     if depth > DEPTH_MAX {
         return Ordering::Equal;
     }
-    let differing = a.iter().zip(b).map(|(x, y)| bson_at(x, y, depth + 1));
+    let pairs = a.iter().zip(b).inspect(|_| call_checkpoint_hook());
+    let differing = pairs.map(|(x, y)| bson_at(x, y, depth + 1));
     let first = differing.into_iter().find(|order| *order != Ordering::Equal);
     first.unwrap_or_else(|| a.len().cmp(&b.len()))
 }

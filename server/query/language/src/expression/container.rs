@@ -2,12 +2,17 @@
 
 use super::datum::Datum;
 use super::memory::{self, ELEMENT_BYTES};
+use crate::limits::abort::on_checkpoint;
+use crate::limits::interruption::checkpoint_before_long_step;
 use hashbrown::HashMap;
 use quire_bson::{ArrayBuilder, Bson, DocBuilder, Elements};
 use quire_errors::Result;
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::slice;
+
+/// A computation waits for its CPU when an array reaches this length, while it still holds little memory.
+const LONG_ARRAY_LENGTH: usize = 8192;
 
 pub(super) type Field<'a> = (Cow<'a, str>, Datum<'a>);
 pub(super) type ComputedArray<'a> = Container<Datum<'a>>;
@@ -69,6 +74,10 @@ impl<'a> ComputedArray<'a> {
     /// Appends an element, or null if it is missing. Returns the bytes added.
     #[inline]
     pub(super) fn push(&mut self, item: Datum<'a>) -> Result<usize> {
+        if self.entries.len() == LONG_ARRAY_LENGTH {
+            checkpoint_before_long_step()?;
+        }
+
         let bytes = self.count(&item, 0)?;
         self.entries.push(if matches!(item, Datum::Missing) { Datum::NULL } else { item });
         Ok(bytes)
@@ -196,6 +205,7 @@ impl<'a> Iterator for Items<'_, 'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Datum<'a>> {
+        on_checkpoint();
         match self {
             Items::Raw(items) => items.next().map(|item| Datum::Raw(item.value())),
             Items::Decoded(items) => items.next().map(|item| Datum::of(Some(item))),
@@ -240,6 +250,7 @@ impl<'a> Iterator for Fields<'_, 'a> {
 
     #[inline]
     fn next(&mut self) -> Option<Field<'a>> {
+        on_checkpoint();
         match self {
             Fields::Raw(fields) => {
                 fields.next().map(|it| (it.key().into(), Datum::Raw(it.value())))

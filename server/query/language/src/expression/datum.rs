@@ -236,6 +236,7 @@ impl<'a> Datum<'a> {
     #[inline]
     pub(super) fn to_value(&self) -> Result<Value> {
         if let Datum::Raw(value) = self {
+            memory::checkpoint_if_large(*value)?;
             return Ok(Some(value.to_bson()));
         }
         self.check_decoded_size()?;

@@ -1,6 +1,7 @@
 //! Expression results that borrow from the document where possible, to avoid copies.
 
 use super::datum::Datum;
+use super::memory::checkpoint_if_large;
 use super::value::Value;
 use quire_bson::{Bson, DocBuf, Number, RawValue};
 use quire_errors::Result;
@@ -20,13 +21,20 @@ impl<'d> Evaluated<'d> {
     pub(super) fn of(value: Datum<'d>) -> Result<Evaluated<'d>> {
         Ok(match value {
             Datum::Missing => Evaluated::Missing,
-            Datum::Raw(value) => Evaluated::Borrowed(value),
+            Datum::Raw(value) => Evaluated::of_stored(value)?,
             computed => {
                 computed.check_decoded_size()?;
                 computed.check_depth()?;
                 Evaluated::Computed(computed)
             }
         })
+    }
+
+    /// Borrows a stored value for a stage that may decode or hash all of it.
+    #[inline]
+    pub(crate) fn of_stored(value: RawValue<'d>) -> Result<Evaluated<'d>> {
+        checkpoint_if_large(value)?;
+        Ok(Evaluated::Borrowed(value))
     }
 
     pub fn into_value(self) -> Value {

@@ -4,8 +4,8 @@
 //! at every level. Such values are rejected before they are built.
 
 use crate::limits::abort::abort_point;
-use crate::limits::interruption::checkpoint;
-use quire_bson::{Bson, Document};
+use crate::limits::interruption::{checkpoint, checkpoint_before_long_step};
+use quire_bson::{Bson, Document, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
 /// Memory limit for all values in one evaluation. Decoded values are several times larger than
@@ -18,6 +18,9 @@ pub(super) const ELEMENT_BYTES: usize = size_of::<Bson>();
 /// A larger value takes too long to build and convert on a thread that serves other clients.
 const SMALL_BYTES_MAX: usize = 1 << 20;
 
+/// The same limit for an encoded value, which is more compact.
+const SMALL_STORED_BYTES_MAX: usize = 256 << 10;
+
 /// Fails if `bytes` exceeds the limit. For a large value, this is also a checkpoint.
 #[inline]
 pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
@@ -28,6 +31,18 @@ pub(crate) fn check(bytes: usize, what: &str) -> Result<()> {
 
     checkpoint()?;
     if bytes <= BYTES_MAX { Ok(()) } else { Err(too_large(bytes, what)) }
+}
+
+/// Leaves a thread that serves other clients if `value` is large. Call it before decoding or hashing a stored value,
+/// which the operation's measured memory does not include.
+#[inline]
+pub(super) fn checkpoint_if_large(value: RawValue<'_>) -> Result<()> {
+    let bytes = match value {
+        RawValue::Array(doc) | RawValue::Document(doc) => doc.as_bytes().len(),
+        RawValue::String(text) => text.len(),
+        _ => 0,
+    };
+    if bytes <= SMALL_STORED_BYTES_MAX { Ok(()) } else { checkpoint_before_long_step() }
 }
 
 #[cold]

@@ -157,7 +157,7 @@ impl Expression {
         if let ExpressionNode::Field(path) = &self.node
             && let Some(value) = path.stored_in(env)
         {
-            return Ok(Evaluated::Borrowed(value));
+            return Evaluated::of_stored(value);
         }
         match self.node.is_owning() {
             true => self.evaluate(env).map(Evaluated::from),

@@ -123,7 +123,8 @@ pub fn on_long_step() {
 }
 
 /// A checkpoint in code that cannot fail. Aborts an interrupted operation.
-fn on_checkpoint() {
+#[inline]
+pub(crate) fn on_checkpoint() {
     if is_checkpoint_due() && !is_protected() {
         if may_stop_here() { checkpoint_or_abort() } else { yield_point() }
     }

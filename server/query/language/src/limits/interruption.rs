@@ -131,6 +131,17 @@ pub(super) fn announce_long_step() {
     }
 }
 
+/// A checkpoint before a long step that cannot be interrupted. It leaves a thread that serves other clients.
+#[cold]
+pub(crate) fn checkpoint_before_long_step() -> Result<()> {
+    if current_supervisor().is_none() {
+        return Ok(());
+    }
+
+    announce_long_step();
+    checkpoint()
+}
+
 /// Returns whether the next checkpoint may be far away. Call it in [`Supervisor::on_tick`].
 pub fn expects_long_step() -> bool {
     EXPECTS_LONG_STEP.get()

@@ -11,7 +11,7 @@ use super::plan::{ElementsPlan, FieldsPlan, PlannedName, UpdateLeaf, UpdatePlan,
 use super::tree::{Tree, TreeField};
 use crate::Constants;
 use crate::document::field_path::array_index;
-use crate::limits::interruption::checkpoint;
+use crate::limits::interruption::{checkpoint, checkpoint_before_long_step};
 use quire_bson::RawDoc;
 use quire_bson::difference::ReplacedPaths;
 use quire_errors::{Code, CommandError, Result};
@@ -20,6 +20,9 @@ use std::borrow::Cow;
 /// Maximum number of nulls that one update may add as array padding, across all arrays. A single
 /// path can otherwise request millions.
 const PADDING_MAX: usize = 1_500_000;
+
+/// More padding takes too long to encode on a thread that serves other clients.
+const SHORT_PADDING_MAX: usize = 30_000;
 
 /// The state of applying an update plan to one document.
 pub(super) struct UpdateRun<'r> {
@@ -223,6 +226,9 @@ impl UpdateRun<'_> {
                 Code::CannotBackfillArray,
                 format!("can't backfill more than {PADDING_MAX} elements"),
             ));
+        }
+        if self.padding > SHORT_PADDING_MAX {
+            checkpoint_before_long_step()?;
         }
         items.resize(at, Tree::NULL);
         items.push(value);

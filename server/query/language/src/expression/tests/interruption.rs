@@ -1,10 +1,10 @@
-//! Tests that building one large value can be interrupted.
+//! Tests that the supervisor gets control during the work on one large value.
 
 use super::*;
-use crate::limits::interruption::{Supervisor, advance_epoch, supervised};
+use crate::limits::interruption::{Supervisor, advance_epoch, expects_long_step, supervised};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Fails after more checkpoints than parsing and evaluating a few operands need.
+/// Fails before a long step, and after more checkpoints than parsing and evaluating a few operands need.
 #[derive(Default)]
 struct CheckpointLimit(AtomicUsize);
 
@@ -15,7 +15,7 @@ impl Supervisor for CheckpointLimit {
 
     fn on_tick(&self) -> Result<()> {
         advance_epoch();
-        match self.0.fetch_add(1, Ordering::Relaxed) < 100 {
+        match self.0.fetch_add(1, Ordering::Relaxed) < 100 && !expects_long_step() {
             true => Ok(()),
             false => Err(CommandError::internal("interrupted")),
         }
@@ -25,11 +25,14 @@ impl Supervisor for CheckpointLimit {
 }
 
 #[test]
-fn building_a_large_array_is_interruptible() {
+fn work_on_a_large_array_is_interruptible() {
     let expressions = [
         doc! { "$range": [0, "$length"] },
         doc! { "$concatArrays": ["$list", "$list"] },
         doc! { "$reverseArray": "$list" },
+        doc! { "$maxN": { "input": "$list", "n": 2 } },
+        doc! { "$median": { "input": "$list", "method": "approximate" } },
+        doc! { "$sortArray": { "input": "$list", "sortBy": 1 } },
     ];
 
     for expression in expressions {

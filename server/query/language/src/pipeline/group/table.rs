@@ -104,7 +104,7 @@ impl GroupTable {
             return Ok(Located::Existing(at));
         }
         let id = match field {
-            Some(field) => Evaluated::Borrowed(field.value()),
+            Some(field) => Evaluated::of_stored(field.value())?,
             None => spec.id.look_up(env)?,
         };
         self.key.clear();
