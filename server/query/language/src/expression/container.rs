@@ -3,16 +3,12 @@
 use super::datum::Datum;
 use super::memory::{self, ELEMENT_BYTES};
 use crate::limits::abort::on_checkpoint;
-use crate::limits::interruption::checkpoint_before_long_step;
 use hashbrown::HashMap;
 use quire_bson::{ArrayBuilder, Bson, DocBuilder, Elements};
 use quire_errors::Result;
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::slice;
-
-/// A computation waits for its CPU when an array reaches this length, while it still holds little memory.
-const LONG_ARRAY_LENGTH: usize = 8192;
 
 pub(super) type Field<'a> = (Cow<'a, str>, Datum<'a>);
 pub(super) type ComputedArray<'a> = Container<Datum<'a>>;
@@ -74,10 +70,6 @@ impl<'a> ComputedArray<'a> {
     /// Appends an element, or null if it is missing. Returns the bytes added.
     #[inline]
     pub(super) fn push(&mut self, item: Datum<'a>) -> Result<usize> {
-        if self.entries.len() == LONG_ARRAY_LENGTH {
-            checkpoint_before_long_step()?;
-        }
-
         let bytes = self.count(&item, 0)?;
         self.entries.push(if matches!(item, Datum::Missing) { Datum::NULL } else { item });
         Ok(bytes)

@@ -1,5 +1,6 @@
 //! Semantics of computed values: truthiness, null handling, comparison and formatting for messages.
 
+use crate::limits::abort::on_checkpoint;
 use quire_bson::{Bson, DateTime, compare_bson};
 use quire_collation::ValueOrder;
 use std::cmp::Ordering;
@@ -110,6 +111,7 @@ fn write_list<T>(
 ) {
     out.push(open);
     for (n, each) in items.enumerate() {
+        on_checkpoint();
         if n > 0 {
             out.push_str(", ");
         }
