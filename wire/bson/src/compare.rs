@@ -25,7 +25,7 @@
 //! | 65 | code with scope | code, scope |
 //! | 127 | max key | equal |
 
-use crate::hooks::{call_checkpoint_hook, interruptible_elements};
+use crate::hooks::call_checkpoint_hook;
 use crate::number;
 use crate::raw::{RawDoc, RawValue};
 use crate::validate::DEPTH_MAX;
@@ -120,7 +120,7 @@ fn docs_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
         return a.as_bytes().cmp(b.as_bytes());
     }
     let mut right = b.iter();
-    for x in interruptible_elements(a) {
+    for x in a.iter_interruptibly() {
         let Some(y) = right.next() else { return Ordering::Greater };
         if x == y {
             continue;
@@ -141,7 +141,7 @@ fn arrays_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
         return a.as_bytes().cmp(b.as_bytes());
     }
     let mut right = b.iter();
-    for x in interruptible_elements(a) {
+    for x in a.iter_interruptibly() {
         let Some(y) = right.next() else { return Ordering::Greater };
         if (x.tag(), x.value_bytes()) == (y.tag(), y.value_bytes()) {
             continue;

@@ -3,11 +3,7 @@
 //! A decoded document can be 56 times larger than its encoding, and a collation key or a shape can take
 //! seconds to compute.
 
-use crate::raw::{RawDoc, RawElement};
 use std::sync::OnceLock;
-
-/// The elements of a document of this size are compared or encoded in under a millisecond, even if they are decimals.
-const SHORT_DOCUMENT_BYTES_MAX: usize = 4 << 10;
 
 static DECODE_HOOK: OnceLock<fn()> = OnceLock::new();
 static CHECKPOINT_HOOK: OnceLock<fn()> = OnceLock::new();
@@ -53,17 +49,6 @@ pub fn call_checkpoint_hook() {
     if let Some(hook) = CHECKPOINT_HOOK.get() {
         hook();
     }
-}
-
-/// Returns the elements of a document or array. If it is large, calls the checkpoint hook before each of them.
-#[inline]
-pub fn interruptible_elements(doc: RawDoc<'_>) -> impl Iterator<Item = RawElement<'_>> {
-    let is_large = doc.as_bytes().len() > SHORT_DOCUMENT_BYTES_MAX;
-    doc.into_iter().inspect(move |_| {
-        if is_large {
-            call_checkpoint_hook();
-        }
-    })
 }
 
 /// Sets the function that is called before a library computes for long, unless one is already set. It may

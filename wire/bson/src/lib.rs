@@ -35,8 +35,8 @@ pub use duplicates::first_duplicate;
 pub use field_name::FieldName;
 pub use fields::FieldReader;
 pub use hooks::{
-    call_checkpoint_hook, call_decode_hook, call_long_step_hook, interruptible_elements,
-    set_checkpoint_hook, set_decode_hook, set_long_step_hook,
+    call_checkpoint_hook, call_decode_hook, call_long_step_hook, set_checkpoint_hook,
+    set_decode_hook, set_long_step_hook,
 };
 pub use number::{Number, as_exact_i64};
 pub use raw::{Elements, RawDoc, RawElement, RawValue};

@@ -4,7 +4,7 @@
 //! input, iteration stops at the first malformed element instead of panicking.
 
 use crate::field_name::FieldName;
-use crate::hooks::elements_to_decode;
+use crate::hooks::{call_checkpoint_hook, elements_to_decode};
 use crate::layout::{i32_at, is_framed, key_at, memchr_nul, value_length};
 use bson::oid::ObjectId;
 use bson::{Bson, Decimal128, Document};
@@ -38,6 +38,20 @@ impl<'a> RawDoc<'a> {
     #[inline]
     pub fn iter(self) -> Elements<'a> {
         Elements { rest: self.bytes.get(4..self.bytes.len().saturating_sub(1)).unwrap_or(&[]) }
+    }
+
+    /// Like [`RawDoc::iter`], but calls the checkpoint hook before each element of a large document.
+    #[inline]
+    pub fn iter_interruptibly(self) -> impl Iterator<Item = RawElement<'a>> {
+        /// So few elements are quickly compared or encoded, even if they are decimals.
+        const SMALL_BYTES_MAX: usize = 4 << 10;
+
+        let is_large = self.bytes.len() > SMALL_BYTES_MAX;
+        self.iter().inspect(move |_| {
+            if is_large {
+                call_checkpoint_hook();
+            }
+        })
     }
 
     /// Returns the value of the first element named `key`.

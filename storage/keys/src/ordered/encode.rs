@@ -3,7 +3,7 @@
 use super::{Order, class, classes, number};
 use quire_bson::compare::canonical_type_of_tag;
 use quire_bson::validate::DEPTH_MAX;
-use quire_bson::{RawDoc, RawValue, interruptible_elements};
+use quire_bson::{RawDoc, RawValue};
 
 pub fn encode_value(out: &mut Vec<u8>, value: RawValue<'_>) {
     encode_at(out, value, 0);
@@ -94,7 +94,7 @@ fn write_elements(out: &mut Vec<u8>, doc: RawDoc<'_>, depth: usize) {
         // Beyond the depth limit, BSON comparison falls back to raw bytes, so the key must too.
         return write_text(out, doc.as_bytes());
     }
-    for element in interruptible_elements(doc) {
+    for element in doc.iter_interruptibly() {
         out.push(classes(canonical_type_of_tag(element.tag())).0);
         write_text(out, element.key_bytes());
         encode_at(out, element.value(), depth + 1);
@@ -106,7 +106,7 @@ fn write_items(out: &mut Vec<u8>, items: RawDoc<'_>, depth: usize) {
     if depth > DEPTH_MAX {
         return write_text(out, items.as_bytes());
     }
-    for item in interruptible_elements(items) {
+    for item in items.iter_interruptibly() {
         encode_at(out, item.value(), depth + 1);
     }
     out.push(class::END);

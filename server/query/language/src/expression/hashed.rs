@@ -9,7 +9,6 @@ use super::value::Value;
 use md5::{Digest, Md5};
 use quire_bson::{
     Bson, DocBuf, DocBuilder, Number, RawDoc, RawElement, RawValue, canonical_type_of_tag,
-    interruptible_elements,
 };
 use quire_errors::Result;
 
@@ -59,7 +58,7 @@ fn add(hash: &mut Md5, element: RawElement<'_>, name: &[&[u8]]) {
 }
 
 fn add_elements(hash: &mut Md5, doc: RawDoc<'_>) {
-    for element in interruptible_elements(doc) {
+    for element in doc.iter_interruptibly() {
         add(hash, element, &[element.key_bytes(), &[0]]);
     }
     hash.update(END.to_le_bytes());

@@ -1,7 +1,9 @@
 //! Tests that the supervisor gets control during the work on one large value.
 
 use super::*;
+use crate::limits::abort::catch_abort;
 use crate::limits::interruption::{Supervisor, advance_epoch, expects_long_step, supervised};
+use quire_allocator::MemoryAccount;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Fails before a long step, and after more checkpoints than parsing and evaluating a few operands need.
@@ -39,7 +41,8 @@ fn work_on_a_large_array_is_interruptible() {
         let evaluate_with = |length: i32| {
             let document = doc! { "length": length, "list": Vec::from_iter(0..length) };
             let supervisor: Arc<dyn Supervisor> = Arc::new(CheckpointLimit::default());
-            supervised(&mut Some(supervisor), || evaluate(expression.clone(), document))
+            let operation = || catch_abort(|| evaluate(expression.clone(), document))?;
+            MemoryAccount::default().enter(|| supervised(&mut Some(supervisor), operation))
         };
         assert!(evaluate_with(10).is_ok(), "{expression}");
         assert!(evaluate_with(100_000).is_err(), "{expression}");
