@@ -296,6 +296,34 @@ def test_index_build_beyond_the_limit_is_cancelled(server: Server, client: Clien
     eventually(lambda: len(items.index_information()) == 1, "the index to be dropped")
 
 
+def mapped_range(element: object) -> Document:
+    return {"$map": {"input": {"$range": [0, "$n"]}, "in": element}}
+
+
+@pytest.mark.parametrize(
+    ("array", "length", "documents", "connections"),
+    [
+        pytest.param({"$range": [0, "$n"]}, 200_000, 1, 100, id="large array"),
+        pytest.param(mapped_range({"$toInt": {"$toString": "$$this"}}), 200_000, 1, 40, id="several time slices"),
+        pytest.param(mapped_range("$$this"), 200_000, 5, 40, id="several documents"),
+        pytest.param({"$maxN": {"input": "$stored", "n": 1}}, 1, 1, 350, id="more connections than threads"),
+    ],
+)
+def test_concurrent_computations_queue_instead_of_failing(server: Server, client: Client, array: Document, length: int, documents: int, connections: int) -> None:
+    client.hostile.items.insert_many({"n": length, "stored": [0] * 40_000} for _ in range(documents))
+    request = encode({"aggregate": "items", "pipeline": [{"$project": {"sum": {"$sum": array}}}], "cursor": {}})
+
+    with ExitStack() as held:
+        sockets = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(connections)]
+        for connection in sockets:
+            connection.sendall(request)
+        replies = [read_reply(held.enter_context(connection.makefile("rb"))) for connection in sockets]
+
+    assert [reply["errmsg"] for reply in replies if not reply["ok"]] == []
+    for reply in replies:
+        assert [document["sum"] for document in reply["cursor"]["firstBatch"]] == [sum(range(length))] * documents
+
+
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))

@@ -7,6 +7,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_execution::writes::ends_command;
 use quire_query::abort::catch_abort;
+use quire_request::command::{Admission, CommandProperties, DataUse};
 use quire_request::compute_pool::{ComputeFuture, compute};
 use quire_request::reply::{Reply, with_write_concern_error};
 use quire_server_state::{Context, Handler};
@@ -61,17 +62,35 @@ async fn run_statement(
 async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     context.server.operations().retained.admit(context.operation)?;
 
-    let supervisor = context.operation.clone();
+    let operation = context.operation;
+    let pool = context.server.compute_pool().as_ref();
+    let must_queue = may_be_queued(operation.command)
+        && pool.is_overcommitted(operation.tenant, operation.memory.as_ref());
+
+    let started = match run {
+        _ if must_queue => Box::pin(call_when_polled(run, context)),
+        Handler::Sync(run) => return compute(operation.clone(), || run(context)),
+        // A handler can do work before it returns its future, as for a lookup by `_id`.
+        Handler::Async(run) => compute(operation.clone(), || Ok(run(context)))?,
+    };
+
+    let mut handler = pin!(ComputeFuture::new(started, operation.clone(), pool));
+    if must_queue {
+        handler.queue_for_permit();
+    }
+    let abortable = poll_fn(|cx| catch_abort(|| handler.as_mut().poll(cx))?);
+    with_deadline(abortable, context).await
+}
+
+/// Commands such as `killOp` and `commitTransaction` never wait for the computations that they may end.
+fn may_be_queued(command: &CommandProperties) -> bool {
+    command.admission == Admission::Ordinary && !matches!(command.data_use, DataUse::None)
+}
+
+async fn call_when_polled(run: Handler, context: &Context<'_>) -> Result<Reply> {
     match run {
-        Handler::Sync(run) => compute(supervisor, || run(context)),
-        Handler::Async(run) => {
-            let pool = context.server.compute_pool().as_ref();
-            // A handler can do work before it returns its future, as for a lookup by `_id`.
-            let started = compute(supervisor.clone(), || Ok(run(context)))?;
-            let mut handler = pin!(ComputeFuture::new(started, supervisor, pool));
-            let abortable = poll_fn(|cx| catch_abort(|| handler.as_mut().poll(cx))?);
-            with_deadline(abortable, context).await
-        }
+        Handler::Sync(run) => run(context),
+        Handler::Async(run) => run(context).await,
     }
 }
 

@@ -10,6 +10,9 @@
 //!
 //! Permits are held only while computing: a request releases its permit to wait for a commit or a
 //! cursor.
+//!
+//! A computation of the second kind keeps its memory and its thread while it waits for a CPU. If a tenant has too
+//! many of them, it is *overcommitted*, and its requests wait for a permit before they start.
 
 use quire_errors::Result;
 use quire_execution::wait::{BoxedFuture, in_shared_queue};
@@ -50,6 +53,12 @@ pub trait ComputePool: Send + Sync {
     /// the computation has moved to the pool.
     fn idle_cpu(&self) -> Option<Box<dyn CpuLease>> {
         None
+    }
+
+    /// Returns whether the tenant's unfinished computations hold too much of `memory` or too many threads for
+    /// another one to start without a permit.
+    fn is_overcommitted(&self, _tenant: Tenant, _memory: Option<&Arc<MemoryBudget>>) -> bool {
+        false
     }
 
     /// Waits asynchronously for a permit to run on the compute pool.
@@ -159,8 +168,15 @@ impl<'a, T> ComputeFuture<'a, T> {
         ComputeFuture { work, pool, supervisor: Some(supervisor), tenant, used_up: 0, permit: None }
     }
 
+    /// Makes the next time slice wait for a permit. The request joins the queue when it is next polled, so that no CPU
+    /// is held while it waits for admission.
+    pub fn queue_for_permit(&mut self) {
+        let pool = self.pool;
+        self.permit = Some(Box::pin(async move { in_shared_queue(pool.permit()).await }));
+    }
+
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
+        let ComputeFuture { work, pool, supervisor, tenant, used_up, permit } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
@@ -174,10 +190,9 @@ impl<'a, T> ComputeFuture<'a, T> {
         };
         if pause == PauseReason::SliceUsedUp && outcome.is_pending() {
             *used_up = used_up.saturating_add(1);
-            if *used_up >= SHORT_SLICES {
-                // Queue in the next step, so that no CPU is held while this one waits for admission.
-                let pool = *pool;
-                *permit = Some(Box::pin(async move { in_shared_queue(pool.permit()).await }));
+            let memory = supervisor.as_ref().and_then(|supervisor| supervisor.memory());
+            if *used_up >= SHORT_SLICES || pool.is_overcommitted(*tenant, memory) {
+                self.queue_for_permit();
             }
         }
         outcome

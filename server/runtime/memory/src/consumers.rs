@@ -79,12 +79,20 @@ impl MemoryConsumers {
         self.bytes() > self.bytes_max / 3
     }
 
+    /// Returns whether the operations are filling their memory, and `tenant` would lose the next one.
+    pub fn is_filled_by(&self, tenant: Tenant) -> bool {
+        self.is_filling() && self.is_heaviest(tenant)
+    }
+
     /// Returns whether the current tenant would lose an operation if some more of its buffers reached
     /// this size.
     pub(crate) fn risks_cancellation(&self, buffer_bytes: usize) -> bool {
         let free_bytes = self.bytes_max.saturating_sub(self.bytes());
-        buffer_bytes > free_bytes / GROWING_BUFFERS
-            && *self.heaviest_tenant.lock() == Some(Tenant::current())
+        buffer_bytes > free_bytes / GROWING_BUFFERS && self.is_heaviest(Tenant::current())
+    }
+
+    fn is_heaviest(&self, tenant: Tenant) -> bool {
+        *self.heaviest_tenant.lock() == Some(tenant)
     }
 
     /// Cancels operations until the remaining ones fit. `growing` is the operation that has just

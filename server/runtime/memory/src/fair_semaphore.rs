@@ -36,8 +36,14 @@ struct TenantQueue {
     held: usize,
     /// When the tenant arrived or was last granted a permit.
     last_turn: u64,
-    /// The waiting requests by number. A request that is missing here has been granted.
-    waiting: BTreeMap<u64, Waker>,
+    /// The waiting requests in order. A request that is missing here has been granted.
+    waiting: BTreeMap<QueuePosition, Waker>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum QueuePosition {
+    Front(u64),
+    Back(u64),
 }
 
 impl FairSemaphore {
@@ -48,15 +54,25 @@ impl FairSemaphore {
 
     /// Joins the queue at once, and returns a future for the permit. Dropping it leaves the queue.
     pub fn acquire(&self, tenant: Tenant) -> PendingPermit {
+        self.enqueue(tenant, QueuePosition::Back)
+    }
+
+    /// Like [`FairSemaphore::acquire`], but overtakes the tenant's ordinary requests. Other tenants keep their turns.
+    pub fn acquire_first(&self, tenant: Tenant) -> PendingPermit {
+        self.enqueue(tenant, QueuePosition::Front)
+    }
+
+    fn enqueue(&self, tenant: Tenant, position_at: fn(u64) -> QueuePosition) -> PendingPermit {
         let mut state = self.0.lock();
         state.clock += 1;
-        let number = state.clock;
-        let empty = TenantQueue { held: 0, last_turn: number, waiting: BTreeMap::new() };
-        state.tenants.entry(tenant).or_insert(empty).waiting.insert(number, Waker::noop().clone());
+        let position = position_at(state.clock);
+        let empty = TenantQueue { held: 0, last_turn: state.clock, waiting: BTreeMap::new() };
+        let queue = state.tenants.entry(tenant).or_insert(empty);
+        queue.waiting.insert(position, Waker::noop().clone());
 
         // Only the new request can have become eligible, and it needs no wake-up.
         state.grant_next();
-        PendingPermit(Some(FairPermit { semaphore: self.clone(), tenant, number }))
+        PendingPermit(Some(FairPermit { semaphore: self.clone(), tenant, position }))
     }
 
     pub fn try_acquire(&self, tenant: Tenant) -> Option<FairPermit> {
@@ -104,7 +120,7 @@ impl State {
 pub struct FairPermit {
     semaphore: FairSemaphore,
     tenant: Tenant,
-    number: u64,
+    position: QueuePosition,
 }
 
 impl Drop for FairPermit {
@@ -114,7 +130,7 @@ impl Drop for FairPermit {
         let Some(queue) = state.tenants.get_mut(&self.tenant) else { return };
 
         // Inside a `PendingPermit`, the request may still be waiting.
-        let waiting = queue.waiting.remove(&self.number);
+        let waiting = queue.waiting.remove(&self.position);
         if waiting.is_none() {
             queue.held -= 1;
             state.available += 1;
@@ -138,7 +154,7 @@ impl Future for PendingPermit {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<FairPermit> {
         if let Some(request) = &self.0
             && let Some(queue) = request.semaphore.0.lock().tenants.get_mut(&request.tenant)
-            && let Some(waker) = queue.waiting.get_mut(&request.number)
+            && let Some(waker) = queue.waiting.get_mut(&request.position)
         {
             waker.clone_from(cx.waker());
             return Poll::Pending;
@@ -149,7 +165,7 @@ impl Future for PendingPermit {
 
 #[cfg(test)]
 mod tests {
-    use super::{FairPermit, FairSemaphore, PermitDuration};
+    use super::{FairPermit, FairSemaphore, PendingPermit, PermitDuration};
     use crate::Tenant;
     use std::pin::Pin;
     use std::task::{Context, Waker};
@@ -158,15 +174,8 @@ mod tests {
         std::iter::from_fn(|| semaphore.try_acquire(Tenant::of_database(database))).collect()
     }
 
-    #[test]
-    fn tenants_take_turns_however_many_requests_they_send() {
-        let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
-        let blocker = take_all(&semaphore, "other");
-        let requests = ["a", "a", "a", "a", "a", "b", "b", "c"];
-        let mut waiting =
-            Vec::from(requests.map(|name| (name, semaphore.acquire(Tenant::of_database(name)))));
-        drop(blocker);
-
+    /// Returns the names of the requests in the order in which they are granted.
+    fn order_of(mut waiting: Vec<(&str, PendingPermit)>) -> String {
         let mut context = Context::from_waker(Waker::noop());
         let mut order = String::new();
         while let Some(granted) = waiting
@@ -175,7 +184,35 @@ mod tests {
         {
             order.push_str(waiting.remove(granted).0);
         }
-        assert_eq!(order, "abcabaaa");
+        order
+    }
+
+    #[test]
+    fn tenants_take_turns_however_many_requests_they_send() {
+        let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
+        let blocker = take_all(&semaphore, "other");
+        let requests = ["a", "a", "a", "a", "a", "b", "b", "c"];
+        let waiting = requests.map(|name| (name, semaphore.acquire(Tenant::of_database(name))));
+        drop(blocker);
+
+        assert_eq!(order_of(waiting.into()), "abcabaaa");
+    }
+
+    #[test]
+    fn first_request_overtakes_only_its_own_tenant() {
+        let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
+        let blocker = take_all(&semaphore, "a");
+        let [a, b] = ["a", "b"].map(Tenant::of_database);
+        let waiting = vec![
+            ("3", semaphore.acquire(a)),
+            ("1", semaphore.acquire_first(a)),
+            ("2", semaphore.acquire_first(a)),
+            ("b", semaphore.acquire(b)),
+            ("b", semaphore.acquire(b)),
+        ];
+        drop(blocker);
+
+        assert_eq!(order_of(waiting), "1b2b3");
     }
 
     #[test]

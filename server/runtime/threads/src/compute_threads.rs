@@ -5,6 +5,10 @@
 //! moves to a new thread instead. The old thread joins this pool until the computation blocks or
 //! ends. CPUs and threads are shared fairly between tenants.
 //!
+//! Load control: round-robin scheduling lets all of a tenant's computations grow at once, until most are cancelled
+//! for memory. When memory is short, the running ones therefore finish first, and new requests wait for a CPU before
+//! they start. They also do so when the tenant holds many threads, so that those of one time slice need none.
+//!
 //! A computation in the pool may borrow the CPUs that neither the pool nor a Tokio worker is using.
 //!
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
@@ -12,9 +16,12 @@
 
 use crate::worker_admission::{exclude_from_step, hand_off_worker};
 use quire_errors::Result;
+use quire_execution::thread_cpu_time;
 use quire_execution::wait::BoxedFuture;
-use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
-use quire_query::interruption::{CpuLease, advance_epoch, expects_long_step};
+use quire_memory::{
+    FairPermit, FairSemaphore, MemoryAccount, MemoryBudget, PendingPermit, PermitDuration, Tenant,
+};
+use quire_query::interruption::{CpuLease, advance_epoch, current_budget, expects_long_step};
 use quire_request::compute_pool::{ComputePermit, ComputePool};
 use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
 use std::cell::RefCell;
@@ -53,7 +60,16 @@ const TICKS_IDLE: u32 = 100;
 /// The Tokio runtime allows more blocking threads than this.
 const HELD_MAX: usize = 256;
 
+/// A tenant that holds this many threads is overcommitted. It may hold three quarters of `HELD_MAX`.
+const OVERCOMMITTED_THREADS: usize = HELD_MAX / 2;
+
+/// When memory is short, a computation with this much memory runs before its tenant's others, for this much CPU time.
+/// The time is limited because the computation may never end.
+const PRIORITY_BYTES_MIN: usize = 1 << 20;
+const PRIORITY_CPU_TIME: Duration = Duration::from_millis(500);
+
 pub struct ComputeThreads {
+    cpus: usize,
     cpu_permits: FairSemaphore,
     thread_slots: FairSemaphore,
     ticker: Ticker,
@@ -71,6 +87,8 @@ struct Computation {
     thread_slot: Option<FairPermit>,
     /// Whether the computation may block its thread without a `thread_slot`.
     is_exempt: bool,
+    /// The thread's CPU time at which the computation loses its priority. Set when it first has priority.
+    priority_end: Option<Duration>,
 }
 
 thread_local! {
@@ -82,6 +100,7 @@ thread_local! {
                 cpu_permit: None,
                 thread_slot: None,
                 is_exempt: false,
+                priority_end: None,
             })
         };
 }
@@ -90,8 +109,10 @@ impl ComputeThreads {
     pub fn start() -> io::Result<ComputeThreads> {
         quire_execution::set_blocking_hook(run_blocking);
 
+        let cpus = cpu_count();
         Ok(ComputeThreads {
-            cpu_permits: FairSemaphore::new(cpu_count(), PermitDuration::TimeSlice),
+            cpus,
+            cpu_permits: FairSemaphore::new(cpus, PermitDuration::TimeSlice),
             thread_slots: FairSemaphore::new(HELD_MAX, PermitDuration::Unbounded),
             ticker: Ticker::start()?,
         })
@@ -110,16 +131,44 @@ impl ComputeThreads {
         })
     }
 
+    /// Returns the computation's CPU, and blocks until it is granted one again.
+    fn yield_cpu(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
+        // Overtake before the CPU is free, or it would go to the first waiting request.
+        let tenant = Tenant::current();
+        let overtaking = has_priority().then(|| self.cpu_permits.acquire_first(tenant));
+        drop(COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take()));
+
+        let next_permit = overtaking.unwrap_or_else(|| self.cpu_permits.acquire(tenant));
+        self.wait_for_permit(next_permit, check)
+    }
+
     /// Blocks the current thread, which is no longer a Tokio worker, until the computation is
     /// granted a CPU.
-    fn wait_for_permit(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
-        let cpu_permit = hand_off_worker(|| wait(self.permit(), check))?;
+    fn wait_for_permit(&self, permit: PendingPermit, check: &dyn Fn() -> Result<()>) -> Result<()> {
+        let cpu_permit = hand_off_worker(|| wait(permit, check))?;
         COMPUTATION.with_borrow_mut(|own| {
-            own.cpu_permit = Some(cpu_permit);
+            own.cpu_permit = Some(Box::new(cpu_permit));
             (own.since, own.waited) = (self.ticker.now(), 0);
         });
         Ok(())
     }
+}
+
+/// Returns whether this thread's computation should finish before the others of its tenant continue to grow.
+fn has_priority() -> bool {
+    let is_large =
+        MemoryAccount::current().is_some_and(|account| account.bytes() >= PRIORITY_BYTES_MIN);
+    if !is_large || !is_short_of_memory(Tenant::current(), current_budget().as_ref()) {
+        return false;
+    }
+
+    let now = thread_cpu_time();
+    now < COMPUTATION
+        .with_borrow_mut(|own| *own.priority_end.get_or_insert(now + PRIORITY_CPU_TIME))
+}
+
+fn is_short_of_memory(tenant: Tenant, memory: Option<&Arc<MemoryBudget>>) -> bool {
+    memory.is_some_and(|budget| budget.consumers.is_filled_by(tenant))
 }
 
 /// A CPU permit that a helper thread holds until other work needs it.
@@ -144,10 +193,7 @@ impl CpuLease for LentCpu {
 }
 
 /// Blocks until the computation is granted a CPU, or until the interruption check fails.
-fn wait(
-    mut cpu_permit: BoxedFuture<'static, ComputePermit>,
-    check: &dyn Fn() -> Result<()>,
-) -> Result<ComputePermit> {
+fn wait(mut cpu_permit: PendingPermit, check: &dyn Fn() -> Result<()>) -> Result<FairPermit> {
     loop {
         if let Some(granted) = block_until(&mut cpu_permit, Some(INTERRUPT_CHECK_EVERY)) {
             return Ok(granted);
@@ -176,9 +222,7 @@ impl ComputePool for ComputeThreads {
                 if !self.holds_thread() {
                     return Ok(false);
                 }
-                let over = COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take());
-                drop(over);
-                self.wait_for_permit(check)?;
+                self.yield_cpu(check)?;
             }
             return Ok(true);
         }
@@ -191,7 +235,7 @@ impl ComputePool for ComputeThreads {
             return Ok(false);
         }
         leave_runtime();
-        self.wait_for_permit(check)?;
+        self.wait_for_permit(self.cpu_permits.acquire(Tenant::current()), check)?;
         Ok(true)
     }
 
@@ -220,6 +264,12 @@ impl ComputePool for ComputeThreads {
             runtime: Handle::try_current().ok()?.metrics(),
         };
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
+    }
+
+    fn is_overcommitted(&self, tenant: Tenant, memory: Option<&Arc<MemoryBudget>>) -> bool {
+        let threads = self.thread_slots.held_by(tenant);
+        threads >= OVERCOMMITTED_THREADS
+            || (threads > self.cpus && is_short_of_memory(tenant, memory))
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
@@ -287,11 +337,11 @@ fn has_worker() -> bool {
     !was_woken.0.load(Ordering::Relaxed)
 }
 
-/// Runs `work` while another thread takes over this Tokio worker, if this thread is one.
+/// Runs `work` while another thread takes over this Tokio worker or this computation's CPU.
 fn run_blocking(work: &mut dyn FnMut()) {
     let has_workers = Handle::try_current()
         .is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
-    if has_workers { hand_off_worker(work) } else { work() }
+    without_cpu(|| if has_workers { hand_off_worker(work) } else { work() });
 }
 
 /// Releases the CPU permit of this thread's computation, if it has one, and runs `wait`. The
@@ -366,11 +416,18 @@ impl TickerState {
 
 #[cfg(test)]
 mod tests {
-    use super::{ComputeThreads, HELD_MAX, TICKS_SERVING, has_worker, leave_runtime};
+    use super::{
+        ComputeThreads, HELD_MAX, OVERCOMMITTED_THREADS, PRIORITY_CPU_TIME, TICKS_SERVING,
+        has_priority, has_worker, leave_runtime, run_blocking,
+    };
+    use quire_allocator::ExternalMemory;
     use quire_errors::Result;
-    use quire_memory::{FairSemaphore, PermitDuration};
+    use quire_execution::thread_cpu_time;
+    use quire_memory::{
+        FairSemaphore, MemoryAccount, MemoryBudget, MemoryConsumer, PermitDuration, Tenant,
+    };
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
-    use quire_request::compute_pool::ComputePool;
+    use quire_request::compute_pool::{BackgroundSupervisor, ComputePool, InlineComputePool};
     use std::cell::OnceCell;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -420,6 +477,78 @@ mod tests {
                 assert!(began.elapsed() < TIMEOUT, "other tasks were starved");
                 checkpoint().unwrap();
             }
+        });
+    }
+
+    /// Uses all of the memory in [`full_budget`], in the database "heavy".
+    struct LargeOperation;
+
+    impl MemoryConsumer for LargeOperation {
+        fn tenant(&self) -> Tenant {
+            Tenant::of_database("heavy")
+        }
+
+        fn memory_bytes(&self) -> Option<usize> {
+            Some(100 << 20)
+        }
+
+        fn is_ending(&self) -> bool {
+            false
+        }
+
+        fn cancel(&self) {}
+    }
+
+    fn full_budget() -> Arc<MemoryBudget> {
+        let budget = Arc::new(MemoryBudget::new(100 << 20));
+        let operation: Arc<dyn MemoryConsumer> = Arc::new(LargeOperation);
+        budget.consumers.register(Arc::downgrade(&operation));
+        budget.enforce(None);
+        budget
+    }
+
+    #[test]
+    fn only_the_tenant_that_causes_a_shortage_is_overcommitted() {
+        let threads = ComputeThreads { cpus: 2, ..ComputeThreads::start().unwrap() };
+        let budget = full_budget();
+        let is_overcommitted = |database: &str, paused: usize| {
+            let tenant = Tenant::of_database(database);
+            let _held = Vec::from_iter((0..paused).map(|_| threads.thread_slots.acquire(tenant)));
+            threads.is_overcommitted(tenant, Some(&budget))
+        };
+
+        assert!(!is_overcommitted("heavy", 2));
+        assert!(is_overcommitted("heavy", 3));
+        assert!(!is_overcommitted("other", OVERCOMMITTED_THREADS - 1));
+        assert!(is_overcommitted("other", OVERCOMMITTED_THREADS));
+    }
+
+    #[test]
+    fn large_computation_has_priority_for_a_limited_time() {
+        let supervisor = BackgroundSupervisor::new(Arc::new(InlineComputePool), "heavy");
+        let supervisor: Arc<dyn Supervisor> = Arc::new(supervisor.with_memory(full_budget()));
+        let compute = || {
+            assert!(!has_priority());
+            let _memory = ExternalMemory::borrowed(8 << 20);
+            assert!(has_priority());
+            assert!(!Tenant::of_database("other").enter(has_priority));
+
+            let end = thread_cpu_time() + PRIORITY_CPU_TIME;
+            while thread_cpu_time() < end {}
+            assert!(!has_priority());
+        };
+
+        supervisor.tenant().enter(|| {
+            MemoryAccount::default().enter(|| supervised(&mut Some(supervisor.clone()), compute));
+        });
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn wait_for_a_lock_holds_no_cpu() {
+        let threads = ComputeThreads::start().unwrap();
+        threads.run(threads.permit().await, &mut || {
+            assert_eq!(threads.cpu_permits.available(), threads.cpus - 1);
+            run_blocking(&mut || assert_eq!(threads.cpu_permits.available(), threads.cpus));
         });
     }
 

@@ -15,10 +15,10 @@ const BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The size of a decoded array element or field, excluding its contents.
 pub(super) const ELEMENT_BYTES: usize = size_of::<Bson>();
 
-/// A larger value takes too long to build and convert on a thread that serves other clients.
+/// Building a larger value must be interruptible.
 const SMALL_BYTES_MAX: usize = 1 << 20;
 
-/// The same limit for an encoded value, which is more compact.
+/// A larger encoded value takes too long to decode on a thread that serves other clients.
 const SMALL_STORED_BYTES_MAX: usize = 256 << 10;
 
 /// Fails if `bytes` exceeds the limit. For a large value, this is also a checkpoint.
