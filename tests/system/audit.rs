@@ -57,6 +57,31 @@ fn audit_events_survive_rotation_and_restart() {
 }
 
 #[test]
+fn time_limit_does_not_hide_events_from_a_filter() {
+    let data = directory();
+    let file = data.path().join("audit.json");
+    // The filter takes longer than the time limit.
+    let filter = r#"{ atype: "dropCollection", $expr: { $sum: { $map: {
+        input: { $range: [0, { $add: [1000000, "$result"] }] }, in: "$$this" } } } }"#;
+    let daemon = DaemonLaunch::on(data.path())
+        .with(&["--auditDestination", "file", "--auditFormat", "JSON", "--auditFilter", filter])
+        .with(&[Path::new("--auditPath"), &file])
+        .start();
+    let mut client = daemon.connect();
+
+    for limit in 1..40 {
+        let name = format!("c{limit}");
+        create(&daemon, &name);
+        let drop = doc! { "op": "c", "ns": "test.$cmd", "o": { "drop": &name } };
+        client.reply("admin", doc! { "applyOps": [drop], "maxTimeMS": limit });
+
+        let exists = client.reply("test", doc! { "listIndexes": &name }).contains_key("cursor");
+        let event = ("dropCollection".to_owned(), json!({ "ns": format!("test.{name}") }));
+        assert!(exists || read_events(&file).contains(&event), "{name}");
+    }
+}
+
+#[test]
 fn invalid_audit_settings_fail_startup() {
     let data = directory();
     let path = data.path().join("nonesuch/audit.json");

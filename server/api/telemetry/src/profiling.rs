@@ -63,9 +63,9 @@ impl ProfileFilter {
         self.source.as_raw()
     }
 
-    /// Returns whether a record matches. An evaluation error counts as no match.
-    pub fn matches(&self, record: RawDoc<'_>) -> bool {
-        self.parsed().and_then(|filter| filter.matches(record)).unwrap_or(false)
+    /// Returns whether a record matches. Fails if the evaluation fails or is interrupted.
+    pub fn matches(&self, record: RawDoc<'_>) -> Result<bool> {
+        self.parsed()?.matches(record)
     }
 
     fn parsed(&self) -> Result<Arc<Filter>> {

@@ -53,7 +53,7 @@ impl ReportTrigger {
         let counts = slow && is_sampled(host, profiling.sample_rate());
         let by_filter = settings.filter.as_ref().map(|filter| {
             let record = recording::record(client, reported, host.now_millis());
-            filter.matches(record.as_raw())
+            matches!(filter.matches(record.as_raw()), Ok(true))
         });
         if by_filter.unwrap_or(counts) {
             write_line(client, parameters, reported);

@@ -1,7 +1,8 @@
 //! The audit log: records authentication, authorisation failures and administrative changes.
 //!
 //! Records use MongoDB's format and can be filtered. A record is written before the client receives
-//! the reply, so every acknowledged change is in the log.
+//! the reply, so every acknowledged change is in the log. A client can interrupt its own operation, so
+//! records are built and filtered outside that operation's limits.
 
 mod commands;
 mod database_replacement;
@@ -16,6 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use quire_bson::{DocBuf, Document, doc};
 use quire_compat::json;
 use quire_errors::{CommandError, Result};
+use quire_query::interruption::supervised;
 use quire_telemetry::profiling::ProfileFilter;
 use std::sync::Arc;
 
@@ -74,9 +76,13 @@ impl AuditLog {
 
     fn write(&self, mut record: Document, connection: &[u8]) {
         let bytes = DocBuf::from(&record);
-        if self.filter.as_ref().is_some_and(|filter| !filter.matches(bytes.as_raw())) {
+
+        // Keep the record if the filter fails, because the client may have caused that.
+        let is_selected = self.filter.as_ref().map(|filter| filter.matches(bytes.as_raw()));
+        if matches!(is_selected, Some(Ok(false))) {
             return;
         }
+
         match self.format {
             AuditFormat::Bson => self.sink.write(bytes.as_bytes()),
             AuditFormat::Json => {
@@ -90,6 +96,11 @@ impl AuditLog {
             }
         }
     }
+}
+
+/// Runs `work` so that no time limit, kill or shortage of memory can end it.
+fn uninterrupted(work: impl FnOnce()) {
+    supervised(&mut None, work);
 }
 
 #[cfg(test)]
@@ -110,6 +121,19 @@ mod tests {
         fn rotate(&self) -> Result<(), String> {
             Ok(())
         }
+    }
+
+    #[test]
+    fn record_is_kept_if_the_filter_fails() {
+        let lines = Arc::new(Lines::default());
+        let filter = r#"{ $expr: { $gt: [{ $toInt: "$name" }, 5] } }"#;
+        let log = AuditLog::new(lines.clone(), AuditFormat::Json, Some(filter)).unwrap();
+        for name in ["1", "7", "not a number"] {
+            log.write(doc! {"name": name}, &[7; 16]);
+        }
+
+        assert_eq!(lines.0.lock().lines().count(), 2);
+        assert!(lines.0.lock().contains("not a number"));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! disconnecting or by setting a tiny `maxTimeMS`. The same holds for a command that fails after a write.
 
 use super::record::user_document;
-use super::{AuditEvent, database_replacement, direct_auth_mutation};
+use super::{AuditEvent, database_replacement, direct_auth_mutation, uninterrupted};
 use crate::SecurityState;
 use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, shell_value};
 use quire_documents::{Catalog, Namespace};
@@ -130,8 +130,12 @@ impl<'a> AuditedCommand<'a> {
 
     /// Writes the audit events of the finished command.
     pub fn end(mut self, error: Option<&CommandError>) {
+        self.record_once(error);
+    }
+
+    fn record_once(&mut self, error: Option<&CommandError>) {
         if let Some(before) = self.before.take() {
-            before.record(&self.context, error);
+            uninterrupted(|| before.record(&self.context, error));
         }
     }
 }
@@ -139,9 +143,9 @@ impl<'a> AuditedCommand<'a> {
 impl Drop for AuditedCommand<'_> {
     /// Audits a command whose client disconnected before it finished.
     fn drop(&mut self) {
-        if let Some(before) = self.before.take() {
+        if self.before.is_some() {
             let left = CommandError::new(Code::ClientDisconnect, "client disconnected");
-            before.record(&self.context, Some(&left));
+            self.record_once(Some(&left));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Builds audit records: adds the timestamp, connection, users and roles to an event.
 
-use super::AuditEvent;
+use super::{AuditEvent, AuditLog, uninterrupted};
 use crate::SecurityState;
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_privileges::{RoleName, UserName};
@@ -35,7 +35,12 @@ impl SecurityState {
     /// Writes an event to the audit log, if auditing is enabled and the filter matches. `client` is
     /// `None` for internal events.
     pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
-        let Some(log) = &self.audit_log else { return };
+        if let Some(log) = &self.audit_log {
+            uninterrupted(|| self.write_record(log, client, event));
+        }
+    }
+
+    fn write_record(&self, log: &AuditLog, client: Option<&Client>, event: AuditEvent) {
         let connection = self.connection_uuid(client.map_or(0, |client| client.id));
         let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
             None => doc! { "isSystemUser": true },
