@@ -307,6 +307,7 @@ def mapped_range(element: object) -> Document:
         pytest.param(mapped_range({"$toInt": {"$toString": "$$this"}}), 200_000, 1, 40, id="several time slices"),
         pytest.param(mapped_range("$$this"), 200_000, 5, 40, id="several documents"),
         pytest.param({"$maxN": {"input": "$stored", "n": 1}}, 1, 1, 350, id="more connections than threads"),
+        pytest.param({"$function": {"body": "function () { sleep(300); return [0] }", "args": [], "lang": "js"}}, 1, 1, 100, id="scripts"),
     ],
 )
 def test_concurrent_computations_queue_instead_of_failing(server: Server, client: Client, array: Document, length: int, documents: int, connections: int) -> None:

@@ -15,13 +15,14 @@ use quire_errors::{Code, CommandError, Result};
 use quire_memory::{ChildMemory, FairPermit, FairSemaphore, MemoryBudget, PermitDuration, Tenant};
 use quire_query::interruption::note_blocked;
 use quire_query::scripts::{Check, Script, ScriptEngine, Scripts};
+use quire_tasks::block_until;
 use std::cell::RefCell;
 use std::collections::HashSet;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, LazyLock, Once};
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 /// The limit of one operation's JavaScript heap.
@@ -30,32 +31,47 @@ pub(crate) const HEAP_BYTES_MAX: usize = 64 << 20;
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Shares the workers between tenants, however a request reaches its scripts.
-static WORKER_PERMITS: LazyLock<FairSemaphore> =
-    LazyLock::new(|| FairSemaphore::new(WORKERS_MAX, PermitDuration::Unbounded));
+/// The approximate memory of a worker with a trivial script.
+const IDLE_WORKER_BYTES: usize = 4 << 20;
 
-#[derive(Debug)]
+/// Enough workers for two tenants, however little memory there is.
+const WORKERS_MIN: usize = 4;
+
 pub struct JavaScript {
     memory: Arc<MemoryBudget>,
     launcher: Arc<WorkerLauncher>,
+    /// Shares the workers between tenants, however a request reaches its scripts.
+    permits: FairSemaphore,
+}
+
+impl fmt::Debug for JavaScript {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("JavaScript").field("launcher", &self.launcher).finish_non_exhaustive()
+    }
 }
 
 impl JavaScript {
+    fn new(memory: Arc<MemoryBudget>, launcher: WorkerLauncher) -> JavaScript {
+        // Further workers would be cancelled for their memory, so their operations wait instead.
+        let workers = (memory.bytes_max() / IDLE_WORKER_BYTES).clamp(WORKERS_MIN, WORKERS_MAX);
+        let permits = FairSemaphore::new(workers, PermitDuration::Unbounded);
+        JavaScript { memory, launcher: Arc::new(launcher), permits }
+    }
+
     /// Runs scripts in sandboxed copies of the current executable; see [`crate::WORKER_FLAG`].
     pub fn sandboxed(memory: Arc<MemoryBudget>) -> JavaScript {
-        JavaScript { memory, launcher: Arc::new(WorkerLauncher::Processes(Mutex::new(None))) }
+        JavaScript::new(memory, WorkerLauncher::Processes(Mutex::new(None)))
     }
 
     /// Runs scripts on threads of this process, with the same protocol and no isolation. For tests, whose executable
     /// cannot act as a worker.
     pub fn unsandboxed() -> JavaScript {
-        JavaScript { memory: Arc::default(), launcher: Arc::new(WorkerLauncher::Threads) }
+        JavaScript::new(Arc::default(), WorkerLauncher::Threads)
     }
 
     #[cfg(test)]
     pub(crate) fn connected_to(socket: UnixStream) -> JavaScript {
-        let launcher = Arc::new(WorkerLauncher::connected_to(socket));
-        JavaScript { memory: Arc::default(), launcher }
+        JavaScript::new(Arc::default(), WorkerLauncher::connected_to(socket))
     }
 }
 
@@ -66,6 +82,7 @@ impl ScriptEngine for JavaScript {
             call_timeout,
             memory: self.memory.clone(),
             launcher: self.launcher.clone(),
+            permits: self.permits.clone(),
             worker: Mutex::new(None),
             compiled: AtomicU32::new(0),
         })
@@ -78,6 +95,7 @@ struct Session {
     call_timeout: Duration,
     memory: Arc<MemoryBudget>,
     launcher: Arc<WorkerLauncher>,
+    permits: FairSemaphore,
     worker: Mutex<Option<ActiveWorker>>,
     compiled: AtomicU32,
 }
@@ -117,7 +135,7 @@ impl Session {
         let start = || -> io::Result<(ActiveWorker, ScriptFrame)> {
             // The request may still be on a Tokio worker, as with a script in a joined view.
             limits.keep_waiting()?;
-            let permit = limits.wait_for_permit()?;
+            let permit = limits.wait_for_permit(&self.permits)?;
             let handle = loop {
                 match self.launcher.take(POLL_INTERVAL)? {
                     Some(handle) => break handle,
@@ -240,14 +258,13 @@ impl CallLimits {
         self.enforce()
     }
 
-    fn wait_for_permit(&self) -> io::Result<FairPermit> {
-        let tenant = Tenant::current();
+    fn wait_for_permit(&self, permits: &FairSemaphore) -> io::Result<FairPermit> {
+        let mut queued = permits.acquire(Tenant::current());
         loop {
-            if let Some(permit) = WORKER_PERMITS.try_acquire(tenant) {
+            if let Some(permit) = block_until(&mut queued, Some(POLL_INTERVAL)) {
                 return Ok(permit);
             }
             self.keep_waiting()?;
-            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
