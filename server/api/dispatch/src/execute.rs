@@ -7,7 +7,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_execution::writes::ends_command;
 use quire_query::abort::catch_abort;
-use quire_request::command::{Admission, CommandProperties, DataUse};
+use quire_request::command::{Admission, DataUse};
 use quire_request::compute_pool::{ComputeFuture, compute};
 use quire_request::reply::{Reply, with_write_concern_error};
 use quire_server_state::{Context, Handler};
@@ -64,7 +64,7 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
 
     let operation = context.operation;
     let pool = context.server.compute_pool().as_ref();
-    let must_queue = may_be_queued(operation.command)
+    let must_queue = may_be_queued(context)
         && pool.is_overcommitted(operation.tenant, operation.memory.as_ref());
 
     let started = match run {
@@ -82,9 +82,13 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     with_deadline(abortable, context).await
 }
 
-/// Commands such as `killOp` and `commitTransaction` never wait for the computations that they may end.
-fn may_be_queued(command: &CommandProperties) -> bool {
-    command.admission == Admission::Ordinary && !matches!(command.data_use, DataUse::None)
+/// Returns whether a request may have to wait for its tenant's computations. Those that diagnose or end them never
+/// do, such as `$currentOp`, `killOp` and `commitTransaction`.
+fn may_be_queued(context: &Context<'_>) -> bool {
+    let command = context.operation.command;
+    let is_administrative = matches!(command.data_use, DataUse::None)
+        || (context.request.database() == "admin" && !context.operation.is_write);
+    command.admission == Admission::Ordinary && !is_administrative
 }
 
 async fn call_when_polled(run: Handler, context: &Context<'_>) -> Result<Reply> {
