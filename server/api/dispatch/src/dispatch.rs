@@ -120,7 +120,7 @@ async fn respond(
         client.note_written();
     }
     if let Some(audited) = audited {
-        audited.end(outcome.as_ref().err());
+        audited.end(outcome.as_ref());
     }
 
     // An error can be as large as a result, so the finished reply is what counts against the budget.

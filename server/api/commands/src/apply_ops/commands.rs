@@ -6,6 +6,7 @@ use quire_bson::{DocBuf, DocBuilder};
 use quire_errors::{Code, Result};
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
+use quire_request::reply::Reply;
 use quire_server_state::{Context, Handler};
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
 
@@ -49,12 +50,12 @@ pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) 
 
     let audited = context.begin_audit(&command.properties);
     let outcome = match (created_uuid, command.run) {
-        (Some(uuid), _) => crate::catalog::create_as(&context, uuid).await,
-        (None, Handler::Sync(run)) => run(&context).map(drop),
-        (None, Handler::Async(run)) => run(&context).await.map(drop),
+        (Some(uuid), _) => crate::catalog::create_as(&context, uuid).await.map(|()| Reply::ok()),
+        (None, Handler::Sync(run)) => run(&context),
+        (None, Handler::Async(run)) => run(&context).await,
     };
     if let Some(audited) = audited {
-        audited.end(outcome.as_ref().err());
+        audited.end(outcome.as_ref());
     }
 
     match outcome {

@@ -208,6 +208,45 @@ fn audits_interrupted_changes() {
 }
 
 #[test]
+fn audits_the_request_if_its_change_may_be_pending() {
+    let rig = Rig::with_audit_log(None).with_test_commands();
+    let interrupted = |database: &str, command: Document| {
+        let data = doc! {"errorCode": 50, "failCommands": [command.keys().next().unwrap()]};
+        let on = doc! {"configureFailPoint": "failCommand", "mode": {"times": 1}, "data": data};
+        rig.ok("admin", on);
+        rig.rejected(database, command);
+        audited(&rig)
+    };
+    let unconfirmed = |param| [("createCollection".to_owned(), param, 50)];
+
+    let insert = doc! {"insert": "a", "documents": [{}]};
+    assert_eq!(interrupted("db", insert), unconfirmed(doc! {"ns": "db.a", "unconfirmed": true}));
+    assert_eq!(interrupted("db", doc! {"delete": "a", "deletes": [{"q": {}, "limit": 0}]}), []);
+
+    let names = Vec::from_iter((0..300).map(|number| format!("db.c{number}")));
+    let targets = Vec::from_iter(names.iter().map(|name| doc! {"ns": name}));
+    let bulk = doc! {"bulkWrite": 1, "ops": [{"insert": 0, "document": {}}], "nsInfo": targets};
+    let listed = doc! {"ns": &names[..256], "unconfirmed": true, "omitted": 44_i64};
+    assert_eq!(interrupted("admin", bulk), unconfirmed(listed));
+
+    let fork = doc! {"quireFork": "db", "to": "copy"};
+    let param = doc! {"ns": "admin", "args": &fork};
+    assert_eq!(interrupted("admin", fork), [("quireFork".to_owned(), param, 50)]);
+
+    let config = doc! {"_id": "set", "version": 7};
+    let events = interrupted("admin", doc! {"replSetReconfig": &config});
+    assert_eq!(events[0].1.get_document("new").unwrap(), &config);
+}
+
+#[test]
+fn audits_collection_created_by_an_index() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("db", doc! {"createIndexes": "a", "indexes": [{"key": {"x": 1}, "name": "x_1"}]});
+    let kinds = Vec::from_iter(audited(&rig).into_iter().map(|(kind, ..)| kind));
+    assert_eq!(kinds, ["createCollection", "createIndex"]);
+}
+
+#[test]
 fn application_messages_are_audited_and_filtered() {
     let rig = Rig::with_audit_log(Some(r#"{ atype: "applicationMessage", "param.msg": /^a/ }"#));
     rig.ok("db", doc! {"create": "a"});

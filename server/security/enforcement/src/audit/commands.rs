@@ -3,6 +3,9 @@
 //! Each command declares its events with [`Audit`]. A change is also recorded if the command is
 //! interrupted, because it may still take effect. Otherwise a client could avoid the audit log by
 //! disconnecting or by setting a tiny `maxTimeMS`. The same holds for a command that fails after a write.
+//!
+//! Some events come from comparing the state before and after the command. A change that is still
+//! *pending* when the command ends is not in that state yet, so the request is recorded instead.
 
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation, uninterrupted};
@@ -21,6 +24,7 @@ use quire_request::generic_arguments::GenericArguments;
 use quire_request::namespaces::namespace;
 use quire_request::operations::Operation;
 use quire_request::redaction;
+use quire_request::reply::{Reply, attached_write_concern_error};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -32,6 +36,9 @@ const DECODED_VALUE_BYTES_MAX: usize = 1 << 10;
 
 /// More indexes than a collection can have. A command that names more has no effect.
 const INDEX_EVENTS_MAX: usize = 256;
+
+/// The number of collections that one event lists as possibly created.
+const PENDING_COLLECTIONS_MAX: usize = 256;
 
 /// Arguments of user and role management commands that are copied to the audit record. Passwords
 /// are excluded.
@@ -129,13 +136,18 @@ impl<'a> AuditedCommand<'a> {
     }
 
     /// Writes the audit events of the finished command.
-    pub fn end(mut self, error: Option<&CommandError>) {
-        self.record_once(error);
+    pub fn end(mut self, outcome: Result<&Reply, &CommandError>) {
+        let is_unacknowledged = match outcome {
+            Ok(reply) => reply.write_concern_error.is_some(),
+            Err(error) => ends_command(error) || attached_write_concern_error(error).is_some(),
+        };
+        let may_be_pending = is_unacknowledged || self.context.operation.check().is_err();
+        self.record_once(Ending { error: outcome.err(), may_be_pending });
     }
 
-    fn record_once(&mut self, error: Option<&CommandError>) {
+    fn record_once(&mut self, ending: Ending<'_>) {
         if let Some(before) = self.before.take() {
-            uninterrupted(|| before.record(&self.context, error));
+            uninterrupted(|| before.record(&self.context, ending));
         }
     }
 }
@@ -145,13 +157,21 @@ impl Drop for AuditedCommand<'_> {
     fn drop(&mut self) {
         if self.before.is_some() {
             let left = CommandError::new(Code::ClientDisconnect, "client disconnected");
-            self.record_once(Some(&left));
+            self.record_once(Ending { error: Some(&left), may_be_pending: true });
         }
     }
 }
 
+#[derive(Clone, Copy)]
+struct Ending<'e> {
+    error: Option<&'e CommandError>,
+    /// Whether a change that the command has proposed may be applied later.
+    may_be_pending: bool,
+}
+
 impl BeforeCommand {
-    fn record(&self, context: &AuditContext<'_>, error: Option<&CommandError>) {
+    fn record(&self, context: &AuditContext<'_>, ending: Ending<'_>) {
+        let Ending { error, may_be_pending } = ending;
         let security = context.security;
         let record = |event| security.audit(Some(context.client), event);
         let is_denied = error.is_some_and(|error| error.code() == Code::Unauthorized);
@@ -163,8 +183,9 @@ impl BeforeCommand {
         }
 
         let records_failure = context.command.audit == Audit::Command && !is_denied;
-        if records_failure || context.operation.wrote() || error.is_none_or(ends_command) {
-            let changes = self.changes(context).into_iter();
+        let may_have_changed = error.is_none() || may_be_pending || context.operation.wrote();
+        if records_failure || may_have_changed {
+            let changes = self.changes(context, may_be_pending).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
             changes
                 .map(|event| AuditEvent { result: outcome(event.result), ..event })
@@ -172,7 +193,7 @@ impl BeforeCommand {
         }
     }
 
-    fn changes(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    fn changes(&self, context: &AuditContext<'_>, may_be_pending: bool) -> Vec<AuditEvent> {
         let body = context.request.body();
         let database = context.request.database();
         let ns = &context.namespace();
@@ -180,18 +201,20 @@ impl BeforeCommand {
 
         match context.command.audit {
             Audit::None | Audit::Login => Vec::new(),
-            Audit::Command => {
-                let arguments = redaction::arguments(body, COMMAND_BYTES_MAX);
-                one(context.command.name, doc! { "ns": ns, "args": arguments })
-            }
+            Audit::Command => vec![command_event(context)],
             Audit::DocumentWrites => {
-                [self.created(context), direct_auth_mutation::of_writes(context)].concat()
+                [self.created(context, may_be_pending), direct_auth_mutation::of_writes(context)]
+                    .concat()
             }
             Audit::ApplyOps => direct_auth_mutation::of_apply_ops(context),
             Audit::MergeAuthCollections => direct_auth_mutation::of_merge(context),
             Audit::UserChange => vec![user_management_event(context, "user")],
             Audit::RoleChange => vec![user_management_event(context, "role")],
-            Audit::ReplaceDatabases => self.replaced(context),
+            Audit::ReplaceDatabases => {
+                let mut events = self.replaced(context);
+                events.extend(may_be_pending.then(|| command_event(context)));
+                events
+            }
             // Do not audit `create` if the collection already existed. In a transaction, the
             // creation is audited at commit.
             Audit::CreateCollection
@@ -202,7 +225,9 @@ impl BeforeCommand {
             Audit::CreateCollection => {
                 one("createCollection", with(doc! { "ns": ns }, context, &["viewOn", "pipeline"]))
             }
-            Audit::CreateIndexes => indexes(ns, context),
+            Audit::CreateIndexes => {
+                [self.created(context, may_be_pending), indexes(ns, context)].concat()
+            }
             Audit::DropCollection => {
                 let result = match self.missing.is_empty() {
                     true => 0,
@@ -222,9 +247,14 @@ impl BeforeCommand {
                 let old =
                     self.replica_set_config.clone().map(|old| ("old".to_owned(), Bson::from(old)));
                 param.extend(old);
-                param.extend(
-                    replica_set_config(context).map(|new| ("new".to_owned(), Bson::from(new))),
-                );
+
+                let new = match context.target() {
+                    requested @ RawValue::Document(_) if may_be_pending => {
+                        Some(context.copy(requested))
+                    }
+                    _ => replica_set_config(context).map(Bson::from),
+                };
+                param.extend(new.map(|new| ("new".to_owned(), new)));
                 one("replSetReconfig", param)
             }
             Audit::ApplicationMessage => {
@@ -252,22 +282,47 @@ impl BeforeCommand {
 
     /// Returns events for collections created implicitly by a write, or by the transaction that the
     /// command committed.
-    fn created(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+    fn created(&self, context: &AuditContext<'_>, may_be_pending: bool) -> Vec<AuditEvent> {
         let transaction = context.operation.stats.transaction.get();
         let committed = transaction.map_or(&[][..], |summary| summary.created_collections());
         if !context.operation.is_write || self.missing.is_empty() && committed.is_empty() {
             return Vec::new();
         }
-        let created = self.missing.iter().filter(|namespace| collection_exists(context, namespace));
-        created
-            .chain(committed)
-            .map(|namespace| AuditEvent {
-                kind: "createCollection",
-                param: doc! { "ns": namespace.to_string() },
-                result: 0,
-            })
-            .collect()
+
+        let (created, still_missing): (Vec<_>, Vec<_>) =
+            self.missing.iter().partition(|namespace| collection_exists(context, namespace));
+        let event = |param| AuditEvent { kind: "createCollection", param, result: 0 };
+        let mut events: Vec<_> = (created.into_iter().chain(committed))
+            .map(|namespace| event(doc! { "ns": namespace.to_string() }))
+            .collect();
+
+        let can_create =
+            context.command.class != OperationClass::Delete && !context.generic.in_transaction;
+        if may_be_pending && can_create && !still_missing.is_empty() {
+            events.push(event(pending_collections_param(&still_missing)));
+        }
+        events
     }
+}
+
+/// Returns the `param` for collections whose creation may be pending. A `bulkWrite` can name any number of them, so
+/// they share one event.
+fn pending_collections_param(namespaces: &[&Namespace]) -> Document {
+    if let [only] = namespaces {
+        return doc! { "ns": only.to_string(), "unconfirmed": true };
+    }
+
+    let names: Vec<String> =
+        namespaces.iter().take(PENDING_COLLECTIONS_MAX).map(ToString::to_string).collect();
+    let omitted = namespaces.len() - names.len();
+    doc! { "ns": names, "unconfirmed": true, "omitted": omitted as i64 }
+}
+
+/// Returns an event with the command's name and redacted arguments.
+fn command_event(context: &AuditContext<'_>) -> AuditEvent {
+    let arguments = redaction::arguments(context.request.body(), COMMAND_BYTES_MAX);
+    let param = doc! { "ns": context.namespace(), "args": arguments };
+    AuditEvent { kind: context.command.name, param, result: 0 }
 }
 
 fn collection_exists(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
