@@ -407,6 +407,19 @@ def test_scripts_count_towards_the_limit(server: Server, client: Client) -> None
     assert max(peaks) <= TOLERATED_MIB
 
 
+def test_idle_script_worker_counts_with_its_last_allocation(server: Server, client: Client) -> None:
+    keep = {"$function": {"body": "function (id) { globalThis.kept = new Uint8Array(8e6).fill(1); return false }", "args": ["$_id"], "lang": "js"}}
+    pipeline = [{"$changeStream": {}}, {"$match": {"$expr": keep}}]
+    client.hostile.create_collection("items")
+
+    with ExitStack() as held:
+        session = held.enter_context(client.start_session())
+        cursor = client.hostile.command("aggregate", "items", pipeline=pipeline, cursor={}, session=session)["cursor"]
+        send_without_reading(server, held, {"getMore": cursor["id"], "collection": "items", "maxTimeMS": 600_000, "lsid": session.session_id})
+        client.hostile.items.insert_one({})
+        eventually(lambda: isolation(client)["scriptMemoryBytes"] > 8e6, "the worker's memory to be measured")
+
+
 def send_without_reading(server: Server, sockets: ExitStack, command: Document) -> socket.socket:
     connection = sockets.enter_context(socket.create_connection(("127.0.0.1", server.port)))
     connection.sendall(encode(command))

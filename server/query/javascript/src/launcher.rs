@@ -8,8 +8,10 @@ use parking_lot::Mutex;
 use quire_errors::{Code, CommandError};
 use quire_query::scripts::Check;
 use std::ffi::OsStr;
+use std::fs::File;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -33,6 +35,8 @@ const ALLOCATOR_SETTINGS: &str =
 pub(crate) struct WorkerHandle {
     pub(crate) socket: UnixStream,
     process: Option<(Child, Sender<Child>)>,
+    /// The process's `statm` file, which stays open because it is read after every call.
+    statm: Option<File>,
     /// Keeps an in-process worker thread running until it is dropped.
     _thread: Option<Arc<()>>,
 }
@@ -41,8 +45,13 @@ impl WorkerHandle {
     /// Returns the resident memory that the worker does not share with the server, or `None` if
     /// `/proc` does not show it.
     pub(crate) fn private_bytes(&self) -> Option<usize> {
-        let Some((child, _)) = &self.process else { return Some(0) };
-        let statm = std::fs::read_to_string(format!("/proc/{}/statm", child.id())).ok()?;
+        if self.process.is_none() {
+            return Some(0);
+        }
+
+        let mut buffer = [0; 128];
+        let length = self.statm.as_ref()?.read_at(&mut buffer, 0).ok()?;
+        let statm = str::from_utf8(buffer.get(..length)?).ok()?;
 
         let mut pages = statm.split(' ').skip(1).map(str::parse::<usize>);
         let resident = pages.next()?.ok()?;
@@ -143,7 +152,8 @@ fn spawn_process(reaper: &Sender<Child>) -> io::Result<WorkerHandle> {
         .stderr(Stdio::piped())
         .spawn()?;
     (child.stdout, child.stderr) = (None, None);
-    Ok(WorkerHandle { socket, process: Some((child, reaper.clone())), _thread: None })
+    let statm = File::open(format!("/proc/{}/statm", child.id())).ok();
+    Ok(WorkerHandle { socket, process: Some((child, reaper.clone())), statm, _thread: None })
 }
 
 fn spawn_thread() -> io::Result<WorkerHandle> {
@@ -155,14 +165,14 @@ fn spawn_thread() -> io::Result<WorkerHandle> {
         _ => Ok(()),
     });
     thread::Builder::new().spawn(move || worker::serve(theirs, check, |_, _| Ok(None)))?;
-    Ok(WorkerHandle { socket, process: None, _thread: Some(alive) })
+    Ok(WorkerHandle { socket, process: None, statm: None, _thread: Some(alive) })
 }
 
 #[cfg(test)]
 impl WorkerLauncher {
     pub(crate) fn connected_to(socket: UnixStream) -> WorkerLauncher {
         let (offer, workers) = channel();
-        offer.send(Ok(WorkerHandle { socket, process: None, _thread: None })).unwrap();
+        offer.send(Ok(WorkerHandle { socket, process: None, statm: None, _thread: None })).unwrap();
         WorkerLauncher::Processes(Mutex::new(Some(workers)))
     }
 }

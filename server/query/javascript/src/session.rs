@@ -103,23 +103,14 @@ struct Session {
 struct ActiveWorker {
     handle: WorkerHandle,
     functions: HashSet<u32>,
-    memory: RefCell<WorkerMemory>,
+    memory: RefCell<ChildMemory>,
     _permit: FairPermit,
 }
 
-struct WorkerMemory {
-    charged: ChildMemory,
-    measured_at: Instant,
-}
-
 impl ActiveWorker {
-    /// Charges the worker's resident memory to the operation, unless it was measured recently.
+    /// Charges the worker's resident memory to the operation.
     fn measure(&self) {
-        let mut memory = self.memory.borrow_mut();
-        if memory.measured_at.elapsed() >= POLL_INTERVAL {
-            memory.charged.set_bytes(self.handle.private_bytes().unwrap_or(HEAP_BYTES_MAX));
-            memory.measured_at = Instant::now();
-        }
+        self.memory.borrow_mut().set_bytes(self.handle.private_bytes().unwrap_or(HEAP_BYTES_MAX));
     }
 }
 
@@ -145,14 +136,10 @@ impl Session {
             handle.socket.set_read_timeout(Some(POLL_INTERVAL))?;
             handle.socket.set_write_timeout(Some(POLL_INTERVAL))?;
 
-            let memory = WorkerMemory {
-                charged: ChildMemory::new(&self.memory),
-                measured_at: limits.started,
-            };
             let worker = ActiveWorker {
                 handle,
                 functions: HashSet::new(),
-                memory: memory.into(),
+                memory: ChildMemory::new(&self.memory).into(),
                 _permit: permit,
             };
             let reply = limits.exchange(&worker, FrameKind::Start, HEAP_BYTES_MAX as u32, &[])?;
@@ -282,8 +269,13 @@ impl CallLimits {
         loop {
             let reply = read_frame(&mut input, BYTES_MAX)?;
             match reply.kind {
-                FrameKind::Done | FrameKind::Error => return Ok(reply),
+                FrameKind::Done | FrameKind::Error => {
+                    // The operation may keep the idle worker for a long time.
+                    worker.measure();
+                    return Ok(reply);
+                }
                 FrameKind::Print => {
+                    worker.measure();
                     let text = text(&reply.payload);
                     tracing::debug!(target: "QUERY", id = 7_100_060, text, "Script output");
                 }
@@ -306,10 +298,10 @@ impl LimitedSocket<'_> {
     ) -> io::Result<usize> {
         self.limits.enforce()?;
         loop {
-            self.worker.measure();
             match transfer(&self.worker.handle.socket) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.limits.keep_waiting()?
+                    self.worker.measure();
+                    self.limits.keep_waiting()?;
                 }
                 result => return result,
             }
