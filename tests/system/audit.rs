@@ -82,6 +82,40 @@ fn time_limit_does_not_hide_events_from_a_filter() {
 }
 
 #[test]
+fn creation_is_audited_despite_a_race_or_a_time_limit() {
+    let data = directory();
+    let file = data.path().join("audit.json");
+    let daemon = DaemonLaunch::on(data.path())
+        .with(&["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath"])
+        .with(&[&file])
+        .start();
+    let mut dropper = daemon.connect();
+    let mut writer = daemon.connect();
+
+    for round in 0..60 {
+        let name = format!("c{round}");
+        create(&daemon, &name);
+        let write = match round % 3 {
+            0 => doc! { "create": &name },
+            1 => doc! { "insert": &name, "documents": [{}] },
+            _ => doc! { "insert": &name, "documents": [{}], "maxTimeMS": 1 },
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| dropper.ok("test", doc! { "drop": &name }));
+            std::thread::sleep(Duration::from_micros(round * 20));
+            writer.reply("test", write);
+        });
+
+        // This write waits for any pending creation.
+        writer.ok("test", doc! { "insert": "other", "documents": [{}] });
+        let exists = writer.reply("test", doc! { "listIndexes": &name }).contains_key("cursor");
+        let event = ("createCollection".to_owned(), json!({ "ns": format!("test.{name}") }));
+        let creations = read_events(&file).iter().filter(|logged| **logged == event).count();
+        assert_eq!(creations, 1 + usize::from(exists), "{name}");
+    }
+}
+
+#[test]
 fn invalid_audit_settings_fail_startup() {
     let data = directory();
     let path = data.path().join("nonesuch/audit.json");

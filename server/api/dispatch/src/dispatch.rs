@@ -27,6 +27,7 @@ use quire_request::reply::{FinishedReply, Reply};
 use quire_request::reply_memory::ReplyMemory;
 use quire_security::access_control::tenant_of;
 use quire_security::access_control::{adopt_session, authorize, impersonate};
+use quire_security::audit::AuditedCommand;
 use quire_server_state::{Command, Context, Server, profiler};
 use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::top::CollectionScan;
@@ -112,7 +113,12 @@ async fn respond(
             count(server, command.class);
             query_stats::begin(&context);
             let mut execution = pin!(execute(*run, &context));
-            poll_fn(|cx| operation.poll(|| execution.as_mut().poll(cx))).await
+            poll_fn(|cx| {
+                operation.poll(|| {
+                    AuditedCommand::observe(audited.as_ref(), || execution.as_mut().poll(cx))
+                })
+            })
+            .await
         }
         Some(error) => Err(error),
     };

@@ -8,6 +8,7 @@ mod background_deletes;
 mod blocking;
 pub mod capped_trim;
 mod catalog_check;
+mod catalog_recorder;
 mod collection_cache;
 mod commit_deadline;
 pub mod concurrency;
@@ -36,6 +37,7 @@ mod work_stats;
 pub mod writes;
 
 pub use blocking::set_blocking_hook;
+pub use catalog_recorder::{CatalogRecorder, ProposedChanges};
 pub use collection_cache::{clear_collection_caches, plans_of, rules_of, view_has_scripts};
 pub use commit_deadline::CommitDeadline;
 pub use concurrency::{

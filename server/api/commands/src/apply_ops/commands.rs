@@ -7,8 +7,11 @@ use quire_errors::{Code, Result};
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
 use quire_request::reply::Reply;
+use quire_security::audit::AuditedCommand;
 use quire_server_state::{Context, Handler};
 use quire_time_series::system_buckets::SYSTEM_BUCKETS;
+use std::future::poll_fn;
+use std::pin::pin;
 
 /// The commands that `applyOps` supports, each with the error codes that mean the command has
 /// already been applied.
@@ -49,11 +52,18 @@ pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) 
     let created_uuid = change.uuid.filter(|_| *name == "create");
 
     let audited = context.begin_audit(&command.properties);
-    let outcome = match (created_uuid, command.run) {
-        (Some(uuid), _) => crate::catalog::create_as(&context, uuid).await.map(|()| Reply::ok()),
-        (None, Handler::Sync(run)) => run(&context),
-        (None, Handler::Async(run)) => run(&context).await,
-    };
+    let mut execution = pin!(async {
+        match (created_uuid, command.run) {
+            (Some(uuid), _) => {
+                crate::catalog::create_as(&context, uuid).await.map(|()| Reply::ok())
+            }
+            (None, Handler::Sync(run)) => run(&context),
+            (None, Handler::Async(run)) => run(&context).await,
+        }
+    });
+    let outcome =
+        poll_fn(|cx| AuditedCommand::observe(audited.as_ref(), || execution.as_mut().poll(cx)))
+            .await;
     if let Some(audited) = audited {
         audited.end(outcome.as_ref());
     }

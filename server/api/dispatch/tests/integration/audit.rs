@@ -217,17 +217,6 @@ fn audits_the_request_if_its_change_may_be_pending() {
         rig.rejected(database, command);
         audited(&rig)
     };
-    let unconfirmed = |param| [("createCollection".to_owned(), param, 50)];
-
-    let insert = doc! {"insert": "a", "documents": [{}]};
-    assert_eq!(interrupted("db", insert), unconfirmed(doc! {"ns": "db.a", "unconfirmed": true}));
-    assert_eq!(interrupted("db", doc! {"delete": "a", "deletes": [{"q": {}, "limit": 0}]}), []);
-
-    let names = Vec::from_iter((0..300).map(|number| format!("db.c{number}")));
-    let targets = Vec::from_iter(names.iter().map(|name| doc! {"ns": name}));
-    let bulk = doc! {"bulkWrite": 1, "ops": [{"insert": 0, "document": {}}], "nsInfo": targets};
-    let listed = doc! {"ns": &names[..256], "unconfirmed": true, "omitted": 44_i64};
-    assert_eq!(interrupted("admin", bulk), unconfirmed(listed));
 
     let fork = doc! {"quireFork": "db", "to": "copy"};
     let param = doc! {"ns": "admin", "args": &fork};

@@ -7,6 +7,7 @@ use super::catalog_turns::CatalogTurn;
 use super::rejection::lost;
 use super::{LogShare, ProposalPace, Sequencer};
 use crate::catalog_check::{ReplacedEntries, check_catalog_change};
+use crate::catalog_recorder::note_proposal;
 use crate::commit_deadline::CommitDeadline;
 use crate::concurrency::{ApplyCost, BatchRejection};
 use crate::wait::{BoxedFuture, in_shared_queue};
@@ -138,6 +139,7 @@ impl Sequencer {
             effects.insert(0, Effect::LayerContents(contents));
         }
 
+        note_proposal(&effects);
         let mut entry = state.control.plan(&catalog, effects, self.clock.now_millis());
         let submitted =
             self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)?;

@@ -4,8 +4,8 @@
 //! interrupted, because it may still take effect. Otherwise a client could avoid the audit log by
 //! disconnecting or by setting a tiny `maxTimeMS`. The same holds for a command that fails after a write.
 //!
-//! Some events come from comparing the state before and after the command. A change that is still
-//! *pending* when the command ends is not in that state yet, so the request is recorded instead.
+//! The events for created and dropped collections follow what the command has proposed. A few others
+//! compare the state before and after it, and record the request too if its change may still be pending.
 
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation, uninterrupted};
@@ -14,6 +14,7 @@ use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, s
 use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::ends_command;
+use quire_execution::{CatalogRecorder, ProposedChanges};
 use quire_protocol::Request;
 use quire_replset::config::NewlyAdded;
 use quire_request::client::Client;
@@ -36,9 +37,6 @@ const DECODED_VALUE_BYTES_MAX: usize = 1 << 10;
 
 /// More indexes than a collection can have. A command that names more has no effect.
 const INDEX_EVENTS_MAX: usize = 256;
-
-/// The number of collections that one event lists as possibly created.
-const PENDING_COLLECTIONS_MAX: usize = 256;
 
 /// Arguments of user and role management commands that are copied to the audit record. Passwords
 /// are excluded.
@@ -108,8 +106,7 @@ pub struct AuditedCommand<'a> {
 /// State captured before a command runs, to work out what it changed.
 #[derive(Debug)]
 struct BeforeCommand {
-    /// For a write command, the target collections that did not exist yet.
-    missing: Vec<Namespace>,
+    catalog_recorder: CatalogRecorder,
     /// The catalog before the command ran, saved only for commands that can replace whole
     /// databases.
     replaced: Option<Arc<Catalog>>,
@@ -124,15 +121,24 @@ impl<'a> AuditedCommand<'a> {
         context.security.audit_log.as_ref()?;
         let audit = context.command.audit;
 
-        let mut missing = written_collections(context);
-        missing.retain(|namespace| !collection_exists(context, namespace));
         let users = if audit == Audit::Logout { users(context) } else { Vec::new() };
         let replica_set_config = replica_set_config(context);
         let replaced = (audit == Audit::ReplaceDatabases)
             .then(|| context.security.groups.of(context.request.database()).documents.catalog());
 
-        let before = Box::new(BeforeCommand { missing, replaced, replica_set_config, users });
+        let catalog_recorder = CatalogRecorder::default();
+        let before =
+            Box::new(BeforeCommand { catalog_recorder, replaced, replica_set_config, users });
         Some(AuditedCommand { context: *context, before: Some(before) })
+    }
+
+    /// Runs one step of a command that may be audited, and observes its catalog changes.
+    #[inline]
+    pub fn observe<T>(audited: Option<&AuditedCommand<'_>>, step: impl FnOnce() -> T) -> T {
+        match audited.and_then(|audited| audited.before.as_ref()) {
+            Some(before) => before.catalog_recorder.record(step),
+            None => step(),
+        }
     }
 
     /// Writes the audit events of the finished command.
@@ -183,9 +189,12 @@ impl BeforeCommand {
         }
 
         let records_failure = context.command.audit == Audit::Command && !is_denied;
-        let may_have_changed = error.is_none() || may_be_pending || context.operation.wrote();
+        let proposed = self.catalog_recorder.take();
+        let has_proposed =
+            context.operation.wrote() || proposed.has_dropped || !proposed.created.is_empty();
+        let may_have_changed = error.is_none() || may_be_pending || has_proposed;
         if records_failure || may_have_changed {
-            let changes = self.changes(context, may_be_pending).into_iter();
+            let changes = self.changes(context, &proposed, may_be_pending).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
             changes
                 .map(|event| AuditEvent { result: outcome(event.result), ..event })
@@ -193,7 +202,12 @@ impl BeforeCommand {
         }
     }
 
-    fn changes(&self, context: &AuditContext<'_>, may_be_pending: bool) -> Vec<AuditEvent> {
+    fn changes(
+        &self,
+        context: &AuditContext<'_>,
+        proposed: &ProposedChanges,
+        may_be_pending: bool,
+    ) -> Vec<AuditEvent> {
         let body = context.request.body();
         let database = context.request.database();
         let ns = &context.namespace();
@@ -203,8 +217,7 @@ impl BeforeCommand {
             Audit::None | Audit::Login => Vec::new(),
             Audit::Command => vec![command_event(context)],
             Audit::DocumentWrites => {
-                [self.created(context, may_be_pending), direct_auth_mutation::of_writes(context)]
-                    .concat()
+                [created(context, proposed), direct_auth_mutation::of_writes(context)].concat()
             }
             Audit::ApplyOps => direct_auth_mutation::of_apply_ops(context),
             Audit::MergeAuthCollections => direct_auth_mutation::of_merge(context),
@@ -217,19 +230,13 @@ impl BeforeCommand {
             }
             // Do not audit `create` if the collection already existed. In a transaction, the
             // creation is audited at commit.
-            Audit::CreateCollection
-                if self.missing.is_empty() || context.generic.in_transaction =>
-            {
-                Vec::new()
-            }
+            Audit::CreateCollection if proposed.created.is_empty() => Vec::new(),
             Audit::CreateCollection => {
                 one("createCollection", with(doc! { "ns": ns }, context, &["viewOn", "pipeline"]))
             }
-            Audit::CreateIndexes => {
-                [self.created(context, may_be_pending), indexes(ns, context)].concat()
-            }
+            Audit::CreateIndexes => [created(context, proposed), indexes(ns, context)].concat(),
             Audit::DropCollection => {
-                let result = match self.missing.is_empty() {
+                let result = match proposed.has_dropped {
                     true => 0,
                     false => Code::NamespaceNotFound.number(),
                 };
@@ -279,43 +286,28 @@ impl BeforeCommand {
             .as_ref()
             .map_or_else(Vec::new, |before| database_replacement::changes(before, &after()))
     }
-
-    /// Returns events for collections created implicitly by a write, or by the transaction that the
-    /// command committed.
-    fn created(&self, context: &AuditContext<'_>, may_be_pending: bool) -> Vec<AuditEvent> {
-        let transaction = context.operation.stats.transaction.get();
-        let committed = transaction.map_or(&[][..], |summary| summary.created_collections());
-        if !context.operation.is_write || self.missing.is_empty() && committed.is_empty() {
-            return Vec::new();
-        }
-
-        let (created, still_missing): (Vec<_>, Vec<_>) =
-            self.missing.iter().partition(|namespace| collection_exists(context, namespace));
-        let event = |param| AuditEvent { kind: "createCollection", param, result: 0 };
-        let mut events: Vec<_> = (created.into_iter().chain(committed))
-            .map(|namespace| event(doc! { "ns": namespace.to_string() }))
-            .collect();
-
-        let can_create =
-            context.command.class != OperationClass::Delete && !context.generic.in_transaction;
-        if may_be_pending && can_create && !still_missing.is_empty() {
-            events.push(event(pending_collections_param(&still_missing)));
-        }
-        events
-    }
 }
 
-/// Returns the `param` for collections whose creation may be pending. A `bulkWrite` can name any number of them, so
-/// they share one event.
-fn pending_collections_param(namespaces: &[&Namespace]) -> Document {
-    if let [only] = namespaces {
-        return doc! { "ns": only.to_string(), "unconfirmed": true };
+/// Returns events for collections created implicitly by a write, or by the transaction that the
+/// command committed.
+fn created(context: &AuditContext<'_>, proposed: &ProposedChanges) -> Vec<AuditEvent> {
+    let transaction = context.operation.stats.transaction.get();
+    let committed = transaction.map_or(&[][..], |summary| summary.created_collections());
+    if !context.operation.is_write || proposed.created.is_empty() && committed.is_empty() {
+        return Vec::new();
     }
 
-    let names: Vec<String> =
-        namespaces.iter().take(PENDING_COLLECTIONS_MAX).map(ToString::to_string).collect();
-    let omitted = namespaces.len() - names.len();
-    doc! { "ns": names, "unconfirmed": true, "omitted": omitted as i64 }
+    // This omits the temporary collection of `$out`.
+    let written = written_collections(context);
+    let created = written.iter().filter(|namespace| proposed.created.contains(namespace));
+    created
+        .chain(committed)
+        .map(|namespace| AuditEvent {
+            kind: "createCollection",
+            param: doc! { "ns": namespace.to_string() },
+            result: 0,
+        })
+        .collect()
 }
 
 /// Returns an event with the command's name and redacted arguments.
@@ -323,11 +315,6 @@ fn command_event(context: &AuditContext<'_>) -> AuditEvent {
     let arguments = redaction::arguments(context.request.body(), COMMAND_BYTES_MAX);
     let param = doc! { "ns": context.namespace(), "args": arguments };
     AuditEvent { kind: context.command.name, param, result: 0 }
-}
-
-fn collection_exists(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
-    let documents = &context.security.groups.of(namespace.database()).documents;
-    documents.with_catalog(|catalog| catalog.find(namespace).is_some())
 }
 
 fn users(context: &AuditContext<'_>) -> Vec<Document> {
