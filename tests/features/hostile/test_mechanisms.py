@@ -325,6 +325,19 @@ def test_concurrent_computations_queue_instead_of_failing(server: Server, client
         assert [document["sum"] for document in reply["cursor"]["firstBatch"]] == [sum(range(length))] * documents
 
 
+def test_short_requests_do_not_wait_for_deferred_queries(server: Server, client: Client) -> None:
+    client.hostile.items.insert_one({"_id": 1, "n": 0})
+    with running(client, endless(1000), 300):
+        eventually(lambda: len(hostile_operations(client)) >= 190, "the computations to start")
+
+        # A turn of each waiting computation would take 4 s of CPU time.
+        before = server.cpu_seconds()
+        for _ in range(5):
+            client.hostile.items.update_one({"_id": 1}, {"$inc": {"n": 1}})
+            assert client.hostile.items.find_one({"_id": 1})
+        assert server.cpu_seconds() - before < 20
+
+
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))

@@ -4,11 +4,12 @@
 //! Every step can be ended by `maxTimeMS` or an interruption.
 
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::{Either, race};
+use quire_execution::wait::{BoxedFuture, Either, race};
 use quire_execution::writes::ends_command;
 use quire_query::abort::catch_abort;
-use quire_request::command::{Admission, DataUse};
+use quire_request::command::DataUse;
 use quire_request::compute_pool::{ComputeFuture, compute};
+use quire_request::operations::Operation;
 use quire_request::reply::{Reply, with_write_concern_error};
 use quire_server_state::{Context, Handler};
 use quire_transactions::checkouts::TransactionStatement;
@@ -16,7 +17,7 @@ use quire_transactions::concerns::{self, WriteActivity};
 use quire_transactions::error_labels::TransactionRole;
 use quire_transactions::transactions;
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 
 /// Executes a command, including the waits for its read and write concern.
 pub(super) async fn execute(run: Handler, context: &Context<'_>) -> Result<Reply> {
@@ -63,39 +64,52 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     context.server.operations().retained.admit(context.operation)?;
 
     let operation = context.operation;
-    let pool = context.server.compute_pool().as_ref();
-    let must_queue = may_be_queued(context)
-        && pool.is_overcommitted(operation.tenant, operation.memory.as_ref());
-
-    let started = match run {
-        _ if must_queue => Box::pin(call_when_polled(run, context)),
+    let run = match run {
         Handler::Sync(run) => return compute(operation.clone(), || run(context)),
-        // A handler can do work before it returns its future, as for a lookup by `_id`.
-        Handler::Async(run) => compute(operation.clone(), || Ok(run(context)))?,
+        Handler::Async(run) => run,
     };
 
-    let mut handler = pin!(ComputeFuture::new(started, operation.clone(), pool));
-    if must_queue {
-        handler.queue_for_permit();
+    if is_repeatable(operation) {
+        operation.deferral.allow();
     }
-    let abortable = poll_fn(|cx| catch_abort(|| handler.as_mut().poll(cx))?);
+    // A handler can do work before it returns its future, as for a lookup by `_id`.
+    let outcome = match compute(operation.clone(), || Ok(run(context))) {
+        Ok(started) => run_in_slices(sliced(started, context), context).await,
+        Err(error) => Err(error),
+    };
+    let is_deferred = operation.deferral.take();
+    if outcome.is_ok() || !is_deferred {
+        return outcome;
+    }
+
+    let mut repeated = sliced(Box::pin(async move { run(context).await }), context);
+    repeated.queue_for_permit();
+    Box::pin(run_in_slices(repeated, context)).await
+}
+
+/// Returns whether the operation has no effect unless it succeeds.
+fn is_repeatable(operation: &Operation) -> bool {
+    let is_query =
+        matches!(operation.command.data_use, DataUse::Reads(_) | DataUse::ReadsOrWrites(..));
+    is_query && !operation.is_write
+}
+
+fn sliced<'a, T>(handler: BoxedFuture<'a, T>, context: &Context<'a>) -> ComputeFuture<'a, T> {
+    ComputeFuture::new(handler, context.operation.clone(), context.server.compute_pool().as_ref())
+}
+
+async fn run_in_slices(
+    mut handler: ComputeFuture<'_, Result<Reply>>,
+    context: &Context<'_>,
+) -> Result<Reply> {
+    let abortable = poll_fn(|cx| {
+        let step = catch_abort(|| Pin::new(&mut handler).poll(cx))?;
+        if step.is_pending() {
+            context.operation.deferral.forbid();
+        }
+        step
+    });
     with_deadline(abortable, context).await
-}
-
-/// Returns whether a request may have to wait for its tenant's computations. Those that diagnose or end them never
-/// do, such as `$currentOp`, `killOp` and `commitTransaction`.
-fn may_be_queued(context: &Context<'_>) -> bool {
-    let command = context.operation.command;
-    let is_administrative = matches!(command.data_use, DataUse::None)
-        || (context.request.database() == "admin" && !context.operation.is_write);
-    command.admission == Admission::Ordinary && !is_administrative
-}
-
-async fn call_when_polled(run: Handler, context: &Context<'_>) -> Result<Reply> {
-    match run {
-        Handler::Sync(run) => run(context),
-        Handler::Async(run) => run(context).await,
-    }
 }
 
 /// Waits for the read concern, executes the command, then waits for the write concern.

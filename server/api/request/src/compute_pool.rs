@@ -12,7 +12,7 @@
 //! cursor.
 //!
 //! A computation of the second kind keeps its memory and its thread while it waits for a CPU. If a tenant has too
-//! many of them, it is *overcommitted*, and its requests wait for a permit before they start.
+//! many of them, a further read is *deferred* instead: it fails, and starts again once it has a permit.
 
 use quire_errors::Result;
 use quire_execution::wait::{BoxedFuture, in_shared_queue};
@@ -55,9 +55,9 @@ pub trait ComputePool: Send + Sync {
         None
     }
 
-    /// Returns whether the tenant's unfinished computations hold too much of `memory` or too many threads for
-    /// another one to start without a permit.
-    fn is_overcommitted(&self, _tenant: Tenant, _memory: Option<&Arc<MemoryBudget>>) -> bool {
+    /// Returns whether [`ComputePool::on_tick`] would now pause this thread's computation for the first time,
+    /// although its tenant's paused computations already hold too much memory or too many threads.
+    fn should_defer(&self) -> bool {
         false
     }
 
@@ -176,7 +176,7 @@ impl<'a, T> ComputeFuture<'a, T> {
     }
 
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        let ComputeFuture { work, pool, supervisor, tenant, used_up, permit } = self;
+        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
@@ -190,8 +190,7 @@ impl<'a, T> ComputeFuture<'a, T> {
         };
         if pause == PauseReason::SliceUsedUp && outcome.is_pending() {
             *used_up = used_up.saturating_add(1);
-            let memory = supervisor.as_ref().and_then(|supervisor| supervisor.memory());
-            if *used_up >= SHORT_SLICES || pool.is_overcommitted(*tenant, memory) {
+            if *used_up >= SHORT_SLICES {
                 self.queue_for_permit();
             }
         }

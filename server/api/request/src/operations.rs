@@ -3,10 +3,12 @@
 //! Through its [`Operation`], a command detects interruption: a timeout, a kill, a client
 //! disconnect, a step-down, a shutdown or a shortage of memory.
 
+mod deferral;
 mod memory;
 mod reporting;
 mod retained_memory;
 
+pub use deferral::Deferral;
 pub use retained_memory::RetainedMemory;
 
 use crate::client::Client;
@@ -82,6 +84,7 @@ pub struct Operation {
     is_finished: AtomicBool,
     /// Set when the pool has no thread for the current computation, until that computation ends.
     is_refused_thread: AtomicBool,
+    pub deferral: Deferral,
     pool: Arc<dyn ComputePool>,
     pub tenant: Tenant,
     /// The memory that the operation has allocated.
@@ -150,6 +153,7 @@ impl Operation {
             is_executed: AtomicBool::new(false),
             is_finished: AtomicBool::new(false),
             is_refused_thread: AtomicBool::new(false),
+            deferral: Deferral::default(),
             pool,
             tenant: Tenant::ANONYMOUS,
             account: MemoryAccount::default(),
@@ -339,7 +343,10 @@ impl Supervisor for Operation {
         self.check()?;
 
         // A refusal must persist, even if a thread becomes free.
-        if self.is_refused_thread.load(Ordering::Relaxed) || !self.pool.on_tick(&|| self.check())? {
+        if self.is_refused_thread.load(Ordering::Relaxed)
+            || self.deferral.defer_if(|| self.pool.should_defer())
+            || !self.pool.on_tick(&|| self.check())?
+        {
             self.is_refused_thread.store(true, Ordering::Relaxed);
             return Err(CommandError::overloaded(
                 "too many CPU-intensive operations are running; retry later",
@@ -366,6 +373,8 @@ impl Supervisor for Operation {
     }
 
     fn blocked(&self) {
+        // A script's state would survive into the repeated command.
+        self.deferral.forbid();
         self.pool.blocked();
     }
 

@@ -127,7 +127,8 @@ async fn sleep_for(server: Arc<Server>, interval: Interval) {
 async fn compute<T>(server: &Server, work: impl Future<Output = T> + Send) -> T {
     let pool = server.compute_pool();
     let budget = server.workspace().memory.clone();
-    let supervisor = BackgroundSupervisor::new(pool.clone(), "admin").with_memory(budget);
+    // No database has a dot in its name, so no client shares this tenant.
+    let supervisor = BackgroundSupervisor::new(pool.clone(), "admin.tasks").with_memory(budget);
     ComputeFuture::new(Box::pin(work), Arc::new(supervisor), pool.as_ref()).await
 }
 

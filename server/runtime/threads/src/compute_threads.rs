@@ -6,8 +6,8 @@
 //! ends. CPUs and threads are shared fairly between tenants.
 //!
 //! Load control: round-robin scheduling lets all of a tenant's computations grow at once, until most are cancelled
-//! for memory. When memory is short, the running ones therefore finish first, and new requests wait for a CPU before
-//! they start. They also do so when the tenant holds many threads, so that those of one time slice need none.
+//! for memory. When memory is short, the large ones therefore finish first, and a further read is deferred instead of
+//! paused. That also happens when the tenant holds many threads, so that reads of one time slice need none.
 //!
 //! A computation in the pool may borrow the CPUs that neither the pool nor a Tokio worker is using.
 //!
@@ -63,9 +63,8 @@ const HELD_MAX: usize = 256;
 /// A tenant that holds this many threads is overcommitted. It may hold three quarters of `HELD_MAX`.
 const OVERCOMMITTED_THREADS: usize = HELD_MAX / 2;
 
-/// When memory is short, a computation with this much memory runs before its tenant's others, for this much CPU time.
-/// The time is limited because the computation may never end.
-const PRIORITY_BYTES_MIN: usize = 1 << 20;
+/// When memory is short, a large computation runs before its tenant's others for this much CPU time. The time is
+/// limited because the computation may never end.
 const PRIORITY_CPU_TIME: Duration = Duration::from_millis(500);
 
 pub struct ComputeThreads {
@@ -131,6 +130,20 @@ impl ComputeThreads {
         })
     }
 
+    /// Returns whether a computation without a CPU permit has become too long to continue without one.
+    fn needs_permit(&self) -> bool {
+        let (since, waited) = COMPUTATION.with_borrow(|own| (own.since, own.waited));
+        let computed = self.ticker.now().wrapping_sub(since).saturating_sub(waited);
+        computed >= TICKS_SERVING || expects_long_step()
+    }
+
+    /// Returns whether the tenant's paused computations hold too much of `memory`, or too many threads.
+    fn is_overcommitted(&self, tenant: Tenant, memory: Option<&MemoryBudget>) -> bool {
+        let threads = self.thread_slots.held_by(tenant);
+        let is_short = memory.is_some_and(|budget| budget.consumers.is_filled_by(tenant));
+        threads >= OVERCOMMITTED_THREADS || (threads > self.cpus && is_short)
+    }
+
     /// Returns the computation's CPU, and blocks until it is granted one again.
     fn yield_cpu(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
         // Overtake before the CPU is free, or it would go to the first waiting request.
@@ -156,19 +169,15 @@ impl ComputeThreads {
 
 /// Returns whether this thread's computation should finish before the others of its tenant continue to grow.
 fn has_priority() -> bool {
-    let is_large =
-        MemoryAccount::current().is_some_and(|account| account.bytes() >= PRIORITY_BYTES_MIN);
-    if !is_large || !is_short_of_memory(Tenant::current(), current_budget().as_ref()) {
+    // A computation that is paused in the middle of a document cannot spill, but it can finish.
+    let bytes = MemoryAccount::current().map_or(0, |account| account.bytes());
+    if !current_budget().is_some_and(|budget| budget.should_spill(bytes)) {
         return false;
     }
 
     let now = thread_cpu_time();
     now < COMPUTATION
         .with_borrow_mut(|own| *own.priority_end.get_or_insert(now + PRIORITY_CPU_TIME))
-}
-
-fn is_short_of_memory(tenant: Tenant, memory: Option<&Arc<MemoryBudget>>) -> bool {
-    memory.is_some_and(|budget| budget.consumers.is_filled_by(tenant))
 }
 
 /// A CPU permit that a helper thread holds until other work needs it.
@@ -227,8 +236,7 @@ impl ComputePool for ComputeThreads {
             return Ok(true);
         }
 
-        let computed = ticks.saturating_sub(COMPUTATION.with_borrow(|own| own.waited));
-        if computed < TICKS_SERVING && !expects_long_step() {
+        if !self.needs_permit() {
             return Ok(true);
         }
         if !self.holds_thread() {
@@ -266,10 +274,12 @@ impl ComputePool for ComputeThreads {
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
     }
 
-    fn is_overcommitted(&self, tenant: Tenant, memory: Option<&Arc<MemoryBudget>>) -> bool {
-        let threads = self.thread_slots.held_by(tenant);
-        threads >= OVERCOMMITTED_THREADS
-            || (threads > self.cpus && is_short_of_memory(tenant, memory))
+    fn should_defer(&self) -> bool {
+        let is_on_worker =
+            COMPUTATION.with_borrow(|own| own.cpu_permit.is_none() && own.thread_slot.is_none());
+        is_on_worker
+            && self.needs_permit()
+            && self.is_overcommitted(Tenant::current(), current_budget().as_deref())
     }
 
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
@@ -528,10 +538,10 @@ mod tests {
         let supervisor = BackgroundSupervisor::new(Arc::new(InlineComputePool), "heavy");
         let supervisor: Arc<dyn Supervisor> = Arc::new(supervisor.with_memory(full_budget()));
         let compute = || {
+            let _small = ExternalMemory::borrowed(1 << 20);
             assert!(!has_priority());
-            let _memory = ExternalMemory::borrowed(8 << 20);
+            let _large = ExternalMemory::borrowed(8 << 20);
             assert!(has_priority());
-            assert!(!Tenant::of_database("other").enter(has_priority));
 
             let end = thread_cpu_time() + PRIORITY_CPU_TIME;
             while thread_cpu_time() < end {}
