@@ -168,9 +168,11 @@ impl<'a, T> ComputeFuture<'a, T> {
         ComputeFuture { work, pool, supervisor: Some(supervisor), tenant, used_up: 0, permit: None }
     }
 
-    /// Makes the next time slice wait for a permit. The request joins the queue when it is next polled, so that no CPU
+    /// Makes the work continue in long slices, with a permit. It joins the queue when it is next polled, so that no CPU
     /// is held while it waits for admission.
     pub fn queue_for_permit(&mut self) {
+        self.used_up = SHORT_SLICES;
+
         let pool = self.pool;
         self.permit = Some(Box::pin(async move { in_shared_queue(pool.permit()).await }));
     }
