@@ -421,16 +421,23 @@ def test_scripts_count_towards_the_limit(server: Server, client: Client) -> None
 
 
 def test_idle_script_worker_counts_with_its_last_allocation(server: Server, client: Client) -> None:
-    keep = {"$function": {"body": "function (id) { globalThis.kept = new Uint8Array(8e6).fill(1); return false }", "args": ["$_id"], "lang": "js"}}
-    pipeline = [{"$changeStream": {}}, {"$match": {"$expr": keep}}]
+    body = "function (bytes) { (globalThis.kept ??= []).push(new Uint8Array(bytes).fill(1)); return false }"
+    keep = {"$function": {"body": body, "args": ["$fullDocument.bytes"], "lang": "js"}}
     client.hostile.create_collection("items")
+
+    def reported_mib() -> float:
+        return isolation(client)["scriptMemoryBytes"] / MIB
 
     with ExitStack() as held:
         session = held.enter_context(client.start_session())
+        pipeline = [{"$changeStream": {}}, {"$match": {"$expr": keep}}]
         cursor = client.hostile.command("aggregate", "items", pipeline=pipeline, cursor={}, session=session)["cursor"]
         send_without_reading(server, held, {"getMore": cursor["id"], "collection": "items", "maxTimeMS": 600_000, "lsid": session.session_id})
-        client.hostile.items.insert_one({})
-        eventually(lambda: isolation(client)["scriptMemoryBytes"] > 8e6, "the worker's memory to be measured")
+
+        # After the first, each call takes about a millisecond.
+        for calls in range(1, 11):
+            client.hostile.items.insert_one({"bytes": 4 * MIB})
+            eventually(lambda: reported_mib() > 4 * calls, "the allocation to be measured")
 
 
 def send_without_reading(server: Server, sockets: ExitStack, command: Document) -> socket.socket:
