@@ -338,6 +338,17 @@ def test_short_requests_do_not_wait_for_deferred_queries(server: Server, client:
         assert server.cpu_seconds() - before < 20
 
 
+def test_scan_overtakes_deferred_queries(client: Client) -> None:
+    client.hostile.items.insert_many({"n": n} for _ in range(20) for n in range(1000))
+    loop = {"$reduce": {"input": {"$range": [0, 10]}, "initialValue": 0, "in": {"$add": ["$$value", "$$this"]}}}
+    slow_sum = computing({"$sum": mapped_range(loop)}, 150_000)
+
+    with running(client, slow_sum, 100):
+        eventually(lambda: len(hostile_operations(client)) >= 70, "the queries to be deferred")
+        assert client.hostile.items.count_documents({"$expr": {"$gte": [{"$toString": "$n"}, ""]}}) == 20_000
+        assert len(hostile_operations(client)) >= 20
+
+
 def test_current_op_shows_measured_memory(client: Client) -> None:
     def holds_array() -> bool:
         return any(16 * MIB < operation["inUseTrackedMemBytes"] < 64 * MIB for operation in hostile_operations(client))

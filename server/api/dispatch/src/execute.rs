@@ -83,7 +83,7 @@ async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
     }
 
     let mut repeated = sliced(Box::pin(async move { run(context).await }), context);
-    repeated.queue_for_permit();
+    repeated.defer();
     Box::pin(run_in_slices(repeated, context)).await
 }
 

@@ -64,6 +64,15 @@ pub trait ComputePool: Send + Sync {
     /// Waits asynchronously for a permit to run on the compute pool.
     fn permit(&self) -> BoxedFuture<'static, ComputePermit>;
 
+    /// Like [`ComputePool::permit`], for a deferred request. These have a separate queue, so that the tenant's
+    /// other requests do not wait for all of them.
+    fn deferred_permit(&self) -> BoxedFuture<'static, ComputePermit> {
+        self.permit()
+    }
+
+    /// Marks that the computation on this thread belongs to a deferred request.
+    fn mark_deferred(&self) {}
+
     /// Runs `compute` while holding a compute pool permit. Other threads serve this thread's
     /// connections in the meantime.
     fn run(&self, permit: ComputePermit, compute: &mut dyn FnMut());
@@ -154,6 +163,7 @@ pub struct ComputeFuture<'a, T> {
     supervisor: Option<Arc<dyn Supervisor>>,
     tenant: Tenant,
     used_up: u32,
+    is_deferred: bool,
     /// Set while the request waits for a compute pool permit.
     permit: Option<BoxedFuture<'a, ComputePermit>>,
 }
@@ -165,27 +175,48 @@ impl<'a, T> ComputeFuture<'a, T> {
         pool: &'a dyn ComputePool,
     ) -> ComputeFuture<'a, T> {
         let tenant = supervisor.tenant();
-        ComputeFuture { work, pool, supervisor: Some(supervisor), tenant, used_up: 0, permit: None }
+        ComputeFuture {
+            work,
+            pool,
+            supervisor: Some(supervisor),
+            tenant,
+            used_up: 0,
+            is_deferred: false,
+            permit: None,
+        }
     }
 
-    /// Makes the work continue in long slices, with a permit. It joins the queue when it is next polled, so that no CPU
-    /// is held while it waits for admission.
-    pub fn queue_for_permit(&mut self) {
+    /// Makes the work start in long slices, with a permit for deferred requests.
+    pub fn defer(&mut self) {
+        self.is_deferred = true;
         self.used_up = SHORT_SLICES;
+        self.queue_for_permit();
+    }
 
+    /// Joins the queue in the next step, so that no CPU is held while this one waits for admission.
+    fn queue_for_permit(&mut self) {
         let pool = self.pool;
-        self.permit = Some(Box::pin(async move { in_shared_queue(pool.permit()).await }));
+        let is_deferred = self.is_deferred;
+        self.permit = Some(Box::pin(async move {
+            in_shared_queue(if is_deferred { pool.deferred_permit() } else { pool.permit() }).await
+        }));
     }
 
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
+        let ComputeFuture { work, pool, supervisor, used_up, is_deferred, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
         };
         *permit = None;
         let mut outcome = Poll::Pending;
-        let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
+        let has_permit = acquired.is_some();
+        let mut compute = || {
+            if *is_deferred && has_permit {
+                pool.mark_deferred();
+            }
+            outcome = supervised(supervisor, || work.as_mut().poll(cx));
+        };
         let pause = match acquired {
             None => run_in_slices(SliceLength::Short, compute),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),

@@ -86,6 +86,7 @@ struct Computation {
     thread_slot: Option<FairPermit>,
     /// Whether the computation may block its thread without a `thread_slot`.
     is_exempt: bool,
+    is_deferred: bool,
     /// The thread's CPU time at which the computation loses its priority. Set when it first has priority.
     priority_end: Option<Duration>,
 }
@@ -99,6 +100,7 @@ thread_local! {
                 cpu_permit: None,
                 thread_slot: None,
                 is_exempt: false,
+                is_deferred: false,
                 priority_end: None,
             })
         };
@@ -146,12 +148,14 @@ impl ComputeThreads {
 
     /// Returns the computation's CPU, and blocks until it is granted one again.
     fn yield_cpu(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
+        let is_deferred = COMPUTATION.with_borrow(|own| own.is_deferred);
+        let queue = if is_deferred { deferred_queue() } else { Tenant::current() };
+
         // Overtake before the CPU is free, or it would go to the first waiting request.
-        let tenant = Tenant::current();
-        let overtaking = has_priority().then(|| self.cpu_permits.acquire_first(tenant));
+        let overtaking = has_priority().then(|| self.cpu_permits.acquire_first(queue));
         drop(COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take()));
 
-        let next_permit = overtaking.unwrap_or_else(|| self.cpu_permits.acquire(tenant));
+        let next_permit = overtaking.unwrap_or_else(|| self.cpu_permits.acquire(queue));
         self.wait_for_permit(next_permit, check)
     }
 
@@ -165,6 +169,11 @@ impl ComputeThreads {
         });
         Ok(())
     }
+}
+
+/// Returns the queue of the current tenant's deferred requests. No database has a dot in its name.
+fn deferred_queue() -> Tenant {
+    Tenant::of_database(&format!("{:?}.deferred", Tenant::current()))
 }
 
 /// Returns whether this thread's computation should finish before the others of its tenant continue to grow.
@@ -285,6 +294,14 @@ impl ComputePool for ComputeThreads {
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
         let cpu_permit = self.cpu_permits.acquire(Tenant::current());
         Box::pin(async move { Box::new(cpu_permit.await) as ComputePermit })
+    }
+
+    fn deferred_permit(&self) -> BoxedFuture<'static, ComputePermit> {
+        deferred_queue().enter(|| self.permit())
+    }
+
+    fn mark_deferred(&self) {
+        COMPUTATION.with_borrow_mut(|own| own.is_deferred = true);
     }
 
     fn run(&self, cpu_permit: ComputePermit, compute: &mut dyn FnMut()) {
