@@ -80,12 +80,14 @@ impl<'a> SingleBucket<'a> {
     /// Builds the bucket. Calls `yield_point` for each field, because there can be millions.
     pub fn document(&self, yield_point: fn()) -> DocBuf {
         let TimeSeries { time_field, meta_field } = self.series;
-        // If a field is duplicated, the first occurrence wins.
-        let mut seen = HashSet::new();
+        let fields = || self.measurement.iter().inspect(|_| yield_point());
+
+        // If a field is duplicated, the first occurrence wins. Growing a large set would be a long step.
+        let mut seen = HashSet::with_capacity(fields().count());
         let is_column =
             |field: &RawElement<'a>| Some(field.key()) != meta_field && seen.insert(field.key());
-        let columns: Vec<RawElement<'a>> =
-            self.measurement.iter().inspect(|_| yield_point()).filter(is_column).collect();
+        let columns: Vec<RawElement<'a>> = fields().filter(is_column).collect();
+
         let is_exact = self.measurement.as_bytes().len() <= EXACT_BOUNDS_BYTES_MAX;
         let append_bound =
             |bound: &mut DocBuilder, time: Option<RawValue<'a>>, extreme: RawValue<'a>| {

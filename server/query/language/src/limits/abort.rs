@@ -1,4 +1,4 @@
-//! Stops code that cannot return an error when its operation runs out of memory.
+//! Stops code that cannot return an error when its operation runs out of memory or is interrupted.
 //!
 //! [`abort_point`] unwinds to the enclosing [`catch_abort`], which returns the operation's error. This
 //! is not a panic: nothing is logged, and the effect is that of a `?` at the same place. The BSON decoder
@@ -122,11 +122,11 @@ pub fn on_long_step() {
     on_checkpoint();
 }
 
-/// A checkpoint in code that cannot fail. Aborts an interrupted operation.
+/// A [`yield_point`] in code whose caller may be protected from aborts, and then must not wait for a CPU either.
 #[inline]
 pub(crate) fn on_checkpoint() {
     if is_checkpoint_due() && !is_protected() {
-        if may_stop_here() { checkpoint_or_abort() } else { yield_point() }
+        yield_point();
     }
 }
 

@@ -8,7 +8,7 @@
 //! every few milliseconds while any computation runs. Until that counter changes, or the thread has
 //! allocated another MiB, a call to [`checkpoint`] costs only three loads.
 
-use super::abort::abort_point;
+use super::abort::try_abort;
 use quire_allocator::{MemoryAccount, has_allocated_step, start_step};
 use quire_errors::Result;
 use quire_memory::unchecked_growth::end_turn;
@@ -115,12 +115,13 @@ pub(super) fn is_checkpoint_due() -> bool {
 }
 
 /// Gives other clients a chance to run. Use it instead of [`checkpoint`] in a loop that cannot
-/// return an error. If the computation has been interrupted, the next call to [`checkpoint`]
-/// reports it. If it has run out of memory, it is aborted.
+/// return an error. An interrupted computation is aborted, because it would no longer yield its CPU.
+/// Where it cannot be aborted, the next call to [`checkpoint`] reports the interruption.
 #[inline]
 pub fn yield_point() {
-    abort_point();
-    let _ = checkpoint();
+    if let Err(error) = checkpoint() {
+        try_abort(error);
+    }
 }
 
 /// Makes the next [`checkpoint`] leave a thread that serves other clients.

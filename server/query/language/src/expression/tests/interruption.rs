@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::limits::abort::catch_abort;
-use crate::limits::interruption::{Supervisor, advance_epoch, expects_long_step, supervised};
+use crate::limits::interruption::{
+    Supervisor, advance_epoch, expects_long_step, supervised, yield_point,
+};
 use quire_allocator::MemoryAccount;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -24,6 +26,15 @@ impl Supervisor for CheckpointLimit {
     }
 
     fn on_end(&self) {}
+}
+
+#[test]
+fn loop_that_cannot_fail_stops_when_interrupted() {
+    let supervisor: Arc<dyn Supervisor> = Arc::new(CheckpointLimit::default());
+    let operation = || catch_abort(|| (0..1000).for_each(|_| yield_point()));
+
+    let outcome = MemoryAccount::default().enter(|| supervised(&mut Some(supervisor), operation));
+    assert!(outcome.is_err());
 }
 
 #[test]
