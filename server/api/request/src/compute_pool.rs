@@ -17,7 +17,7 @@
 use quire_errors::Result;
 use quire_execution::wait::{BoxedFuture, in_shared_queue};
 use quire_execution::{PauseReason, SliceLength, run_in_slices};
-use quire_memory::{MemoryBudget, Tenant};
+use quire_memory::{FairPermit, MemoryBudget, Tenant};
 use quire_query::abort::catch_abort;
 use quire_query::interruption::{CpuLease, Supervisor, supervised};
 use std::fmt;
@@ -29,8 +29,8 @@ use std::task::{Context, Poll, ready};
 /// switching threads costs tens of microseconds.
 const SHORT_SLICES: u32 = 3;
 
-/// A permit to use one compute pool thread, released on drop.
-pub type ComputePermit = Box<dyn Send>;
+/// A permit to use one compute pool thread, released on drop. It is `None` in a pool without a limit.
+pub type ComputePermit = Option<FairPermit>;
 
 /// The thread pool for long-running computations. It charges them to [`Tenant::current`].
 pub trait ComputePool: Send + Sync {
@@ -61,20 +61,11 @@ pub trait ComputePool: Send + Sync {
         false
     }
 
-    /// Waits asynchronously for a permit to run on the compute pool.
-    fn permit(&self) -> BoxedFuture<'static, ComputePermit>;
-
-    /// Like [`ComputePool::permit`], for a deferred request. These have a separate queue, so that the tenant's
-    /// other requests do not wait for all of them.
-    fn deferred_permit(&self) -> BoxedFuture<'static, ComputePermit> {
-        self.permit()
-    }
-
-    /// Marks that the computation on this thread belongs to a deferred request.
-    fn mark_deferred(&self) {}
+    /// Waits asynchronously in the given tenant's queue for a permit to run on the compute pool.
+    fn permit(&self, queue: Tenant) -> BoxedFuture<'static, ComputePermit>;
 
     /// Runs `compute` while holding a compute pool permit. Other threads serve this thread's
-    /// connections in the meantime.
+    /// connections in the meantime. If `compute` pauses, it rejoins the permit's queue.
     fn run(&self, permit: ComputePermit, compute: &mut dyn FnMut());
 }
 
@@ -96,8 +87,8 @@ impl ComputePool for InlineComputePool {
 
     fn on_end(&self) {}
 
-    fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
-        Box::pin(std::future::ready(Box::new(()) as ComputePermit))
+    fn permit(&self, _: Tenant) -> BoxedFuture<'static, ComputePermit> {
+        Box::pin(std::future::ready(None))
     }
 
     fn run(&self, _: ComputePermit, compute: &mut dyn FnMut()) {
@@ -162,8 +153,9 @@ pub struct ComputeFuture<'a, T> {
     /// The request's interruption and scheduling hooks; `None` while the work is being polled.
     supervisor: Option<Arc<dyn Supervisor>>,
     tenant: Tenant,
+    /// The queue in which the request waits for permits.
+    queue: Tenant,
     used_up: u32,
-    is_deferred: bool,
     /// Set while the request waits for a compute pool permit.
     permit: Option<BoxedFuture<'a, ComputePermit>>,
 }
@@ -180,15 +172,16 @@ impl<'a, T> ComputeFuture<'a, T> {
             pool,
             supervisor: Some(supervisor),
             tenant,
+            queue: tenant,
             used_up: 0,
-            is_deferred: false,
             permit: None,
         }
     }
 
-    /// Makes the work start in long slices, with a permit for deferred requests.
+    /// Makes the work start in long slices. Deferred requests have a separate queue, so that the tenant's other
+    /// requests do not wait for all of them.
     pub fn defer(&mut self) {
-        self.is_deferred = true;
+        self.queue = self.tenant.part("deferred");
         self.used_up = SHORT_SLICES;
         self.queue_for_permit();
     }
@@ -196,27 +189,19 @@ impl<'a, T> ComputeFuture<'a, T> {
     /// Joins the queue in the next step, so that no CPU is held while this one waits for admission.
     fn queue_for_permit(&mut self) {
         let pool = self.pool;
-        let is_deferred = self.is_deferred;
-        self.permit = Some(Box::pin(async move {
-            in_shared_queue(if is_deferred { pool.deferred_permit() } else { pool.permit() }).await
-        }));
+        let queue = self.queue;
+        self.permit = Some(Box::pin(async move { in_shared_queue(pool.permit(queue)).await }));
     }
 
     fn poll_slice(&mut self, cx: &mut Context<'_>) -> Poll<T> {
-        let ComputeFuture { work, pool, supervisor, used_up, is_deferred, permit, .. } = self;
+        let ComputeFuture { work, pool, supervisor, used_up, permit, .. } = self;
         let acquired = match permit {
             Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
             None => None,
         };
         *permit = None;
         let mut outcome = Poll::Pending;
-        let has_permit = acquired.is_some();
-        let mut compute = || {
-            if *is_deferred && has_permit {
-                pool.mark_deferred();
-            }
-            outcome = supervised(supervisor, || work.as_mut().poll(cx));
-        };
+        let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
         let pause = match acquired {
             None => run_in_slices(SliceLength::Short, compute),
             Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
@@ -251,6 +236,7 @@ mod tests {
     use quire_errors::Result;
     use quire_execution::TimeSlice;
     use quire_execution::wait::{BoxedFuture, yield_now};
+    use quire_memory::Tenant;
     use std::pin::pin;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
@@ -271,9 +257,9 @@ mod tests {
 
         fn on_end(&self) {}
 
-        fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
+        fn permit(&self, _: Tenant) -> BoxedFuture<'static, ComputePermit> {
             self.granted.fetch_add(1, Ordering::Relaxed);
-            Box::pin(std::future::ready(Box::new(()) as ComputePermit))
+            Box::pin(std::future::ready(None))
         }
 
         fn run(&self, _: ComputePermit, compute: &mut dyn FnMut()) {

@@ -543,6 +543,7 @@ mod tests {
     use quire_bson::DocBuf;
     use quire_errors::Result;
     use quire_execution::wait::BoxedFuture;
+    use quire_memory::Tenant;
     use quire_query::interruption::Supervisor;
     use std::pin::pin;
     use std::sync::Arc;
@@ -582,8 +583,8 @@ mod tests {
 
         fn on_end(&self) {}
 
-        fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
-            InlineComputePool.permit()
+        fn permit(&self, queue: Tenant) -> BoxedFuture<'static, ComputePermit> {
+            InlineComputePool.permit(queue)
         }
 
         fn run(&self, _: ComputePermit, compute: &mut dyn FnMut()) {

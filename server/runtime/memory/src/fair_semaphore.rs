@@ -123,6 +123,13 @@ pub struct FairPermit {
     position: QueuePosition,
 }
 
+impl FairPermit {
+    /// Returns the tenant to which the permit is charged.
+    pub fn tenant(&self) -> Tenant {
+        self.tenant
+    }
+}
+
 impl Drop for FairPermit {
     fn drop(&mut self) {
         let mut guard = self.semaphore.0.lock();

@@ -30,6 +30,12 @@ impl Tenant {
         Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one(name))
     }
 
+    /// Returns a tenant that has a share of its own, for the named kind of this tenant's work.
+    #[must_use]
+    pub fn part(self, name: &str) -> Tenant {
+        Tenant(BuildHasherDefault::<DefaultHasher>::new().hash_one((self, name)))
+    }
+
     /// Returns the part of this tenant that serves a network address. Addresses are hashed into a fixed number of
     /// parts (stochastic fairness queueing), so a client with many addresses has a bounded number of shares.
     #[must_use]

@@ -82,11 +82,12 @@ struct Computation {
     waited: u32,
     /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
     /// the compute pool.
-    cpu_permit: Option<ComputePermit>,
+    cpu_permit: Option<FairPermit>,
+    /// The queue of the permit with which the computation started, unless that is the current tenant's.
+    queue: Option<Tenant>,
     thread_slot: Option<FairPermit>,
     /// Whether the computation may block its thread without a `thread_slot`.
     is_exempt: bool,
-    is_deferred: bool,
     /// The thread's CPU time at which the computation loses its priority. Set when it first has priority.
     priority_end: Option<Duration>,
 }
@@ -98,9 +99,9 @@ thread_local! {
                 since: 0,
                 waited: 0,
                 cpu_permit: None,
+                queue: None,
                 thread_slot: None,
                 is_exempt: false,
-                is_deferred: false,
                 priority_end: None,
             })
         };
@@ -148,8 +149,7 @@ impl ComputeThreads {
 
     /// Returns the computation's CPU, and blocks until it is granted one again.
     fn yield_cpu(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
-        let is_deferred = COMPUTATION.with_borrow(|own| own.is_deferred);
-        let queue = if is_deferred { deferred_queue() } else { Tenant::current() };
+        let queue = current_queue();
 
         // Overtake before the CPU is free, or it would go to the first waiting request.
         let overtaking = has_priority().then(|| self.cpu_permits.acquire_first(queue));
@@ -164,16 +164,16 @@ impl ComputeThreads {
     fn wait_for_permit(&self, permit: PendingPermit, check: &dyn Fn() -> Result<()>) -> Result<()> {
         let cpu_permit = hand_off_worker(|| wait(permit, check))?;
         COMPUTATION.with_borrow_mut(|own| {
-            own.cpu_permit = Some(Box::new(cpu_permit));
+            own.cpu_permit = Some(cpu_permit);
             (own.since, own.waited) = (self.ticker.now(), 0);
         });
         Ok(())
     }
 }
 
-/// Returns the queue of the current tenant's deferred requests. No database has a dot in its name.
-fn deferred_queue() -> Tenant {
-    Tenant::of_database(&format!("{:?}.deferred", Tenant::current()))
+/// Returns the queue in which this thread's computation waits for a CPU.
+fn current_queue() -> Tenant {
+    COMPUTATION.with_borrow(|own| own.queue).unwrap_or_else(Tenant::current)
 }
 
 /// Returns whether this thread's computation should finish before the others of its tenant continue to grow.
@@ -252,7 +252,7 @@ impl ComputePool for ComputeThreads {
             return Ok(false);
         }
         leave_runtime();
-        self.wait_for_permit(self.cpu_permits.acquire(Tenant::current()), check)?;
+        self.wait_for_permit(self.cpu_permits.acquire(current_queue()), check)?;
         Ok(true)
     }
 
@@ -291,22 +291,16 @@ impl ComputePool for ComputeThreads {
             && self.is_overcommitted(Tenant::current(), current_budget().as_deref())
     }
 
-    fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
-        let cpu_permit = self.cpu_permits.acquire(Tenant::current());
-        Box::pin(async move { Box::new(cpu_permit.await) as ComputePermit })
-    }
-
-    fn deferred_permit(&self) -> BoxedFuture<'static, ComputePermit> {
-        deferred_queue().enter(|| self.permit())
-    }
-
-    fn mark_deferred(&self) {
-        COMPUTATION.with_borrow_mut(|own| own.is_deferred = true);
+    fn permit(&self, queue: Tenant) -> BoxedFuture<'static, ComputePermit> {
+        let cpu_permit = self.cpu_permits.acquire(queue);
+        Box::pin(async move { Some(cpu_permit.await) })
     }
 
     fn run(&self, cpu_permit: ComputePermit, compute: &mut dyn FnMut()) {
+        let queue = cpu_permit.as_ref().map(FairPermit::tenant);
         COMPUTATION.with_borrow_mut(|own| {
-            own.cpu_permit = Some(cpu_permit);
+            own.queue = queue.filter(|queue| *queue != Tenant::current());
+            own.cpu_permit = cpu_permit;
             own.since = self.ticker.now();
         });
         let _end = EndOnDrop(self);
@@ -573,9 +567,23 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn wait_for_a_lock_holds_no_cpu() {
         let threads = ComputeThreads::start().unwrap();
-        threads.run(threads.permit().await, &mut || {
+        threads.run(threads.permit(Tenant::current()).await, &mut || {
             assert_eq!(threads.cpu_permits.available(), threads.cpus - 1);
             run_blocking(&mut || assert_eq!(threads.cpu_permits.available(), threads.cpus));
+        });
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn computation_rejoins_its_queue_after_a_wait() {
+        let threads = ComputeThreads::start().unwrap();
+        let queue = Tenant::current().part("deferred");
+
+        threads.run(threads.permit(queue).await, &mut || {
+            run_blocking(&mut || {});
+            while threads.cpu_permits.available() == threads.cpus {
+                threads.on_tick(&|| Ok(())).unwrap();
+            }
+            assert_eq!(threads.cpu_permits.held_by(queue), 1);
         });
     }
 
@@ -614,7 +622,7 @@ mod tests {
         let cpu_permits = FairSemaphore::new(2, PermitDuration::TimeSlice);
         let threads = ComputeThreads { cpu_permits, ..ComputeThreads::start().unwrap() };
         assert!(threads.idle_cpu().is_none(), "a short request gets no helper");
-        threads.run(threads.permit().await, &mut || {
+        threads.run(threads.permit(Tenant::current()).await, &mut || {
             let began = Instant::now();
             let wait_until = |holds: &dyn Fn() -> bool| {
                 while !holds() {
@@ -626,7 +634,7 @@ mod tests {
             wait_until(&|| threads.idle_cpu().is_some_and(|cpu| lent.set(cpu).is_ok()));
             let cpu = lent.get().unwrap();
             assert!(threads.idle_cpu().is_none(), "both CPUs are in use");
-            let long_request = threads.permit();
+            let long_request = threads.permit(Tenant::current());
             assert!(cpu.is_recalled());
             drop(long_request);
             wait_until(&|| !cpu.is_recalled());

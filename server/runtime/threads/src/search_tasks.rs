@@ -58,7 +58,7 @@ async fn run_job(Worker { server, lane }: Worker) -> RoundResult {
     let pool = server.compute_pool();
     let scheduler = Arc::new(BackgroundSupervisor::new(pool.clone(), job.database()));
     let tenant = scheduler.tenant();
-    let permit = tenant.enter(|| pool.permit()).await;
+    let permit = pool.permit(tenant).await;
     let mut compute = || {
         exempt_from_thread_limit();
         job.run(scheduler.clone());

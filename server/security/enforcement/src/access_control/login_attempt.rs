@@ -82,8 +82,8 @@ impl<'a> LoginAttempt<'a> {
         self.user = user.clone();
 
         // Large roles take long to resolve, and must not use the CPU share of the other logins. The database's own
-        // share may be exhausted, so its logins have a separate one. No database has a dot in its name.
-        let tenant = Tenant::of_database(&format!("{}.logins", user.database));
+        // share may be exhausted, so its logins have a separate one.
+        let tenant = Tenant::of_database(&user.database).part("logins");
         let rights = catch_abort(|| tenant.enter(|| current_rights(self.security, user, granted)))
             .flatten()
             .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
