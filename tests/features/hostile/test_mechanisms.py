@@ -984,6 +984,21 @@ def test_profiler_filter_is_interrupted_and_blocks_nobody(client: Client) -> Non
         Bystander(client.other).work()
 
 
+def test_queries_that_time_out_are_profiled(client: Client) -> None:
+    clauses = [{f"field{number}": number} for number in range(500)]
+    query = {"$or": [*clauses, {"$expr": endless_loop("$length")}]}
+    client.hostile.items.insert_one({"length": 100_000})
+    client.hostile.create_collection("system.profile", capped=True, size=50 * MIB)
+    client.hostile.command("profile", 2)
+
+    for _ in range(20):
+        with pytest.raises(ExecutionTimeout):
+            client.hostile.command("find", "items", filter=query, maxTimeMS=120)
+
+    profile = client.hostile.system.profile
+    eventually(lambda: profile.count_documents({"ns": "hostile.items"}) == 20, "all queries to be profiled")
+
+
 def read_snapshot(client: Client, held: ExitStack) -> None:
     client.hostile.command("find", "items", readConcern={"level": "snapshot"})
 

@@ -15,10 +15,17 @@ use std::time::{Duration, Instant};
 /// How long a report ignores interruptions, so that operations that timed out are reported too.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
+/// How much memory a report may use before it consults the limit, which also ends an interrupted operation.
+const GRACE_BYTES: usize = 2 << 20;
+
 impl Operation {
     /// Runs `report` after the command's handler. Fails if the memory limit aborts it.
     pub async fn supervise_report(self: &Arc<Self>, report: BoxedFuture<'_, ()>) -> Result<()> {
-        let supervisor = ReportSupervisor { operation: self.clone(), started: Instant::now() };
+        let supervisor = ReportSupervisor {
+            operation: self.clone(),
+            started: Instant::now(),
+            initial_bytes: self.account.bytes(),
+        };
         let mut report = pin!(ComputeFuture::new(report, Arc::new(supervisor), self.pool.as_ref()));
         poll_fn(|cx| self.enter(|| catch_abort(|| report.as_mut().poll(cx)))?.map(Ok)).await
     }
@@ -27,6 +34,7 @@ impl Operation {
 struct ReportSupervisor {
     operation: Arc<Operation>,
     started: Instant,
+    initial_bytes: usize,
 }
 
 impl Supervisor for ReportSupervisor {
@@ -47,6 +55,9 @@ impl Supervisor for ReportSupervisor {
     }
 
     fn on_growth(&self) -> Result<()> {
+        if self.operation.account.bytes() <= self.initial_bytes + GRACE_BYTES {
+            return Ok(());
+        }
         self.operation.on_growth()
     }
 
