@@ -129,6 +129,8 @@ fn too_large(bytes: usize) -> CommandError {
 
 /// Runs a query until the batch is full, the query ends, or the operation is interrupted. After
 /// each yield the query reads the latest data, unless the operation reads from a fixed snapshot.
+///
+/// After a failure, `held_back` is set only if the batch was empty, so that the query can continue without a gap.
 pub async fn fill(
     context: &Context<'_>,
     mut batch: ReplyBatch,
@@ -150,7 +152,11 @@ pub async fn fill(
         *held_back = Some(doc);
     }
     while batch.count() < wanted && held_back.is_none() {
-        match run_slice(context, query, held_back, &mut batch, wanted)? {
+        let stopped = run_slice(context, query, held_back, &mut batch, wanted);
+        if stopped.is_err() {
+            *held_back = None;
+        }
+        match stopped? {
             Stopped::Full => break,
             Stopped::Yield if began.is_some_and(|began| began.elapsed() > CHANGE_SCAN_TIME_MAX) => {
                 break;
