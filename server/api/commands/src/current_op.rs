@@ -5,6 +5,7 @@ use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_documents::SessionKey;
 use quire_errors::{CommandError, Result};
 use quire_privileges::{AccessTarget, PrivilegeAction};
+use quire_query::interruption::checkpoint;
 use quire_request::arguments::integer;
 use quire_request::client::Client;
 use quire_request::lsid::lsid_of;
@@ -14,9 +15,9 @@ use quire_request::transaction_info::TransactionInfo;
 use quire_security::access_control::is_owner;
 use quire_server_state::Context;
 use quire_telemetry::operation_report::operation_kind;
-use quire_transactions::checkouts::SessionTransaction;
-use quire_transactions::cursors::{Cursor, CursorUse};
+use quire_transactions::cursors::{CursorUse, IdleCursor};
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -94,32 +95,62 @@ pub fn documents(context: &Context<'_>, options: CurrentOpFilter) -> Result<Vec<
     let is_shown = |owner: Option<[u8; 32]>| {
         options.all_users || is_owner(context.server.security(), context.client, owner)
     };
+
+    let mut documents = Vec::new();
     let mut operations = context.server.operations().list();
     operations.retain(|operation| is_shown(operation.client.login.digest()));
-    let mut documents: Vec<DocBuf> =
-        operations.iter().map(|operation| describe(context, operation, bytes_max)).collect();
+    for operation in &operations {
+        checkpoint()?;
+        documents.push(describe(context, operation, bytes_max));
+    }
+
     if options.idle_connections {
         let active: HashSet<i64> = operations.iter().map(|operation| operation.client.id).collect();
-        let clients = context.server.host().clients().into_iter();
-        let idle = clients
-            .filter(|client| !active.contains(&client.id) && is_shown(client.login.digest()));
-        documents.extend(idle.map(|client| describe_idle_connection(context, &client)));
+        for client in context.server.host().clients() {
+            checkpoint()?;
+            if !active.contains(&client.id) && is_shown(client.login.digest()) {
+                documents.push(describe_idle_connection(context, &client));
+            }
+        }
     }
+
     if options.idle_cursors {
-        context.server.cursors().for_each_idle(|cursor| {
-            if is_shown(cursor.owner) {
-                documents.push(describe_idle(context, cursor, bytes_max));
-            }
-        });
+        for cursor in context.server.cursors().idle().filter(|cursor| is_shown(cursor.owner)) {
+            checkpoint()?;
+            documents.push(describe_idle(context, &cursor, bytes_max));
+        }
     }
+
     if !options.without_idle_sessions {
-        context.server.transactions().checkouts().for_each_transaction(|session, transaction| {
-            if is_shown(Some(session.user)) {
-                documents.push(describe_transaction(context, session, transaction));
+        for transaction in idle_transactions(context) {
+            checkpoint()?;
+            if is_shown(Some(transaction.session.user)) {
+                documents.push(describe_transaction(context, &transaction));
             }
-        });
+        }
     }
     Ok(documents)
+}
+
+/// An open transaction that is not running a command.
+struct IdleTransaction {
+    session: SessionKey,
+    number: i64,
+    info: Arc<TransactionInfo>,
+    client: Arc<Client>,
+}
+
+fn idle_transactions(context: &Context<'_>) -> Vec<IdleTransaction> {
+    let mut idle = Vec::new();
+    context.server.transactions().checkouts().for_each_transaction(|session, transaction| {
+        idle.push(IdleTransaction {
+            session: *session,
+            number: transaction.number,
+            info: transaction.info.clone(),
+            client: transaction.client.clone(),
+        });
+    });
+    idle
 }
 
 fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> DocBuf {
@@ -191,7 +222,7 @@ fn describe_idle_connection(context: &Context<'_>, client: &Client) -> DocBuf {
     b.finish()
 }
 
-fn describe_idle(context: &Context<'_>, cursor: &Cursor, bytes_max: usize) -> DocBuf {
+fn describe_idle(context: &Context<'_>, cursor: &IdleCursor, bytes_max: usize) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("type", "idleCursor");
     b.append_str("host", &context.server.info().address());
@@ -217,18 +248,14 @@ fn describe_idle(context: &Context<'_>, cursor: &Cursor, bytes_max: usize) -> Do
     b.finish()
 }
 
-fn describe_transaction(
-    context: &Context<'_>,
-    session: &SessionKey,
-    transaction: &SessionTransaction,
-) -> DocBuf {
+fn describe_transaction(context: &Context<'_>, transaction: &IdleTransaction) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("type", "idleSession");
     b.append_str("host", &context.server.info().address());
     b.append_str("desc", "inactive transaction");
     append_client(&mut b, &transaction.client);
     b.append_bool("active", false);
-    b.append_bson("lsid", &lsid_of(session));
+    b.append_bson("lsid", &lsid_of(&transaction.session));
     b.append_with("transaction", |b| {
         append_transaction(b, transaction.number, &transaction.info, Duration::ZERO);
     });

@@ -18,6 +18,7 @@ pub use summary::{QueryExample, QueryShapeSummary};
 use metrics::{QueryExecution, QueryShapeMetrics};
 use parking_lot::Mutex;
 use quire_bson::{DateTime, DocBuf, doc};
+use quire_query::interruption::yield_point;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +35,7 @@ pub struct QueryStats {
     entries: Mutex<HashMap<String, QueryStatsEntry>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct QueryStatsEntry {
     key: Arc<QueryKey>,
     metrics: QueryShapeMetrics,
@@ -74,8 +75,10 @@ impl QueryStats {
 
     /// Returns the output of `$queryStats`, optionally with identifiers hashed.
     pub fn documents(&self, now_millis: i64, hasher: Option<&IdentifierHasher>) -> Vec<DocBuf> {
-        let entries = self.entries.lock();
+        // Format a copy, because every recorded query needs the lock.
+        let entries: Vec<QueryStatsEntry> = self.entries.lock().values().cloned().collect();
         let describe = |entry: &QueryStatsEntry| {
+            yield_point();
             DocBuf::from(&doc! {
                 "key": entry.key.document(hasher),
                 "keyHash": entry.key.hash(),
@@ -84,7 +87,7 @@ impl QueryStats {
                 "asOf": DateTime::from_millis(now_millis),
             })
         };
-        entries.values().map(describe).collect()
+        entries.iter().map(describe).collect()
     }
 }
 

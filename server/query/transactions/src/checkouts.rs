@@ -147,7 +147,8 @@ impl Checkouts {
         taken
     }
 
-    /// Visits every open transaction that is not running a command.
+    /// Visits every open transaction that is not running a command. `visit` must be short, because it runs
+    /// under a lock that all sessions share.
     pub fn for_each_transaction(&self, mut visit: impl FnMut(&SessionKey, &SessionTransaction)) {
         for (session, slot) in self.slots.lock().iter() {
             slot.transaction.iter().for_each(|open| visit(session, open));

@@ -2,25 +2,35 @@
 //!
 //! A cursor in use is checked out of the registry; killing it interrupts the operation that holds
 //! it.
+//!
+//! All databases share the registry's lock. Listing cursors therefore copies them in pages, and idle cursors are
+//! freed after the lock is released.
 
 use crate::cursor_memory::CursorMemory;
 use parking_lot::Mutex;
 use quire_bson::DocBuf;
 use quire_compat::stable_api::ApiParameters;
+use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
 use quire_memory::{FairQuota, QuotaClaim, Tenant};
 use quire_privileges::RequiredPrivileges;
+use quire_query::interruption::yield_point;
 use quire_query::scripts::Scripts;
 use quire_request::lsid::{format_session, session_key};
 use quire_request::operations::{Operation, Stop};
 use quire_telemetry::query_stats::QueryRecord;
 use std::collections::BTreeMap;
+use std::iter;
+use std::ops::Bound;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 const OPEN_MAX: usize = 100_000;
+
+/// The number of cursors that a listing visits each time it takes the lock.
+const PAGE_CURSORS: usize = 128;
 
 /// An open cursor: a query with results left to return.
 pub struct Cursor {
@@ -60,6 +70,37 @@ pub struct Cursor {
     pub memory: CursorMemory,
     /// See [`Cursors::claim`].
     pub claim: QuotaClaim,
+}
+
+/// A copy of the fields of an idle [`Cursor`] that `currentOp` reports.
+pub struct IdleCursor {
+    pub id: i64,
+    pub namespace: String,
+    pub lsid: Option<DocBuf>,
+    pub owner: Option<[u8; 32]>,
+    pub no_timeout: bool,
+    pub tailable: bool,
+    pub await_data: bool,
+    pub originating: Arc<DocBuf>,
+    pub plan_summary: String,
+    pub usage: CursorUse,
+}
+
+impl IdleCursor {
+    fn of(cursor: &Cursor) -> IdleCursor {
+        IdleCursor {
+            id: cursor.id,
+            namespace: cursor.namespace.clone(),
+            lsid: cursor.lsid.clone(),
+            owner: cursor.owner,
+            no_timeout: cursor.no_timeout,
+            tailable: cursor.tailable,
+            await_data: cursor.await_data,
+            originating: cursor.originating.clone(),
+            plan_summary: cursor.plan_summary.clone(),
+            usage: cursor.usage,
+        }
+    }
 }
 
 /// Cursor usage statistics for `currentOp`.
@@ -296,7 +337,9 @@ impl Cursors {
         let mut slots = self.slots.lock();
         match slots.get_mut(&id) {
             Some(Slot::Idle { .. }) => {
-                slots.remove(&id);
+                let closed = slots.remove(&id);
+                drop(slots);
+                drop(closed);
                 true
             }
             Some(Slot::Busy { operation, killed, .. }) => {
@@ -308,18 +351,9 @@ impl Cursors {
         }
     }
 
-    /// Kills the cursors whose namespace and session satisfy `matches`. Returns how many were
-    /// killed.
-    pub fn kill_where(&self, matches: impl Fn(&str, Option<&DocBuf>) -> bool) -> usize {
-        let ids: Vec<i64> = {
-            let slots = self.slots.lock();
-            let picked = slots.iter().filter(|(_, slot)| match slot {
-                Slot::Idle { cursor, .. } => matches(&cursor.namespace, cursor.lsid.as_ref()),
-                Slot::Busy { namespace, lsid, .. } => matches(namespace, lsid.as_ref()),
-            });
-            picked.map(|(id, _)| *id).collect()
-        };
-        ids.into_iter().filter(|id| self.kill(*id)).count()
+    /// Kills the cursors whose session satisfies `matches`. Returns how many were killed.
+    pub fn kill_in_sessions(&self, matches: impl Fn(&SessionKey) -> bool) -> usize {
+        self.sessions().filter(|(id, session)| matches(session) && self.kill(*id)).count()
     }
 
     /// Closes a tenant's idle cursors, and returns their number.
@@ -338,19 +372,22 @@ impl Cursors {
     /// session are exempt from the timeout unless `include_sessions` is set.
     pub fn expire(&self, timeout: Duration, include_sessions: bool) {
         let now = Instant::now();
-        let mut slots = self.slots.lock();
-        let before = slots.len();
-        slots.retain(|_, slot| match slot {
+        let is_expired = |_: &i64, slot: &mut Slot| match slot {
             Slot::Idle { cursor, since } => {
                 let stays = cursor.no_timeout || cursor.lsid.is_some() && !include_sessions;
                 let owner = cursor.transaction.as_ref();
-                owner.is_none_or(|owner| owner.life.strong_count() > 0)
-                    && (stays || now.saturating_duration_since(*since) < timeout)
+                owner.is_some_and(|owner| owner.life.strong_count() == 0)
+                    || (!stays && now.saturating_duration_since(*since) >= timeout)
             }
-            Slot::Busy { .. } => true,
-        });
-        let gone = before.saturating_sub(slots.len()) as u64;
-        self.timed_out.fetch_add(gone, Ordering::Relaxed);
+            Slot::Busy { .. } => false,
+        };
+
+        let expired: Vec<_> = self.slots.lock().extract_if(.., is_expired).collect();
+        self.timed_out.fetch_add(expired.len() as u64, Ordering::Relaxed);
+        for cursor in expired {
+            yield_point();
+            drop(cursor);
+        }
     }
 
     /// Ages all idle cursors, for tests that advance the clock.
@@ -375,23 +412,39 @@ impl Cursors {
         }
     }
 
-    /// Visits the session id of every cursor that has one.
-    pub fn for_each_session(&self, mut visit: impl FnMut(&DocBuf)) {
-        for slot in self.slots.lock().values() {
+    /// Returns the id and session of every cursor that has a session.
+    pub fn sessions(&self) -> impl Iterator<Item = (i64, SessionKey)> {
+        self.list(|id, slot| {
             let lsid = match slot {
                 Slot::Idle { cursor, .. } => &cursor.lsid,
                 Slot::Busy { lsid, .. } => lsid,
             };
-            lsid.iter().for_each(&mut visit);
-        }
+            Some((id, session_key(lsid.as_ref()?.as_raw()).ok()?))
+        })
     }
 
-    pub fn for_each_idle(&self, mut visit: impl FnMut(&Cursor)) {
-        for slot in self.slots.lock().values() {
-            if let Slot::Idle { cursor, .. } = slot {
-                visit(cursor);
+    pub fn idle(&self) -> impl Iterator<Item = IdleCursor> {
+        self.list(|_, slot| match slot {
+            Slot::Idle { cursor, .. } => Some(IdleCursor::of(cursor)),
+            Slot::Busy { .. } => None,
+        })
+    }
+
+    /// Returns the results of `copy`, which runs under the lock. The caller never does, and the iterator may wait for
+    /// a CPU between pages. Cursors that are opened or closed meanwhile may be missing.
+    fn list<T>(&self, copy: impl Fn(i64, &Slot) -> Option<T>) -> impl Iterator<Item = T> {
+        let mut start = Bound::Unbounded;
+        let next_page = move || {
+            if start != Bound::Unbounded {
+                yield_point();
             }
-        }
+
+            let slots = self.slots.lock();
+            let page = slots.range((start, Bound::Unbounded)).take(PAGE_CURSORS);
+            start = Bound::Excluded(*page.clone().last()?.0);
+            Some(Vec::from_iter(page.filter_map(|(id, slot)| copy(*id, slot))))
+        };
+        iter::from_fn(next_page).flatten()
     }
 }
 

@@ -4,7 +4,7 @@
 //! The reply is sent only after they have ended, so that the client's next request cannot conflict
 //! with a killed transaction or operation.
 
-use super::patterns::{SessionPattern, patterns, sessions, users};
+use super::patterns::{patterns, sessions, users};
 use quire_bson::{DocBuf, RawDoc};
 use quire_documents::SessionKey;
 use quire_errors::Result;
@@ -86,19 +86,15 @@ async fn kill_sessions(context: &Context<'_>) -> Result<Reply> {
 async fn kill_all_sessions(context: &Context<'_>) -> Result<Reply> {
     let users = users(context)?;
     context.arguments()?.finish()?;
-    kill_matching(context, &users).await;
+    kill(context, &|session| users.contains(session)).await;
     Ok(Reply::ok())
 }
 
 async fn kill_by_pattern(context: &Context<'_>) -> Result<Reply> {
     let patterns = patterns(context)?;
     context.arguments()?.finish()?;
-    kill_matching(context, &patterns).await;
+    kill(context, &|session| patterns.contains(session)).await;
     Ok(Reply::ok())
-}
-
-async fn kill_matching(context: &Context<'_>, patterns: &[SessionPattern]) {
-    kill(context, &|session| patterns.iter().any(|pattern| pattern.matches(session))).await;
 }
 
 type Matches<'m> = dyn Fn(&SessionKey) -> bool + Sync + 'm;
@@ -122,7 +118,7 @@ async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
 
 pub(super) fn close_cursors_and_transactions(context: &Context<'_>, matches: &Matches<'_>) {
     context.server.transactions().end_transactions(|session, _| matches(session));
-    context.server.cursors().kill_where(|_, lsid| is_in(lsid, matches));
+    context.server.cursors().kill_in_sessions(matches);
 }
 
 fn is_in(lsid: Option<&DocBuf>, matches: &Matches<'_>) -> bool {

@@ -4,29 +4,48 @@ use quire_bson::{RawDoc, RawValue, fields};
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::digest_of;
+use quire_query::interruption::checkpoint;
 use quire_request::lsid::session_key;
 use quire_security::access_control::session_of;
 use quire_server_state::Context;
+use std::collections::HashSet;
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum SessionPattern {
+enum SessionPattern {
     Everything,
     Session(SessionKey),
-    /// The sessions of the user with this digest (`uid`).
-    User([u8; 32]),
-    AnyOf(Vec<SessionPattern>),
+    /// The sessions of the users with these digests (`uid`).
+    Users(Vec<[u8; 32]>),
 }
 
-impl SessionPattern {
-    pub(super) fn matches(&self, session: &SessionKey) -> bool {
-        match self {
-            SessionPattern::Everything => true,
-            SessionPattern::Session(own) => own == session,
-            SessionPattern::User(digest) => *digest == session.user,
-            SessionPattern::AnyOf(patterns) => {
-                patterns.iter().any(|pattern| pattern.matches(session))
+/// The sessions that match any of a list of patterns. A lookup takes constant time, because it can run under a lock
+/// for each open transaction.
+#[derive(Default)]
+pub(super) struct SessionSet {
+    has_all: bool,
+    sessions: HashSet<SessionKey>,
+    users: HashSet<[u8; 32]>,
+}
+
+impl SessionSet {
+    /// Parses each pattern. An empty list matches all sessions.
+    fn parse(
+        documents: Vec<RawDoc<'_>>,
+        pattern: impl Fn(RawDoc<'_>) -> Result<SessionPattern>,
+    ) -> Result<SessionSet> {
+        let mut set = SessionSet { has_all: documents.is_empty(), ..SessionSet::default() };
+        for document in documents {
+            checkpoint()?;
+            match pattern(document)? {
+                SessionPattern::Everything => set.has_all = true,
+                SessionPattern::Session(session) => _ = set.sessions.insert(session),
+                SessionPattern::Users(digests) => set.users.extend(digests),
             }
         }
+        Ok(set)
+    }
+
+    pub(super) fn contains(&self, session: &SessionKey) -> bool {
+        self.has_all || self.sessions.contains(session) || self.users.contains(&session.user)
     }
 }
 
@@ -52,21 +71,16 @@ pub(super) fn sessions(context: &Context<'_>) -> Result<Vec<SessionKey>> {
         .collect()
 }
 
-/// Parses the users of `killAllSessions`. An empty list matches all sessions.
-pub(super) fn users(context: &Context<'_>) -> Result<Vec<SessionPattern>> {
-    let named = documents(context)?.into_iter();
-    let patterns = named.map(|named| user(named, "KillAllSessionsUser"));
-    Ok(or_everything(patterns.collect::<Result<_>>()?))
+/// Parses the users of `killAllSessions`.
+pub(super) fn users(context: &Context<'_>) -> Result<SessionSet> {
+    SessionSet::parse(documents(context)?, |named| {
+        Ok(SessionPattern::Users(vec![user(named, "KillAllSessionsUser")?]))
+    })
 }
 
-/// Parses the patterns of `killAllSessionsByPattern`. An empty list matches all sessions.
-pub(super) fn patterns(context: &Context<'_>) -> Result<Vec<SessionPattern>> {
-    let patterns = documents(context)?.into_iter().map(pattern).collect::<Result<Vec<_>>>()?;
-    Ok(or_everything(patterns))
-}
-
-fn or_everything(patterns: Vec<SessionPattern>) -> Vec<SessionPattern> {
-    if patterns.is_empty() { vec![SessionPattern::Everything] } else { patterns }
+/// Parses the patterns of `killAllSessionsByPattern`.
+pub(super) fn patterns(context: &Context<'_>) -> Result<SessionSet> {
+    SessionSet::parse(documents(context)?, pattern)
 }
 
 fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
@@ -77,14 +91,15 @@ fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
             ("lsid", RawValue::Document(lsid)) => session = Some(session_key(lsid)?),
             ("uid", RawValue::Binary { bytes, .. }) => {
                 let digest = bytes.try_into().map_err(|_| invalid_digest_length(bytes.len()))?;
-                owner = SessionPattern::User(digest);
+                owner = SessionPattern::Users(vec![digest]);
             }
             ("users", RawValue::Array(users)) if !users.is_empty() => {
                 let users = users.iter().map(|element| {
+                    checkpoint()?;
                     let named = element.value().as_document().unwrap_or(RawDoc::EMPTY);
                     user(named, "KillAllSessionsByPattern.users")
                 });
-                owner = SessionPattern::AnyOf(users.collect::<Result<_>>()?);
+                owner = SessionPattern::Users(users.collect::<Result<_>>()?);
             }
             ("users" | "roles", RawValue::Array(_)) => {}
             (name @ ("lsid" | "uid" | "users" | "roles"), wrong) => {
@@ -107,8 +122,8 @@ fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
     Ok(session.map_or(owner, SessionPattern::Session))
 }
 
-fn user(doc: RawDoc<'_>, path: &str) -> Result<SessionPattern> {
-    Ok(SessionPattern::User(digest_of(name(doc, path, "user")?, name(doc, path, "db")?)))
+fn user(doc: RawDoc<'_>, path: &str) -> Result<[u8; 32]> {
+    Ok(digest_of(name(doc, path, "user")?, name(doc, path, "db")?))
 }
 
 fn invalid_digest_length(bytes: usize) -> CommandError {

@@ -42,7 +42,7 @@ impl QueryExecution {
 }
 
 /// The metrics of all executions with one query statistics key.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct QueryShapeMetrics {
     executions: u64,
     last_micros: u64,
@@ -107,7 +107,7 @@ impl QueryShapeMetrics {
 }
 
 /// The sum, minimum, maximum and sum of squares of one metric.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct AggregatedMetric {
     sum: u64,
     max: u64,

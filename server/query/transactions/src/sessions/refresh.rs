@@ -6,7 +6,6 @@
 use super::stats::SessionJobStats;
 use super::{SessionChanges, Sessions, collection};
 use crate::cursors::Cursors;
-use quire_bson::DocBuf;
 use quire_compat::parameters::Parameters;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
@@ -108,19 +107,12 @@ impl SessionUpkeep<'_> {
         for key in &idle {
             self.sessions.evict_idle(key, before);
         }
-        let is_over = |lsid: &DocBuf| {
-            session_key(lsid.as_raw()).is_ok_and(|key| !self.sessions.contains(&key))
-        };
-        let closed = self.cursors.kill_where(|_, lsid| lsid.is_some_and(is_over));
+        let closed = self.cursors.kill_in_sessions(|session| !self.sessions.contains(session));
         self.sessions.stats.closed_cursors(closed);
     }
 
     fn sessions_with_cursors(&self) -> HashSet<SessionKey> {
-        let mut with_cursors = HashSet::new();
-        self.cursors.for_each_session(|lsid| {
-            with_cursors.extend(session_key(lsid.as_raw()).ok());
-        });
-        with_cursors
+        self.cursors.sessions().map(|(_, session)| session).collect()
     }
 
     /// For idle sessions that have cursors on this member, checks `config.system.sessions` for more

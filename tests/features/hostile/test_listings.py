@@ -1,0 +1,109 @@
+"""Commands that visit the state of all clients must neither stall a CPU nor hold a shared lock for long.
+
+The `Server` fixture fails after a stall.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+from uuid import uuid4
+
+import pytest
+from bson import Binary, Int64
+from bson.binary import SENSITIVE_SUBTYPE
+from operands import Document
+from test_mechanisms import send_without_reading
+
+from harness.replica_set import ReplicaSet
+from harness.server import Client
+from harness.waiting import eventually
+
+CURSORS = 3000
+WAITING = 600
+TRANSACTIONS = 2000
+SHAPES = 200
+WIDE = {f"{number:x}": None for number in range(1500)}
+
+
+def counted(stage: Document) -> Document:
+    return {"aggregate": 1, "pipeline": [stage, {"$count": "n"}], "cursor": {}}
+
+
+def hashed_with(key_bytes: int) -> Document:
+    key = Binary(b"k" * key_bytes, SENSITIVE_SUBTYPE)
+    return counted({"$queryStats": {"transformIdentifiers": {"algorithm": "hmac-sha-256", "hmacKey": key}}})
+
+
+def new_session() -> Document:
+    return {"id": Binary.from_uuid(uuid4())}
+
+
+ABSENT_USERS = [{"user": str(number), "db": "absent"} for number in range(100_000)]
+LISTINGS = {
+    "operations": counted({"$currentOp": {}}),
+    "cursors": counted({"$currentOp": {"idleCursors": True, "idleConnections": True}}),
+    "sessions": counted({"$listLocalSessions": {}}),
+    "query statistics": counted({"$queryStats": {}}),
+    "hashed query statistics": hashed_with(32),
+    "query statistics under a long key": hashed_with(1 << 20),
+    "endSessions": {"endSessions": [new_session()]},
+    "killAllSessions": {"killAllSessions": ABSENT_USERS},
+    "killAllSessionsByPattern": {"killAllSessionsByPattern": [{"users": ABSENT_USERS}]},
+    "serverStatus": {"serverStatus": 1},
+    "top": {"top": 1},
+}
+
+
+@pytest.fixture(scope="module")
+def client() -> Iterator[Client]:
+    """A client of a server with many query shapes, cursors, transactions and waiting operations."""
+    with ReplicaSet() as members, ExitStack() as held:
+        server = members.server("--memoryLimitGB=2", "--setParameter", "transactionLifetimeLimitSeconds=3600")
+        members.initiate([server])
+        client = held.enter_context(server.client())
+        client.hostile.items.insert_one({})
+        client.hostile.create_collection("capped", capped=True, size=4096).insert_one({})
+
+        # The server records a sample of the queries.
+        def has_shapes() -> bool:
+            for _ in range(20):
+                client.hostile.items.find_one({f"{uuid4().hex}{'.a' * 170}": 1 for _ in range(30)})
+            return client.admin.command(LISTINGS["query statistics"])["cursor"]["firstBatch"][0]["n"] >= SHAPES
+
+        eventually(has_shapes, "the query shapes to be recorded")
+
+        for _ in range(CURSORS):
+            client.hostile.command("find", "items", batchSize=0, comment=WIDE)
+
+        for _ in range(TRANSACTIONS):
+            session = held.enter_context(client.start_session())
+            session.start_transaction()
+            client.hostile.items.find_one(session=session)
+
+        for _ in range(WAITING):
+            session = held.enter_context(client.start_session())
+            cursor = client.hostile.command("find", "capped", tailable=True, awaitData=True, comment=WIDE, session=session)["cursor"]
+            get_more = {"getMore": Int64(cursor["id"]), "collection": "capped", "maxTimeMS": 3_600_000}
+            send_without_reading(server, held, get_more | {"lsid": session.session_id, "comment": WIDE})
+
+        client.admin.command("setParameter", quireCpuStallMillis=250)
+        yield client
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("listing", LISTINGS)
+def test_listing_does_not_stall(client: Client, listing: str) -> None:
+    def stalls() -> int:
+        return client.admin.command("serverStatus")["isolation"]["cpuStalls"]
+
+    before = stalls()
+    client.admin.command(LISTINGS[listing])
+    assert stalls() == before
+
+
+@pytest.mark.tier2
+def test_every_idle_cursor_is_listed_once(client: Client) -> None:
+    pipeline = [{"$currentOp": {"idleCursors": True}}, {"$match": {"type": "idleCursor"}}, {"$project": {"id": "$cursor.cursorId"}}]
+    ids = [cursor["id"] for cursor in client.admin.aggregate(pipeline)]
+    assert len(ids) == len(set(ids)) == CURSORS
