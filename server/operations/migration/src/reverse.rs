@@ -186,7 +186,7 @@ impl<'a> ReverseReplicator<'a> {
 
         let mut content =
             Effects::decode(&entry.payload).map_err(|error| fatal(error.to_string()))?;
-        content.names.add_created(&content.effects);
+        content.names = content.names.with_created(&content.effects);
         if content.part().is_some() {
             self.transaction_parts.push(content);
             return Ok(None);

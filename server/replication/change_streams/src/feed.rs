@@ -98,7 +98,7 @@ impl WatchedEntry {
         // In a transaction that spans several log entries, only the commit entry wakes change
         // streams. It lists all affected collections.
         let content = Some(&self.content).filter(|_| !self.is_part());
-        let names = content.into_iter().flat_map(|content| &content.names.collections);
+        let names = content.into_iter().flat_map(|content| content.names.collections());
         let known = names.map(|known| &known.namespace);
         let effects = content.into_iter().flat_map(|content| &content.effects);
         let new = effects.filter_map(|effect| match effect {

@@ -4,7 +4,7 @@
 //! after a rename or drop. Applying an entry ignores the names.
 
 use super::MalformedRecord;
-use crate::{Catalog, CollectionId, Effect, IndexId, Namespace, TimeSeries};
+use crate::{Catalog, Collection, CollectionId, Effect, IndexId, Namespace, TimeSeries};
 use quire_bson::DocBuf;
 use quire_records::codec::{BinaryReader, BinaryWriter};
 
@@ -24,6 +24,19 @@ pub struct CollectionName {
 }
 
 impl CollectionName {
+    fn of(collection: &Collection) -> CollectionName {
+        let series_fields = collection
+            .time_series()
+            .map(|series| (series.time_field.to_owned(), series.meta_field.map(str::to_owned)));
+        let is_view = collection.is_view() || series_fields.is_some();
+        CollectionName {
+            id: collection.id,
+            uuid: if is_view { NO_UUID } else { collection.uuid },
+            namespace: collection.namespace.clone(),
+            series_fields,
+        }
+    }
+
     pub fn time_series(&self) -> Option<TimeSeries<'_>> {
         let (time_field, meta_field) = self.series_fields.as_ref()?;
         Some(TimeSeries { time_field, meta_field: meta_field.as_deref() })
@@ -37,8 +50,8 @@ impl CollectionName {
 /// The names of the collections and indexes that one log entry refers to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EntryNames {
-    /// The names of the collections that the log entry refers to, excluding those that it creates.
-    pub collections: Vec<CollectionName>,
+    /// Sorted by id, because the entry that drops a database can name hundreds of thousands.
+    collections: Vec<CollectionName>,
     /// The specifications of the indexes that the log entry drops or finishes building.
     pub indexes: Vec<(IndexId, DocBuf)>,
 }
@@ -48,63 +61,62 @@ const COLLECTION_BYTES_MIN: usize = 22;
 const INDEX_BYTES_MIN: usize = 9;
 
 impl EntryNames {
+    /// Keeps the first name of each collection.
+    pub fn new(
+        mut collections: Vec<CollectionName>,
+        indexes: Vec<(IndexId, DocBuf)>,
+    ) -> EntryNames {
+        collections.sort_by_key(|name| name.id);
+        collections.dedup_by_key(|name| name.id);
+        EntryNames { collections, indexes }
+    }
+
     pub fn of(effects: &[Effect], catalog: &Catalog) -> EntryNames {
-        let mut names = EntryNames::default();
+        let ids =
+            effects.iter().flat_map(|effect| [effect.collection(), effect.other_collection()]);
+        let collections = distinct(ids.flatten())
+            .into_iter()
+            .filter_map(|id| Some(CollectionName::of(catalog.collection(id)?)));
+
+        let mut indexes = Vec::new();
         for effect in effects {
-            for id in [effect.collection(), effect.other_collection()].into_iter().flatten() {
-                names.add(catalog, id);
-            }
             if let Effect::DropIndex { collection, index }
             | Effect::IndexReady { collection, index } = effect
                 && let Some(index) = catalog.collection(*collection).and_then(|c| c.index(*index))
             {
-                names.indexes.push((index.id, index.spec.document.clone()));
+                indexes.push((index.id, index.spec.document.clone()));
             }
         }
-        names
-    }
-
-    fn add(&mut self, catalog: &Catalog, id: CollectionId) {
-        // A linear search suffices: an entry touches few collections, usually one.
-        if self.collection(id).is_some() {
-            return;
-        }
-        if let Some(known) = catalog.collection(id) {
-            let series_fields = known
-                .time_series()
-                .map(|series| (series.time_field.to_owned(), series.meta_field.map(str::to_owned)));
-            let is_view = known.is_view() || series_fields.is_some();
-            let uuid = if is_view { NO_UUID } else { known.uuid };
-            let namespace = known.namespace.clone();
-            self.collections.push(CollectionName { id, uuid, namespace, series_fields });
-        }
+        EntryNames { collections: collections.collect(), indexes }
     }
 
     /// Adds the names of the collections that the given changes create, since other log entries of
     /// the same transaction may refer to them.
-    pub fn add_created(&mut self, effects: &[Effect]) {
+    #[must_use]
+    pub fn with_created(mut self, effects: &[Effect]) -> EntryNames {
         for effect in effects {
-            if let Effect::CreateCollection { id, uuid, namespace, .. } = effect
-                && self.collection(*id).is_none()
-            {
+            if let Effect::CreateCollection { id, uuid, namespace, .. } = effect {
                 let (id, uuid, namespace) = (*id, *uuid, namespace.clone());
                 self.collections.push(CollectionName { id, uuid, namespace, series_fields: None });
             }
         }
+        EntryNames::new(self.collections, self.indexes)
     }
 
     pub fn subset_for(&self, effects: &[Effect]) -> EntryNames {
-        let mut names = EntryNames::default();
-        for id in effects.iter().filter_map(Effect::collection) {
-            if names.collection(id).is_none() {
-                names.collections.extend(self.collection(id).cloned());
-            }
-        }
-        names
+        let ids = distinct(effects.iter().filter_map(Effect::collection));
+        let collections = ids.into_iter().filter_map(|id| self.collection(id).cloned());
+        EntryNames { collections: collections.collect(), indexes: Vec::new() }
+    }
+
+    /// Returns the names of the collections that the log entry refers to, excluding those that it creates.
+    pub fn collections(&self) -> &[CollectionName] {
+        &self.collections
     }
 
     pub fn collection(&self, id: CollectionId) -> Option<&CollectionName> {
-        self.collections.iter().find(|known| known.id == id)
+        let position = self.collections.binary_search_by_key(&id, |name| name.id).ok()?;
+        self.collections.get(position)
     }
 
     pub fn index(&self, id: IndexId) -> Option<&DocBuf> {
@@ -155,8 +167,23 @@ impl EntryNames {
         let index = |input: &mut BinaryReader<'_>| Ok((input.index()?, input.doc()?));
         let indexes =
             (0..count).map(|_| index(input)).collect::<Result<Vec<_>, MalformedRecord>>()?;
-        Ok(EntryNames { collections, indexes })
+        Ok(EntryNames::new(collections, indexes))
     }
+}
+
+/// Returns the distinct ids in ascending order.
+fn distinct(ids: impl Iterator<Item = CollectionId>) -> Vec<CollectionId> {
+    // Most entries write one collection many times.
+    let mut distinct = Vec::new();
+    for id in ids {
+        if distinct.last() != Some(&id) {
+            distinct.push(id);
+        }
+    }
+
+    distinct.sort_unstable();
+    distinct.dedup();
+    distinct
 }
 
 fn write_series_fields(out: &mut BinaryWriter, fields: Option<&(String, Option<String>)>) {
@@ -178,4 +205,29 @@ fn read_series_fields(
     let time_field = input.text()?.to_owned();
     let meta_field = if input.flag()? { Some(input.text()?.to_owned()) } else { None };
     Ok(Some((time_field, meta_field)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CollectionName, EntryNames};
+    use crate::{CollectionId, Effect, Namespace};
+
+    #[test]
+    fn lookup_finds_the_first_name_in_any_order() {
+        let ids = [9, 3, 3, 7, 9, 1, 4, 7].map(CollectionId);
+        let all = Vec::from_iter(ids.iter().zip(1..).map(|(&id, position)| CollectionName {
+            id,
+            uuid: [position; 16],
+            namespace: Namespace::new("db", "items").unwrap(),
+            series_fields: None,
+        }));
+        let names = EntryNames::new(all.clone(), Vec::new());
+        let subset = names.subset_for(&ids.map(|id| Effect::DropCollection { id })[..5]);
+
+        for id in (0..11).map(CollectionId) {
+            assert_eq!(names.collection(id), all.iter().find(|name| name.id == id));
+            assert_eq!(subset.collection(id).is_some(), ids[..5].contains(&id));
+        }
+        assert_eq!(subset.collections().len(), 3);
+    }
 }

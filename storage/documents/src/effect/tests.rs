@@ -235,7 +235,7 @@ fn names() -> impl Strategy<Value = EntryNames> {
     });
     let collections = proptest::collection::vec(name, 0..3);
     let indexes = proptest::collection::vec((index(), document()), 0..2);
-    (collections, indexes).prop_map(|(collections, indexes)| EntryNames { collections, indexes })
+    (collections, indexes).prop_map(|(collections, indexes)| EntryNames::new(collections, indexes))
 }
 
 fn effects() -> impl Strategy<Value = Effects> {
@@ -329,7 +329,7 @@ fn encoding_matches_documented_format() {
     let effects = Effects {
         wall_millis: 1,
         key_cost: 40,
-        names: EntryNames { collections: vec![collection], indexes: Vec::new() },
+        names: EntryNames::new(vec![collection], Vec::new()),
         effects: vec![deletion(Some(id), Some(before))],
     };
     let written = [

@@ -409,7 +409,7 @@ fn atomic_batch_spans_collections_in_one_entry() {
     let collections: Vec<CollectionId> = entry.effects.effects.iter().map(of).collect();
     let (a, b) = (primary.collection("a").id, primary.collection("b").id);
     assert_eq!(collections, [a, b, b]);
-    assert_eq!(entry.effects.names.collections.len(), 2);
+    assert_eq!(entry.effects.names.collections().len(), 2);
     primary.apply();
     assert!(primary.row("a", 1).is_some() && primary.row("b", 3).is_some());
 }

@@ -114,7 +114,7 @@ fn large_events_are_not_cached() {
             row: UpdatedRow::Patched { seen: revision, bytes: 9, id, result: None },
         }
     };
-    let names = EntryNames { collections: vec![known], indexes: Vec::new() };
+    let names = EntryNames::new(vec![known], Vec::new());
     let effects =
         Effects { wall_millis: 0, key_cost: 0, names, effects: vec![update(0), update(100)] };
     let entry = Entry {

@@ -17,6 +17,7 @@ use quire_documents::{
 use quire_errors::{Code, CommandError, Result};
 use quire_groups::shared_settings::MIGRATION;
 use quire_log::{Entry, EntryKind, Term, Timestamp};
+use quire_query::interruption::yield_point;
 use quire_replset::{BoundConfig, OpTime};
 use transaction::OplogTransaction;
 
@@ -117,6 +118,7 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
     let mut retryable = effects.iter().find_map(RetryableStatements::of);
     let mut converted = Vec::with_capacity(effects.len());
     for (position, effect) in effects.iter().enumerate() {
+        yield_point();
         let image = content.image_before(position);
         let of_series = time_series::operation(content, effect, image)?;
         let Some(operation) = of_series.or_else(|| operation(content, effect, image)) else {

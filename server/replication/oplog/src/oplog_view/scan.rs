@@ -13,6 +13,7 @@ use quire_documents::ReadView;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{DocumentGenerator, local_failure};
 use quire_log::{Entry, LogError, LogIndex, LogStore, Timestamp};
+use quire_query::interruption::checkpoint;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -62,6 +63,7 @@ impl OplogScan {
     fn forward(&mut self, through: u64) -> Result<Vec<DocBuf>> {
         let mut documents = Vec::new();
         while documents.is_empty() {
+            checkpoint()?;
             if self.emit_part(&mut documents)? {
                 continue;
             }
@@ -106,6 +108,7 @@ impl OplogScan {
     fn backward(&mut self, through: u64) -> Result<Vec<DocBuf>> {
         let mut documents = Vec::new();
         while documents.is_empty() {
+            checkpoint()?;
             if self.emit_part(&mut documents)? {
                 continue;
             }

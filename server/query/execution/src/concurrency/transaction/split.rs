@@ -65,8 +65,7 @@ impl ConcurrencyControl {
         effects: Vec<Effect>,
         (first_time, wall_millis): (Timestamp, i64),
     ) -> PlannedEntry {
-        let mut all_names = EntryNames::of(&effects, catalog);
-        all_names.add_created(&effects);
+        let all_names = EntryNames::of(&effects, catalog).with_created(&effects);
         let commit = self.last;
         let mut position = TransactionPart {
             session,
