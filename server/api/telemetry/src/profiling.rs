@@ -173,9 +173,11 @@ impl Profiling {
         let mut databases = self.databases.write();
         let settings = databases.entry(database.to_owned()).or_insert_with(|| self.default.clone());
         settings.level = level.unwrap_or(settings.level);
-        if let Some(filter) = filter {
-            settings.filter = filter;
-        }
+        let replaced = filter.map(|filter| std::mem::replace(&mut settings.filter, filter));
         self.any.store(true, Ordering::Relaxed);
+
+        // A large filter takes long to free.
+        drop(databases);
+        drop(replaced);
     }
 }

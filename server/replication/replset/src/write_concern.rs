@@ -12,6 +12,7 @@ use quire_errors::{Code, CommandError, Result};
 
 /// Maximum numeric `w`, equal to the maximum number of members.
 const W_MAX: i64 = 50;
+const TAGS_MAX: usize = 1000;
 const TIMEOUT_MAX_MILLIS: i64 = i32::MAX as i64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -226,6 +227,12 @@ fn parse_tags(tags: RawDoc<'_>) -> Result<Vec<Constraint>> {
     if tags.is_empty() {
         return Err(CommandError::failed_to_parse("tagged write concern requires tags"));
     }
+    if tags.nth(TAGS_MAX).is_some() {
+        return Err(CommandError::failed_to_parse(format!(
+            "a tagged write concern can have at most {TAGS_MAX} tags"
+        )));
+    }
+
     tags.iter()
         .map(|element| match Number::from_raw(element.value()) {
             Some(number) => Ok(Constraint {

@@ -148,6 +148,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         Principals::Users.list(context, |doc| selection.includes(doc, context.database()))?;
     let mut users = Vec::new();
     for user in &found {
+        checkpoint()?;
         let described = describe(context, user.as_raw(), options)?;
         if filter.matches(described.as_raw())? {
             users.push(described);

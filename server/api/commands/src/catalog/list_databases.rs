@@ -5,6 +5,7 @@ use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_compat::stable_api::Api;
 use quire_errors::Result;
 use quire_query::filter::Filter;
+use quire_query::interruption::checkpoint;
 use quire_request::command::{
     AccessRequest, AccessTarget, Audit, Authorization, DataUse, PrivilegeAction,
     RequiredPrivileges, Resource,
@@ -65,12 +66,17 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let limits = enforced_rights(context.server.security(), context.client)?
         .filter(|_| only_authorized.unwrap_or(!sees_all));
     let is_authorized =
-        |name: &&str| limits.as_ref().is_none_or(|limits| limits.privileges.covers_any_in(name));
+        |name: &str| limits.as_ref().is_none_or(|limits| limits.privileges.covers_any_in(name));
     let catalog = context.group().documents.catalog();
     let mut total = 0i64;
     let mut shown = Vec::new();
     let names: BTreeSet<&str> = catalog.databases().chain(ALWAYS_LISTED).collect();
-    for name in names.into_iter().filter(is_authorized) {
+    for name in names {
+        checkpoint()?;
+        if !is_authorized(name) {
+            continue;
+        }
+
         let size = if name_only { None } else { Some(size_on_disk(context.server, name)?) };
         let document =
             describe(name, size, !catalog.has_database(name) && !ALWAYS_LISTED.contains(&name));

@@ -16,9 +16,9 @@ use quire_bson::{DocBuilder, RawValue};
 use quire_errors::Result;
 use quire_request::arguments::number;
 use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
-use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
+use std::collections::HashMap;
 
 pub const COMMAND: Command = Command::new(
     "serverStatus",
@@ -28,6 +28,9 @@ pub const COMMAND: Command = Command::new(
     DataUse::None,
     Handler::Sync(run),
 );
+
+/// The option that excludes the sections that the request does not name.
+const NONE: &str = "none";
 
 struct Section {
     name: &'static str,
@@ -72,35 +75,43 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 /// Appends all sections that the request does not exclude.
 pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     append_process(b, context);
-    for section in SECTIONS.iter().filter(|section| is_included(context, section.name)) {
-        b.append_with(section.name, |b| (section.append)(b, context));
+
+    // All sections are included by default, unless the `none` option is set.
+    let options = section_options(context);
+    let by_default = options.get(NONE) != Some(&true);
+    for section in SECTIONS {
+        let is_wanted = options.get(section.name).copied().unwrap_or(by_default);
+        if is_wanted && applies(context, section.name) {
+            b.append_with(section.name, |b| (section.append)(b, context));
+        }
     }
 }
 
-/// Returns whether to report a `serverStatus` section. The backup, replication and TLS sections
+/// Returns whether this server has a section. The backup, replication and TLS sections
 /// appear only if those features are enabled. `opcountersRepl` is not tracked, so it is reported only
 /// on a standalone server, where zero is correct.
-fn is_included(context: &Context<'_>, name: &str) -> bool {
+fn applies(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
-    let applies = match name {
+    match name {
         backup::NAME => context.server.backup().is_some(),
         bucket::NAME => bucket::stats(context).is_some(),
         replication::NAME | replication::OPLOG => set.is_some(),
         metrics::REPLICATED => set.is_none_or(|set| set.is_standalone()),
         tls::SECURITY | tls::VERSIONS => context.server.host().tls().is_some(),
         _ => true,
-    };
-    applies && is_wanted(context, name)
+    }
 }
 
-/// Returns whether the request asks for a `serverStatus` section. All sections are included by
-/// default, unless the `none` option is set.
-fn is_wanted(context: &Context<'_>, name: &str) -> bool {
-    let requested = |name: &str| {
-        let value = context.body().iter().skip(1).find(|element| element.key() == name)?;
-        (!is_generic(name)).then(|| is_true(value.value()))
-    };
-    requested(name).unwrap_or_else(|| !requested("none").unwrap_or(false))
+/// Returns the request's first option for each section that it names, and for [`NONE`].
+fn section_options<'a>(context: &Context<'a>) -> HashMap<&'a str, bool> {
+    let mut options = HashMap::new();
+    for element in context.body().iter().skip(1) {
+        let name = element.key();
+        if name == NONE || SECTIONS.iter().any(|section| section.name == name) {
+            options.entry(name).or_insert_with(|| is_true(element.value()));
+        }
+    }
+    options
 }
 
 fn is_true(value: RawValue<'_>) -> bool {

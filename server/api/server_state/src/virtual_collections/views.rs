@@ -9,6 +9,7 @@ use quire_bson::{DocBuf, DocBuilder, doc};
 use quire_documents::{Catalog, Collection, Namespace, ReadView};
 use quire_errors::Result;
 use quire_execution::DocumentGenerator;
+use quire_query::interruption::checkpoint;
 use std::sync::Arc;
 
 pub const NAME: &str = "system.views";
@@ -50,7 +51,9 @@ struct Definitions {
 impl DocumentGenerator for Definitions {
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
         let Some(database) = self.database.take() else { return Ok(Vec::new()) };
-        Ok(of_database(view.catalog(), &database).map(|view| definition(view)).collect())
+        of_database(view.catalog(), &database)
+            .map(|view| checkpoint().map(|()| definition(view)))
+            .collect()
     }
 }
 
