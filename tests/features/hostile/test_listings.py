@@ -13,10 +13,11 @@ import pytest
 from bson import Binary, Int64
 from bson.binary import SENSITIVE_SUBTYPE
 from operands import Document
-from test_mechanisms import send_without_reading
+from pymongo.errors import OperationFailure
+from test_mechanisms import isolation, send_without_reading
 
 from harness.replica_set import ReplicaSet
-from harness.server import Client
+from harness.server import Client, Server
 from harness.waiting import eventually
 
 CURSORS = 3000
@@ -94,12 +95,9 @@ def client() -> Iterator[Client]:
 @pytest.mark.tier2
 @pytest.mark.parametrize("listing", LISTINGS)
 def test_listing_does_not_stall(client: Client, listing: str) -> None:
-    def stalls() -> int:
-        return client.admin.command("serverStatus")["isolation"]["cpuStalls"]
-
-    before = stalls()
+    before = isolation(client)["cpuStalls"]
     client.admin.command(LISTINGS[listing])
-    assert stalls() == before
+    assert isolation(client)["cpuStalls"] == before
 
 
 @pytest.mark.tier2
@@ -107,3 +105,28 @@ def test_every_idle_cursor_is_listed_once(client: Client) -> None:
     pipeline = [{"$currentOp": {"idleCursors": True}}, {"$match": {"type": "idleCursor"}}, {"$project": {"id": "$cursor.cursorId"}}]
     ids = [cursor["id"] for cursor in client.admin.aggregate(pipeline)]
     assert len(ids) == len(set(ids)) == CURSORS
+
+
+@pytest.mark.tier2
+def test_databases_are_listed_without_a_stall_under_a_large_role() -> None:
+    privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(150_000)]
+    with Server("--memoryLimitGB=2", "--auth") as server:
+        with server.client() as anonymous:
+            anonymous.admin.command("createUser", "root", pwd="secret", roles=["root"])
+
+        with server.client(username="root", password="secret") as root:
+            for number in range(3000):
+                root[f"other{number}"].command("create", "view", viewOn="items")
+            root.hostile.command("createRole", "large", privileges=privileges, roles=[])
+            root.hostile.command("createUser", "reader", pwd="secret", roles=["large"])
+
+            with server.client(username="reader", password="secret", authSource="hostile") as reader:
+                reader.admin.command("ping")
+                root.admin.command("setParameter", quireCpuStallMillis=500)
+                assert reader.list_database_names() == []
+
+
+def test_write_concern_has_a_limited_number_of_tags() -> None:
+    tags = {str(number): 1 for number in range(1001)}
+    with Server() as server, server.client() as client, pytest.raises(OperationFailure, match="at most 1000 tags"):
+        client.hostile.command("insert", "items", documents=[{}], writeConcern={"w": tags})

@@ -350,3 +350,20 @@ fn encoding_matches_documented_format() {
     assert_eq!(Effects::key_cost_of(&effects.encode()).ok(), Some(40));
     assert!(effects.names.encoded_bytes() >= 26);
 }
+
+/// A linear search for each name would exceed the test runner's time limit.
+#[test]
+fn names_of_a_million_collections_are_found() {
+    let ids = || (0..1_000_000).rev().map(CollectionId);
+    let namespace = Namespace::new("d", "c").unwrap();
+    let name = |id| CollectionName {
+        id,
+        uuid: [1; 16],
+        namespace: namespace.clone(),
+        series_fields: None,
+    };
+    let names = EntryNames::new(ids().map(name).collect(), Vec::new());
+
+    let drops = Vec::from_iter(ids().map(|id| Effect::DropCollection { id }));
+    assert_eq!(names.subset_for(&drops), names);
+}
