@@ -9,6 +9,10 @@ use crate::layout::{i32_at, is_framed, key_at, memchr_nul, value_length};
 use bson::oid::ObjectId;
 use bson::{Bson, Decimal128, Document};
 
+/// The number of elements that a lookup passes between checkpoints. Callers treat a lookup as one step, and
+/// can repeat it for each of thousands of paths in a request.
+const SHORT_SCAN_ELEMENTS: usize = 256;
+
 /// A borrowed, encoded document or array, including its length prefix and terminator.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct RawDoc<'a> {
@@ -60,20 +64,26 @@ impl<'a> RawDoc<'a> {
         self.find(key).map(|e| e.value())
     }
 
-    /// Returns the first element named `key`.
+    /// Returns the first element named `key`. A long search calls the checkpoint hook.
     pub fn find(self, key: &str) -> Option<RawElement<'a>> {
         let name = FieldName::new(key);
         let mut elements = self.iter();
         loop {
-            let element = elements.step()?;
-            if name.matches(element) {
-                return Some(element);
+            for _ in 0..SHORT_SCAN_ELEMENTS {
+                let element = elements.step()?;
+                if name.matches(element) {
+                    return Some(element);
+                }
             }
+            call_checkpoint_hook();
         }
     }
 
-    /// Returns the element at zero-based position `n`, ignoring keys.
+    /// Returns the element at zero-based position `n`, ignoring keys. A long search calls the checkpoint hook.
     pub fn nth(self, n: usize) -> Option<RawElement<'a>> {
+        if n >= SHORT_SCAN_ELEMENTS {
+            call_checkpoint_hook();
+        }
         self.iter().nth(n)
     }
 

@@ -430,8 +430,8 @@ impl Cursors {
         })
     }
 
-    /// Returns the results of `copy`, which runs under the lock. The caller never does, and the iterator may wait for
-    /// a CPU between pages. Cursors that are opened or closed meanwhile may be missing.
+    /// Returns the results of `copy`. Only `copy` runs under the lock, and the iterator may wait for a CPU
+    /// between pages. Cursors that are opened or closed meanwhile may be missing.
     fn list<T>(&self, copy: impl Fn(i64, &Slot) -> Option<T>) -> impl Iterator<Item = T> {
         let mut start = Bound::Unbounded;
         let next_page = move || {

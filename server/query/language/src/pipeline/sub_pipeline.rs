@@ -4,6 +4,7 @@
 use super::parse::STAGES_MAX;
 use super::parsed::Pipeline;
 use crate::Constants;
+use crate::limits::interruption::yield_point;
 use memchr::memmem;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -92,6 +93,8 @@ pub fn nested_constants(constants: &Constants, stages: usize) -> Result<Constant
 /// Returns whether `stages` may reference a variable. The search is textual, so false positives are
 /// possible.
 pub(super) fn mentions(stages: RawDoc<'_>, variable: &str) -> bool {
+    yield_point();
+
     // Every field path refers to `$$CURRENT`.
     variable == "CURRENT"
         || memmem::find(stages.as_bytes(), format!("$${variable}").as_bytes()).is_some()

@@ -38,6 +38,21 @@ fn loop_that_cannot_fail_stops_when_interrupted() {
 }
 
 #[test]
+fn lookups_in_a_wide_document_are_interruptible() {
+    let look_up_in = |width: usize| {
+        let fields: Document = (0..width).map(|number| (number.to_string(), Bson::Null)).collect();
+        let document = quire_bson::DocBuf::from(&fields);
+        let supervisor: Arc<dyn Supervisor> = Arc::new(CheckpointLimit::default());
+        let lookups = || (0..1000).all(|_| document.as_raw().get("absent").is_none());
+        MemoryAccount::default()
+            .enter(|| supervised(&mut Some(supervisor), || catch_abort(lookups)))
+    };
+
+    assert!(look_up_in(100).unwrap());
+    assert!(look_up_in(1000).is_err());
+}
+
+#[test]
 fn work_on_a_large_array_is_interruptible() {
     let expressions = [
         doc! { "$range": [0, "$length"] },

@@ -1,0 +1,53 @@
+"""Requests that look up many names in one wide document. The server's teardown fails after a stall."""
+
+from __future__ import annotations
+
+import struct
+
+import pytest
+from bson.raw_bson import RawBSONDocument
+from observers import LIMIT
+from operands import Document
+
+from harness.server import Server
+
+MAX_TIME_EXPIRED = 50
+DOCUMENT_VALIDATION_FAILURE = 121
+
+
+def fields(prefix: str, count: int, value: object) -> Document:
+    return {f"{prefix}{number:x}": value for number in range(count)}
+
+
+def widest_document() -> RawBSONDocument:
+    """Returns a document with millions of null fields, whose names are empty."""
+    body = b"\x10_id\0\1\0\0\0" + b"\x0a\0" * 5_000_000 + b"\0"
+    return RawBSONDocument(struct.pack("<i", len(body) + 4) + body)
+
+
+WIDE = fields("w", 30_000, None)
+SORTED_PUSH = {"$push": {"list": {"$each": [WIDE, WIDE], "$sort": fields("p", 30_000, 1)}}}
+VALIDATOR = {"$jsonSchema": {"properties": {"_id": {"type": "string"}} | fields("p", 25_000, {})}}
+BRANCHES = [fields(f"p{branch}_", 8, 1) | fields(f"r{branch}_", 8, {"$gt": 1}) for branch in range(8)]
+JOIN = {"from": "items", "let": fields("p", 10_000, 1), "pipeline": [{"$match": {"text": "$$p_" * 600_000}}], "as": "joined"}
+REQUESTS = {
+    "$push with $sort": {"update": "items", "updates": [{"q": {}, "u": SORTED_PUSH}]},
+    "failed validation": {"insert": "validated", "documents": [{"_id": 1} | WIDE]},
+    "index advice": {"quireAdviseIndex": {"find": "widest", "filter": {"$or": BRANCHES}}},
+    "sort key": {"find": "widest", "sort": fields("p", 32, 1), "projection": {"_id": 1}},
+    "join variables": {"aggregate": "items", "pipeline": [{"$lookup": JOIN}], "cursor": {}},
+}
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("request_name", REQUESTS)
+def test_lookups_do_not_stall(request_name: str) -> None:
+    with Server(*LIMIT) as server, server.client() as client:
+        client.hostile.items.insert_one({})
+        client.hostile.widest.insert_one(widest_document())
+        client.hostile.create_collection("validated", validator=VALIDATOR)
+        client.admin.command("setParameter", quireCpuStallMillis=500)
+
+        reply = client.hostile.command(REQUESTS[request_name] | {"maxTimeMS": 1000}, check=False)
+        codes = {outcome.get("code") for outcome in [reply, *reply.get("writeErrors", [])]}
+        assert codes <= {None, MAX_TIME_EXPIRED, DOCUMENT_VALIDATION_FAILURE}
