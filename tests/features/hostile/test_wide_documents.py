@@ -1,7 +1,8 @@
-"""Requests that look up many names in one wide document. The server's teardown fails after a stall."""
+"""Requests that combine a large argument with one large document. The server's teardown fails after a stall."""
 
 from __future__ import annotations
 
+import math
 import struct
 
 import pytest
@@ -25,6 +26,11 @@ def widest_document() -> RawBSONDocument:
     return RawBSONDocument(struct.pack("<i", len(body) + 4) + body)
 
 
+def arc(radius: float) -> Document:
+    angles = [number / 5000 for number in range(30_000)]
+    return {"type": "LineString", "coordinates": [[radius * math.cos(angle), radius * math.sin(angle)] for angle in angles]}
+
+
 WIDE = fields("w", 30_000, None)
 SORTED_PUSH = {"$push": {"list": {"$each": [WIDE, WIDE], "$sort": fields("p", 30_000, 1)}}}
 VALIDATOR = {"$jsonSchema": {"properties": {"_id": {"type": "string"}} | fields("p", 25_000, {})}}
@@ -35,15 +41,16 @@ REQUESTS = {
     "failed validation": {"insert": "validated", "documents": [{"_id": 1} | WIDE]},
     "index advice": {"quireAdviseIndex": {"find": "widest", "filter": {"$or": BRANCHES}}},
     "sort key": {"find": "widest", "sort": fields("p", 32, 1), "projection": {"_id": 1}},
+    "long lines": {"count": "items", "query": {"line": {"$geoIntersects": {"$geometry": arc(0.999)}}}},
     "join variables": {"aggregate": "items", "pipeline": [{"$lookup": JOIN}], "cursor": {}},
 }
 
 
 @pytest.mark.tier2
 @pytest.mark.parametrize("request_name", REQUESTS)
-def test_lookups_do_not_stall(request_name: str) -> None:
+def test_request_does_not_stall(request_name: str) -> None:
     with Server(*LIMIT) as server, server.client() as client:
-        client.hostile.items.insert_one({})
+        client.hostile.items.insert_one({"line": arc(1)})
         client.hostile.widest.insert_one(widest_document())
         client.hostile.create_collection("validated", validator=VALIDATOR)
         client.admin.command("setParameter", quireCpuStallMillis=500)

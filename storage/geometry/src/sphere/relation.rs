@@ -3,6 +3,8 @@
 use super::{SpherePart, SpherePoint, SphereShape};
 use crate::catch_panic;
 use s2rst::s2::boolean_operation::{Options, PolygonModel, S2BooleanOperation};
+use s2rst::s2::edge_crosser::EdgeCrosser;
+use s2rst::s2::edge_crossings::Crossing;
 use s2rst::s2::lax_polygon::LaxPolygon;
 use s2rst::s2::polyline::Polyline;
 use s2rst::s2::shape_index::ShapeIndex;
@@ -28,7 +30,7 @@ impl SphereShape {
         is_stopped: &mut dyn FnMut() -> bool,
     ) -> bool {
         let meets = |one: &SpherePart| {
-            other.parts.iter().any(|another| is_stopped() || one.intersects(another))
+            other.parts.iter().any(|another| is_stopped() || one.intersects(another, is_stopped))
         };
         self.parts.iter().any(meets)
     }
@@ -64,13 +66,13 @@ impl SpherePart {
         }
     }
 
-    fn intersects(&self, other: &SpherePart) -> bool {
+    fn intersects(&self, other: &SpherePart, is_stopped: &mut dyn FnMut() -> bool) -> bool {
         match (self, other) {
             (part, SpherePart::Point(point)) | (SpherePart::Point(point), part) => {
                 part.meets(*point)
             }
             (SpherePart::Line(one), SpherePart::Line(another)) => {
-                catch_panic(|| one.intersects(another)).unwrap_or(false)
+                catch_panic(|| lines_intersect(one, another, is_stopped)).unwrap_or(false)
             }
             (SpherePart::Polygon(one), SpherePart::Polygon(another)) => {
                 catch_panic(|| one.intersects_polygon(another)).unwrap_or(false)
@@ -112,6 +114,25 @@ impl SpherePart {
         });
         distance.unwrap_or(f64::INFINITY)
     }
+}
+
+/// Returns whether two lines cross or share a vertex. It takes quadratic time, like [`Polyline::intersects`], but
+/// can be stopped.
+fn lines_intersect(
+    one: &Polyline,
+    another: &Polyline,
+    is_stopped: &mut dyn FnMut() -> bool,
+) -> bool {
+    if !one.rect_bound().intersects(another.rect_bound()) {
+        return false;
+    }
+
+    (1..one.num_vertices()).any(|end| {
+        let mut crosser =
+            EdgeCrosser::with_start(one.vertex(end - 1), one.vertex(end), another.vertex(0));
+        let mut ends = another.vertices_vec().iter().skip(1);
+        ends.any(|end| is_stopped() || crosser.chain_crossing_sign(*end) != Crossing::DoNotCross)
+    })
 }
 
 /// Returns whether `inner` lies within the cap, by checking that it does not enter the cap's

@@ -52,7 +52,8 @@ impl LookupSpec {
     /// Returns the number of leading stages that use no `let` variable.
     pub(super) fn uncorrelated_stages(&self, stages: &Pipeline) -> usize {
         let is_correlated = |stage: &StageSpec| {
-            self.names.iter().any(|name| mentions(stage.to_bson().as_raw(), name))
+            let encoded = stage.to_bson();
+            self.names.iter().any(|name| mentions(encoded.as_raw(), name))
         };
         stages.stages().iter().take_while(|stage| !is_correlated(stage)).count()
     }
