@@ -108,7 +108,7 @@ def test_every_idle_cursor_is_listed_once(client: Client) -> None:
 
 
 @pytest.mark.tier2
-def test_databases_are_listed_without_a_stall_under_a_large_role() -> None:
+def test_databases_are_listed_without_a_stall_under_large_roles() -> None:
     privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(150_000)]
     with Server("--memoryLimitGB=2", "--auth") as server:
         with server.client() as anonymous:
@@ -117,8 +117,10 @@ def test_databases_are_listed_without_a_stall_under_a_large_role() -> None:
         with server.client(username="root", password="secret") as root:
             for number in range(3000):
                 root[f"other{number}"].command("create", "view", viewOn="items")
-            root.hostile.command("createRole", "large", privileges=privileges, roles=[])
-            root.hostile.command("createUser", "reader", pwd="secret", roles=["large"])
+            roles = [f"role{number}" for number in range(15)]
+            for number, role in enumerate(roles):
+                root.hostile.command("createRole", role, privileges=privileges[number :: len(roles)], roles=[])
+            root.hostile.command("createUser", "reader", pwd="secret", roles=roles)
 
             with server.client(username="reader", password="secret", authSource="hostile") as reader:
                 reader.admin.command("ping")
