@@ -81,10 +81,12 @@ impl<'a> RawDoc<'a> {
 
     /// Returns the element at zero-based position `n`, ignoring keys. A long search calls the checkpoint hook.
     pub fn nth(self, n: usize) -> Option<RawElement<'a>> {
-        if n >= SHORT_SCAN_ELEMENTS {
+        let mut elements = self.iter();
+        for _ in 0..n / SHORT_SCAN_ELEMENTS {
+            elements.nth(SHORT_SCAN_ELEMENTS - 1)?;
             call_checkpoint_hook();
         }
-        self.iter().nth(n)
+        elements.nth(n % SHORT_SCAN_ELEMENTS)
     }
 
     /// Counts the elements in linear time.
