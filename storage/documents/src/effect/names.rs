@@ -173,14 +173,7 @@ impl EntryNames {
 
 /// Returns the distinct ids in ascending order.
 fn distinct(ids: impl Iterator<Item = CollectionId>) -> Vec<CollectionId> {
-    // Most entries write one collection many times.
-    let mut distinct = Vec::new();
-    for id in ids {
-        if distinct.last() != Some(&id) {
-            distinct.push(id);
-        }
-    }
-
+    let mut distinct = Vec::from_iter(ids);
     distinct.sort_unstable();
     distinct.dedup();
     distinct
