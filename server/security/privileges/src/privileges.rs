@@ -2,7 +2,7 @@
 
 use crate::action::{ActionSet, PrivilegeAction};
 use crate::pattern::{AccessTarget, ResourcePattern};
-use quire_bson::{ArrayBuilder, FieldReader, RawDoc, RawValue};
+use quire_bson::{ArrayBuilder, FieldReader, RawDoc, RawValue, call_checkpoint_hook};
 use quire_errors::{CommandError, Result};
 use std::collections::HashMap;
 
@@ -33,6 +33,8 @@ impl Privileges {
     }
 
     pub fn grant(&mut self, resource: ResourcePattern, actions: ActionSet) {
+        self.checkpoint_if_large();
+
         let position = self.positions.get(&resource).copied();
         match position.and_then(|position| self.list.get_mut(position)) {
             Some(known) => known.actions = known.actions.union(actions),
@@ -40,6 +42,13 @@ impl Privileges {
                 self.positions.insert(resource.clone(), self.list.len());
                 self.list.push(Privilege { resource, actions });
             }
+        }
+    }
+
+    /// Makes a loop over a role with very many privileges interruptible.
+    fn checkpoint_if_large(&self) {
+        if self.list.len() > LINEAR_SEARCH_MAX {
+            call_checkpoint_hook();
         }
     }
 
@@ -100,7 +109,7 @@ impl Privileges {
     /// Parses the `privileges` array of a role.
     pub fn read(array: RawDoc<'_>) -> Result<Privileges> {
         let mut privileges = Privileges::default();
-        for element in array {
+        for element in array.iter_interruptibly() {
             let RawValue::Document(privilege) = element.value() else {
                 return Err(CommandError::type_mismatch("A privilege must be an object"));
             };
@@ -115,7 +124,7 @@ impl Privileges {
 
 fn read_actions(names: RawDoc<'_>) -> Result<ActionSet> {
     let (mut actions, mut unknown) = (ActionSet::default(), Vec::new());
-    for element in names {
+    for element in names.iter_interruptibly() {
         let name = element.value().as_str();
         let name = name.ok_or_else(|| CommandError::type_mismatch("An action must be a string"))?;
         match PrivilegeAction::named(name) {
@@ -135,6 +144,7 @@ fn read_actions(names: RawDoc<'_>) -> Result<ActionSet> {
 /// Appends privileges in the format of role documents and replies.
 pub fn append_privileges(list: &mut ArrayBuilder, privileges: &Privileges) {
     for privilege in privileges.iter() {
+        privileges.checkpoint_if_large();
         list.push_with(|b| {
             b.append_with("resource", |resource| privilege.resource.append(resource));
             b.append_array("actions", |names| {
