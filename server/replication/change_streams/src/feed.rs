@@ -23,6 +23,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_groups::RaftGroup;
 use quire_log::{AppliedPosition, Entry, EntryKind, LogError, LogStore, Timestamp};
 use quire_oplog::oplog_view::effects_of;
+use quire_query::abort::AbortShield;
 use quire_tasks::Next;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -247,7 +248,8 @@ impl ChangeFeed {
         }
         if next >= end {
             // Read the log while holding the cache's lock, because any stream that is waiting for
-            // the lock needs these same entries.
+            // the lock needs these same entries. Decoding must therefore not wait for a CPU.
+            let _shield = AbortShield::raise();
             let read = self.read_log(next, through)?;
             recent.extend(next == end, &read);
             return Ok(read);
