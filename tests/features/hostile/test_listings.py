@@ -128,7 +128,34 @@ def test_databases_are_listed_without_a_stall_under_large_roles() -> None:
                 assert reader.list_database_names() == []
 
 
+@pytest.mark.tier2
+def test_large_role_is_changed_without_a_stall() -> None:
+    privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(150_000)]
+    with Server("--memoryLimitGB=2") as server, server.client() as client:
+        client.hostile.command("createRole", "large", privileges=privileges, roles=[])
+        client.hostile.command("revokePrivilegesFromRole", "large", privileges=privileges[::2])
+        client.hostile.command("grantPrivilegesToRole", "large", privileges=privileges[::4])
+        (role,) = client.hostile.command("rolesInfo", "large", showPrivileges="asUserFragment")["userFragment"]["roles"]
+        assert role == {"role": "large", "db": "hostile"}
+
+
 def test_write_concern_has_a_limited_number_of_tags() -> None:
     tags = {str(number): 1 for number in range(1001)}
     with Server() as server, server.client() as client, pytest.raises(OperationFailure, match="at most 1000 tags"):
         client.hostile.command("insert", "items", documents=[{}], writeConcern={"w": tags})
+
+
+@pytest.mark.tier2
+def test_commit_quorum_of_many_indexes_is_searched_without_a_stall() -> None:
+    indexes = [{"key": {f"f{number}": 1}, "name": f"{number:06}"} for number in range(20_000)]
+    with ReplicaSet().start(1) as cluster, ExitStack() as held:
+        client = cluster.direct(cluster.primary())
+
+        def set_quorum(names: list[str]) -> Document:
+            return client.hostile.command("setIndexCommitQuorum", "items", indexNames=names, commitQuorum=1, check=False)
+
+        # The lock keeps the request waiting before its indexes are counted.
+        client.admin.command("fsync", lock=True)
+        send_without_reading(cluster.primary(), held, {"createIndexes": "items", "indexes": indexes})
+        eventually(lambda: set_quorum([indexes[0]["name"]])["ok"], "the build to be registered")
+        assert set_quorum([indexes[-1]["name"]] * 300_000)["codeName"] == "IndexNotFound"

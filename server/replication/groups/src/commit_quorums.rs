@@ -11,6 +11,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, Signal, race};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, ReplicaSetConfig};
+use std::collections::BTreeSet;
 
 /// The members that an index build waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +53,12 @@ impl CommitQuorums {
 
     /// Changes an index build's commit quorum. Returns false unless one running build includes all
     /// the indexes in `names`.
-    pub fn set(&self, collection: &Namespace, names: &[&str], quorum: &CommitQuorum) -> bool {
+    pub fn set(
+        &self,
+        collection: &Namespace,
+        names: &BTreeSet<&str>,
+        quorum: &CommitQuorum,
+    ) -> bool {
         let matches_build = |running: &&mut Running| {
             running.collection == *collection
                 && !names.is_empty()

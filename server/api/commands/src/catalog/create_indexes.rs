@@ -99,7 +99,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return in_transaction::create(context, transaction.open(), &namespace, &specs).await;
     }
     let server = context.server;
-    let names = specs.iter().map(|spec| spec.name.clone()).collect();
+    // A request with more indexes cannot succeed, and the names are searched under a lock that all builds share.
+    let names = specs.iter().take(INDEXES_MAX).map(|spec| spec.name.clone()).collect();
     let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
         // Read the notification counter before the catalog, to avoid missing the end of a build.

@@ -5,6 +5,7 @@ use quire_groups::commit_quorums::CommitQuorum;
 use quire_request::command::{Audit, Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -23,7 +24,8 @@ fn set(context: &Context<'_>) -> Result<Reply> {
     let names = arguments.array("indexNames")?;
     let quorum = arguments.take("commitQuorum").ok_or_else(|| arguments.missing("commitQuorum"))?;
     // MongoDB ignores unknown fields in this command.
-    let names: Vec<&str> = names.iter().filter_map(|name| name.value().as_str()).collect();
+    let mut distinct = BTreeSet::new();
+    distinct.extend(names.iter_interruptibly().filter_map(|name| name.value().as_str()));
     let not_found = || {
         CommandError::new(
             Code::IndexNotFound,
@@ -37,7 +39,7 @@ fn set(context: &Context<'_>) -> Result<Reply> {
     }
     let set = context.server.replica_set().map(Arc::as_ref);
     let quorum = CommitQuorum::read(set, Some(quorum))?.ok_or_else(not_found)?;
-    match context.server.commit_quorums().set(&namespace, &names, &quorum) {
+    match context.server.commit_quorums().set(&namespace, &distinct, &quorum) {
         true => Ok(Reply::ok()),
         false => Err(not_found()),
     }
