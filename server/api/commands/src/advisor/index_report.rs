@@ -35,7 +35,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         if !context.allows(&target_of(namespace), &[PrivilegeAction::IndexStats]) {
             continue;
         }
-        let problems = problems(collection);
+        let problems = problems(collection)?;
         if problems.is_empty() {
             continue;
         }
@@ -66,10 +66,12 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Returns the unused indexes, and the redundant ones with the index that replaces each.
-fn problems(collection: &Collection) -> Vec<(&Index, Option<&Index>)> {
+fn problems(collection: &Collection) -> Result<Vec<(&Index, Option<&Index>)>> {
     let all = || collection.secondary_indexes().iter().map(|index| &**index);
     let mut found = Vec::new();
     for index in all().filter(|index| is_optional(index)) {
+        checkpoint()?;
+
         // Of two equivalent optional indexes, only the newer one is redundant.
         let covering = all()
             .filter(|other| covers(other, index))
@@ -82,7 +84,7 @@ fn problems(collection: &Collection) -> Vec<(&Index, Option<&Index>)> {
             found.push((index, covering));
         }
     }
-    found
+    Ok(found)
 }
 
 /// Returns whether the index is complete and neither enforces uniqueness nor expires documents.
