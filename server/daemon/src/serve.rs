@@ -41,6 +41,7 @@ use quire_tasks::TaskSupervisor;
 use quire_threads::background_tasks;
 use quire_threads::client_probe::RuntimeProbe;
 use quire_threads::resource_monitor;
+use quire_threads::spare_workers::{self, SpareWorkers};
 use quire_transport::tls::{TlsContext, keep_stapled, watch_expiry};
 use std::fs::{File, Permissions};
 use std::io::Write;
@@ -65,13 +66,15 @@ pub(crate) fn serve(mut settings: Settings) -> Result<(), FatalError> {
     let runtime = start_runtime(
         Builder::new_multi_thread()
             .thread_name("worker")
+            .worker_threads(spare_workers::total_count())
             .max_blocking_threads(quire_threads::disk_waits::BLOCKING_THREADS_MAX),
     )?;
     let http_runtime =
         start_runtime(Builder::new_multi_thread().thread_name("http").worker_threads(1))?;
 
-    let outcome =
-        runtime.block_on(run(settings, logging.clone(), http_runtime.handle(), started, umask));
+    let spares = Arc::new(SpareWorkers::start(runtime.handle().clone()));
+    let serving = run(settings, logging.clone(), http_runtime.handle(), &spares, started, umask);
+    let outcome = runtime.block_on(serving);
     if let Err(failure) = &outcome {
         tracing::error!(
             target: "CONTROL",
@@ -83,6 +86,7 @@ pub(crate) fn serve(mut settings: Settings) -> Result<(), FatalError> {
         );
     }
 
+    drop(spares);
     runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
     http_runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
     logging.flush(LOG_FLUSH_TIMEOUT);
@@ -101,6 +105,7 @@ async fn run(
     settings: Settings,
     logging: Arc<Logging>,
     http_runtime: &Handle,
+    spares: &Arc<SpareWorkers>,
     started: Instant,
     umask: InheritedUmask,
 ) -> Result<(), FatalError> {
@@ -176,7 +181,7 @@ async fn run(
     single_node::initialise_cluster_time(&server).await;
 
     // Start the background work.
-    resource_monitor::start(&server)
+    resource_monitor::start(&server, Arc::downgrade(spares))
         .map_err(|error| FatalError::new(ABRUPT, format!("cannot start threads: {error}")))?;
     background_tasks::start(&server);
     if let Some(tasks) = &backup_tasks {

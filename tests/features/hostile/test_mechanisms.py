@@ -24,7 +24,7 @@ from pymongo.errors import DuplicateKeyError, ExecutionTimeout, OperationFailure
 
 from harness.fail_points import fail_point
 from harness.replica_set import ReplicaSet
-from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
+from harness.server import TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
 from harness.wire import MORE_TO_COME, op_compressed
 
@@ -126,16 +126,6 @@ def test_planted_allocation_before_a_wait_is_cancelled(server: Server, client: C
 
     # Running operations may use 160 MiB.
     assert memory_mib(server) < 350
-
-
-def test_planted_loop_is_reported_and_fails_the_test() -> None:
-    flags = (*TEST_COMMANDS, "--setParameter", "quireCpuStallMillis=200")
-    with pytest.raises(AssertionError, match="stalled a CPU"), Server(*flags) as server, server.client() as client:
-        with running(client, {"quireDefect": "spin"}, 1, "admin"):
-            reported = server.wait_for_log(CPU_STALL, timeout=120)["attr"]
-            (operation,) = hostile_operations(client)
-        stalls = isolation(client)["cpuStalls"]
-    assert (reported["command"], reported["opId"], stalls) == ("quireDefect", operation["opid"], 1)
 
 
 def test_validate_obeys_the_memory_limit(client: Client) -> None:

@@ -242,6 +242,7 @@ fn admit(
             return Err(hung_up());
         }
     }
+    server.operations().suspensions.check_stalls(operation)?;
     authorize(server.security(), operation, request)?;
     check_reply_backlog(server, operation)?;
     let (database, body) = (request.database(), request.body());

@@ -61,9 +61,11 @@ async fn run_statement(
 
 /// Runs the command's handler, moving it to the compute pool if it runs long.
 async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
-    context.server.operations().retained.admit(context.operation)?;
-
     let operation = context.operation;
+    let suspensions = &context.server.operations().suspensions;
+    suspensions.check_memory(operation)?;
+    suspensions.check_stalls(operation)?;
+
     let run = match run {
         Handler::Sync(run) => return compute(operation.clone(), || run(context)),
         Handler::Async(run) => run,
@@ -103,6 +105,7 @@ async fn run_in_slices(
     context: &Context<'_>,
 ) -> Result<Reply> {
     let abortable = poll_fn(|cx| {
+        context.server.operations().suspensions.check_stalls(context.operation)?;
         let step = catch_abort(|| Pin::new(&mut handler).poll(cx))?;
         if step.is_pending() {
             context.operation.deferral.forbid();

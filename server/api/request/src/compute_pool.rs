@@ -61,6 +61,9 @@ pub trait ComputePool: Send + Sync {
         false
     }
 
+    /// Lets `count` more computations run than there are CPUs, in place of stalled ones.
+    fn set_spare_cpus(&self, _count: usize) {}
+
     /// Waits asynchronously in the given tenant's queue for a permit to run on the compute pool.
     fn permit(&self, queue: Tenant) -> BoxedFuture<'static, ComputePermit>;
 

@@ -7,9 +7,11 @@ mod deferral;
 mod memory;
 mod reporting;
 mod retained_memory;
+mod suspension;
 
 pub use deferral::Deferral;
 pub use retained_memory::RetainedMemory;
+pub use suspension::{Suspensions, TenantSet};
 
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
@@ -45,6 +47,8 @@ pub enum Stop {
     /// This member is no longer the primary.
     SteppedDown = 5,
     OutOfMemory = 6,
+    /// The operation's tenant has stalled too many threads.
+    TenantStalled = 7,
 }
 
 #[derive(Debug)]
@@ -182,6 +186,7 @@ impl Operation {
         let (code, message) = match self.stopped.load(Ordering::Relaxed) {
             0 => return None,
             x if x == Stop::OutOfMemory as u8 => return Some(self.out_of_memory_error()),
+            x if x == Stop::TenantStalled as u8 => return Some(suspension::stalled_error()),
             x if x == Stop::ClientGone as u8 => {
                 (Code::ClientDisconnect, "operation was interrupted because a client disconnected")
             }
@@ -411,6 +416,7 @@ pub struct Operations {
     waiting: AtomicUsize,
     ended: Signal,
     pub retained: RetainedMemory,
+    pub suspensions: Suspensions,
 }
 
 impl Operations {

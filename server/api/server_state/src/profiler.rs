@@ -101,10 +101,10 @@ async fn report_operation(
 ) {
     let server = context.server;
 
-    // A filter can be expensive. It must not use the share of all logins, or add to a suspended tenant's memory.
+    // A filter can be expensive. It must not use the share of all logins, or run for a suspended tenant.
     let tenant = context.operation.tenant;
     if interest.has_filter()
-        && (tenant.is_anonymous() || server.operations().retained.is_suspended(tenant))
+        && (tenant.is_anonymous() || server.operations().suspensions.contains(tenant))
     {
         return;
     }

@@ -26,7 +26,6 @@ use quire_tasks::run_essential;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
 use quire_transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
 use std::fs::Permissions;
-use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
@@ -571,6 +570,5 @@ pub(crate) fn for_client<F: Future>(
     work: F,
 ) -> impl Future<Output = F::Output> + use<F> {
     let activity = Activity::Connection { id: client.id };
-    let mut work = Box::pin(in_context(client.name().into(), work));
-    poll_fn(move |cx| cpu_stalls::watch(activity, || work.as_mut().poll(cx)))
+    cpu_stalls::watch_task(activity, Box::pin(in_context(client.name().into(), work)))
 }

@@ -5,7 +5,7 @@
 //! sending more requests.
 
 use crate::tenant::Tenant;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -25,7 +25,9 @@ pub struct FairSemaphore(Arc<Mutex<State>>);
 
 struct State {
     duration: PermitDuration,
-    available: usize,
+    permits: usize,
+    /// Can exceed `permits` after a resize.
+    held: usize,
     /// The tenants that hold or wait for a permit.
     tenants: HashMap<Tenant, TenantQueue>,
     /// A logical clock, which numbers requests and turns.
@@ -48,7 +50,7 @@ enum QueuePosition {
 
 impl FairSemaphore {
     pub fn new(permits: usize, duration: PermitDuration) -> FairSemaphore {
-        let state = State { duration, available: permits, tenants: HashMap::new(), clock: 0 };
+        let state = State { duration, permits, held: 0, tenants: HashMap::new(), clock: 0 };
         FairSemaphore(Arc::new(Mutex::new(state)))
     }
 
@@ -83,7 +85,14 @@ impl FairSemaphore {
     }
 
     pub fn available(&self) -> usize {
-        self.0.lock().available
+        self.0.lock().available()
+    }
+
+    /// Changes the number of permits. Those that are held remain valid.
+    pub fn resize(&self, permits: usize) {
+        let mut state = self.0.lock();
+        state.permits = permits;
+        grant_and_wake(state);
     }
 
     /// Returns the number of permits that `tenant` holds.
@@ -96,19 +105,31 @@ impl FairSemaphore {
     }
 }
 
+/// Grants the available permits, and wakes their requests after releasing the lock.
+fn grant_and_wake(mut state: MutexGuard<'_, State>) {
+    let granted: Vec<Waker> = std::iter::from_fn(|| state.grant_next()).collect();
+    drop(state);
+    granted.into_iter().for_each(Waker::wake);
+}
+
 impl State {
+    fn available(&self) -> usize {
+        self.permits.saturating_sub(self.held)
+    }
+
     /// Grants a permit to the next request, if it may have one, and returns its waker.
     fn grant_next(&mut self) -> Option<Waker> {
-        if self.available == 0 {
+        let available = self.available();
+        if available == 0 {
             return None;
         }
         let waiting = self.tenants.values_mut().filter(|queue| !queue.waiting.is_empty());
         let queue = waiting.min_by_key(|queue| (queue.held, queue.last_turn))?;
-        if self.duration == PermitDuration::Unbounded && queue.held >= 3 * self.available {
+        if self.duration == PermitDuration::Unbounded && queue.held >= 3 * available {
             return None;
         }
 
-        self.available -= 1;
+        self.held += 1;
         self.clock += 1;
         queue.held += 1;
         queue.last_turn = self.clock;
@@ -140,15 +161,13 @@ impl Drop for FairPermit {
         let waiting = queue.waiting.remove(&self.position);
         if waiting.is_none() {
             queue.held -= 1;
-            state.available += 1;
+            state.held -= 1;
         }
         if queue.held == 0 && queue.waiting.is_empty() {
             state.tenants.remove(&self.tenant);
         }
 
-        let granted: Vec<Waker> = std::iter::from_fn(|| state.grant_next()).collect();
-        drop(guard);
-        granted.into_iter().for_each(Waker::wake);
+        grant_and_wake(guard);
     }
 }
 
@@ -203,6 +222,22 @@ mod tests {
         drop(blocker);
 
         assert_eq!(order_of(waiting.into()), "abcabaaa");
+    }
+
+    #[test]
+    fn resize_grants_new_permits_and_keeps_held_ones() {
+        let semaphore = FairSemaphore::new(1, PermitDuration::TimeSlice);
+        let first = take_all(&semaphore, "a");
+        let waiting = semaphore.acquire(Tenant::of_database("b"));
+
+        semaphore.resize(2);
+        assert_eq!(semaphore.held_by(Tenant::of_database("b")), 1);
+
+        semaphore.resize(1);
+        drop(first);
+        assert_eq!(semaphore.available(), 0);
+        drop(waiting);
+        assert_eq!(semaphore.available(), 1);
     }
 
     #[test]

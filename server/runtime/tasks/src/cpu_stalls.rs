@@ -7,13 +7,21 @@
 
 use parking_lot::Mutex;
 use quire_thread_clock::ThreadClock;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::task::Waker;
 use std::time::Duration;
 
 /// The threads that the detector has not adopted yet.
 static NEW_THREADS: Mutex<Vec<Weak<WatchedThread>>> = Mutex::new(Vec::new());
 static STALLS: AtomicU64 = AtomicU64::new(0);
+
+/// The tasks that run under [`watch_task`].
+static WATCHED_TASKS: Mutex<BTreeMap<u64, Waker>> = Mutex::new(BTreeMap::new());
+static NEXT_TASK_ID: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
     static THIS_THREAD: Arc<WatchedThread> = WatchedThread::register();
@@ -53,7 +61,7 @@ impl WatchedThread {
     }
 }
 
-/// Runs `work`, usually one poll of a future, under the stall detector.
+/// Runs `work` under the stall detector.
 pub fn watch<T>(activity: Activity, work: impl FnOnce() -> T) -> T {
     struct Restore(Option<Activity>);
 
@@ -65,6 +73,47 @@ pub fn watch<T>(activity: Activity, work: impl FnOnce() -> T) -> T {
 
     let _restore = Restore(THIS_THREAD.with(|thread| thread.switch_to(Some(activity))));
     work()
+}
+
+/// Runs each poll of a task under the stall detector.
+pub fn watch_task<F: Future + Unpin>(
+    activity: Activity,
+    mut task: F,
+) -> impl Future<Output = F::Output> {
+    let mut registration = None;
+    poll_fn(move |cx| {
+        registration.get_or_insert_with(|| TaskRegistration::new(cx.waker()));
+        watch(activity, || Pin::new(&mut task).poll(cx))
+    })
+}
+
+/// Wakes all watched tasks. Tokio keeps the tasks that have yielded in a list of their worker, where they
+/// would otherwise wait for the end of that worker's stall.
+pub fn wake_watched_tasks() {
+    let wakers: Vec<Waker> = WATCHED_TASKS.lock().values().cloned().collect();
+    wakers.into_iter().for_each(Waker::wake);
+}
+
+/// An entry in `WATCHED_TASKS`, which is removed on drop.
+struct TaskRegistration(u64);
+
+impl TaskRegistration {
+    fn new(waker: &Waker) -> TaskRegistration {
+        let id = NEXT_TASK_ID.fetch_add(1, Ordering::Relaxed);
+        WATCHED_TASKS.lock().insert(id, waker.clone());
+        TaskRegistration(id)
+    }
+}
+
+impl Drop for TaskRegistration {
+    fn drop(&mut self) {
+        WATCHED_TASKS.lock().remove(&self.0);
+    }
+}
+
+/// Returns the owner of the work on this thread, if that work is watched.
+pub fn current_activity() -> Option<Activity> {
+    THIS_THREAD.with(|thread| thread.position.lock().activity)
 }
 
 /// Records that the work on this thread has checked for interruption and offered its CPU to others.
@@ -119,6 +168,14 @@ impl CpuStallDetector {
         STALLS.fetch_add(stalls.len() as u64, Ordering::Relaxed);
         stalls
     }
+
+    /// Returns the activity of each thread whose reported stall still lasted at the last poll.
+    pub fn stalled(&self) -> Vec<Activity> {
+        let is_stalled =
+            |observation: &&Observation| matches!(observation.state, StallState::Reported);
+        let observations = self.observations.iter().filter(is_stalled);
+        observations.filter_map(|observation| observation.position.activity).collect()
+    }
 }
 
 impl Observation {
@@ -152,10 +209,16 @@ impl Observation {
 
 #[cfg(test)]
 mod tests {
-    use super::{Activity, CpuStallDetector, THIS_THREAD, note_progress, watch};
+    use super::{
+        Activity, CpuStallDetector, THIS_THREAD, note_progress, wake_watched_tasks, watch,
+        watch_task,
+    };
     use std::hint::black_box;
+    use std::sync::mpsc::channel;
     use std::thread;
     use std::time::Duration;
+    use tokio::runtime::Builder;
+    use tokio::task::yield_now;
 
     const THRESHOLD: Duration = Duration::from_millis(50);
     const ACTIVITY: Activity = Activity::Connection { id: 7 };
@@ -177,7 +240,9 @@ mod tests {
                 step();
                 stalls.extend(detector.poll(THRESHOLD));
             }
-            stalls.iter().filter(|stall| stall.activity == ACTIVITY).count()
+            let count = stalls.iter().filter(|stall| stall.activity == ACTIVITY).count();
+            assert_eq!(detector.stalled().contains(&ACTIVITY), count > 0);
+            count
         };
 
         assert_eq!(watch(ACTIVITY, || count_stalls(compute)), 1);
@@ -189,5 +254,27 @@ mod tests {
             note_progress();
         };
         assert_eq!(watch(ACTIVITY, || count_stalls(cooperative)), 0);
+    }
+
+    #[test]
+    fn task_that_yielded_on_a_blocked_worker_can_be_woken() {
+        let runtime = Builder::new_multi_thread().worker_threads(2).build().unwrap();
+        let (unblock, unblocked) = channel::<()>();
+        let (notify, notified) = channel();
+
+        // The worker runs the spawned task next, before it wakes the one that has yielded.
+        let yielding = async move {
+            let notify_blocked = notify.clone();
+            tokio::spawn(async move { notify_blocked.send("blocked").map(|()| unblocked.recv()) });
+            yield_now().await;
+            notify.send("resumed")
+        };
+        runtime.spawn(watch_task(ACTIVITY, Box::pin(yielding)));
+        assert_eq!(notified.recv(), Ok("blocked"));
+        assert!(notified.recv_timeout(THRESHOLD).is_err());
+
+        wake_watched_tasks();
+        assert_eq!(notified.recv_timeout(Duration::from_secs(120)), Ok("resumed"));
+        drop(unblock);
     }
 }

@@ -33,17 +33,14 @@ pub(crate) async fn run_on_workers(instance: &Instance, first_round: Next, mut r
         }
     });
 
-    let activity = Activity::Task { name: instance.name };
-    let measured = poll_fn(|context| {
-        cpu_stalls::watch(activity, || {
-            instance.totals.memory.enter(|| rounds.as_mut().poll(context))
-        })
-    });
+    let measured =
+        poll_fn(|context| instance.totals.memory.enter(|| rounds.as_mut().poll(context)));
+    let watched = cpu_stalls::watch_task(Activity::Task { name: instance.name }, measured);
 
     tokio::select! {
         biased;
         _ = instance.stop_requested.wait() => {}
-        () = measured => {}
+        () = watched => {}
     }
 }
 

@@ -14,6 +14,7 @@
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
+use crate::spare_workers::standby_count;
 use crate::worker_admission::{exclude_from_step, hand_off_worker};
 use quire_errors::Result;
 use quire_execution::thread_cpu_time;
@@ -23,7 +24,8 @@ use quire_memory::{
 };
 use quire_query::interruption::{CpuLease, advance_epoch, current_budget, expects_long_step};
 use quire_request::compute_pool::{ComputePermit, ComputePool};
-use quire_tasks::{block_until, cpu_stalls, run_essential_blocking};
+use quire_tasks::cpu_stalls::{self, Activity};
+use quire_tasks::{block_until, run_essential_blocking};
 use std::cell::RefCell;
 use std::io;
 use std::pin::pin;
@@ -83,7 +85,8 @@ struct Computation {
     /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
     /// the compute pool.
     cpu_permit: Option<FairPermit>,
-    /// The queue of the permit with which the computation started, unless that is the current tenant's.
+    /// The queue of the permit with which the computation started. `None` for the current tenant's queue, so that the
+    /// computation follows a change of tenant, as when a login resolves its user's roles.
     queue: Option<Tenant>,
     thread_slot: Option<FairPermit>,
     /// Whether the computation may block its thread without a `thread_slot`.
@@ -194,15 +197,29 @@ struct LentCpu {
     _permit: FairPermit,
     cpu_permits: FairSemaphore,
     runtime: RuntimeMetrics,
+    /// The owner of the computation that borrowed the CPU.
+    activity: Option<Activity>,
 }
 
 impl CpuLease for LentCpu {
     fn is_recalled(&self) -> bool {
         // Short requests run on Tokio workers without a permit. An even count means that the
-        // worker is awake.
-        let is_busy = |at: &usize| self.runtime.worker_park_unpark_count(*at).is_multiple_of(2);
-        let busy = (0..self.runtime.num_workers()).filter(is_busy).count();
+        // worker is awake, or on standby.
+        let is_awake = |at: &usize| self.runtime.worker_park_unpark_count(*at).is_multiple_of(2);
+        let awake = (0..self.runtime.num_workers()).filter(is_awake).count();
+        let busy = awake.saturating_sub(standby_count());
         self.cpu_permits.has_waiters() || busy > self.cpu_permits.available()
+    }
+
+    fn on_tick(&self) {
+        cpu_stalls::note_progress();
+    }
+
+    fn run(&self, work: &mut dyn FnMut()) {
+        match self.activity {
+            Some(activity) => cpu_stalls::watch(activity, work),
+            None => work(),
+        }
     }
 
     fn thread(&self) -> thread::Builder {
@@ -213,10 +230,11 @@ impl CpuLease for LentCpu {
 /// Blocks until the computation is granted a CPU, or until the interruption check fails.
 fn wait(mut cpu_permit: PendingPermit, check: &dyn Fn() -> Result<()>) -> Result<FairPermit> {
     loop {
-        if let Some(granted) = block_until(&mut cpu_permit, Some(INTERRUPT_CHECK_EVERY)) {
+        let granted = block_until(&mut cpu_permit, Some(INTERRUPT_CHECK_EVERY));
+        check()?;
+        if let Some(granted) = granted {
             return Ok(granted);
         }
-        check()?;
     }
 }
 
@@ -279,6 +297,7 @@ impl ComputePool for ComputeThreads {
             _permit: self.cpu_permits.try_acquire(Tenant::current())?,
             cpu_permits: self.cpu_permits.clone(),
             runtime: Handle::try_current().ok()?.metrics(),
+            activity: cpu_stalls::current_activity(),
         };
         if cpu.is_recalled() { None } else { Some(Box::new(cpu)) }
     }
@@ -289,6 +308,10 @@ impl ComputePool for ComputeThreads {
         is_on_worker
             && self.needs_permit()
             && self.is_overcommitted(Tenant::current(), current_budget().as_deref())
+    }
+
+    fn set_spare_cpus(&self, count: usize) {
+        self.cpu_permits.resize(self.cpus + count);
     }
 
     fn permit(&self, queue: Tenant) -> BoxedFuture<'static, ComputePermit> {
@@ -343,7 +366,7 @@ fn leave_runtime() {
 
 /// Returns whether this thread holds a Tokio worker. Tokio has no stable API for that, but only a worker
 /// defers the wake-up of [`yield_now`].
-fn has_worker() -> bool {
+pub(crate) fn has_worker() -> bool {
     struct WakeFlag(AtomicBool);
 
     impl Wake for WakeFlag {

@@ -5,15 +5,17 @@
 mod old_catalogs;
 mod retained_memory;
 mod shortage;
+mod stalls;
 
+use crate::spare_workers::SpareWorkers;
 use quire_execution::clear_collection_caches;
 use quire_memory::{FragmentationScan, MemoryPressure, ProcessMemory, ScanScope};
 use quire_server_state::Server;
-use quire_tasks::cpu_stalls::{Activity, CpuStall, CpuStallDetector};
 use quire_tasks::{Next, Task};
 use retained_memory::RetainedMemoryLimit;
+use stalls::StallMonitor;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -24,7 +26,7 @@ const NEAR_LIMIT_EVERY: Duration = Duration::from_millis(20);
 /// The minimum interval at which parsed definitions are cleared, because parsing them costs CPU time.
 const CLEAR_EVERY: Duration = Duration::from_millis(500);
 
-pub fn start(server: &Arc<Server>) -> io::Result<()> {
+pub fn start(server: &Arc<Server>, spare_workers: Weak<SpareWorkers>) -> io::Result<()> {
     let mut memory = MemoryMonitor::new(server.clone());
     server.tasks().spawn_thread(Task::new("memory-limit"), move || Ok(memory.check()))?;
 
@@ -36,12 +38,9 @@ pub fn start(server: &Arc<Server>) -> io::Result<()> {
     let mut retained = RetainedMemoryLimit::new(server.clone());
     server.tasks().spawn_thread(Task::new("retained-memory"), move || Ok(retained.check()))?;
 
-    let mut detector = CpuStallDetector::default();
-    let watched = server.clone();
+    let mut stalls = StallMonitor::new(server.clone(), spare_workers);
     server.tasks().spawn_thread(Task::new("cpu-stalls"), move || {
-        for stall in detector.poll(watched.parameters().cpu_stall_threshold()) {
-            log_stall(&watched, stall);
-        }
+        stalls.check();
         Ok(Next::After(CHECK_EVERY))
     })?;
     Ok(())
@@ -82,7 +81,7 @@ impl MemoryMonitor {
         }
 
         let is_short = process.pressure() >= MemoryPressure::Spill
-            || self.server.operations().retained.has_suspended();
+            || !self.server.operations().suspensions.for_memory.is_empty();
         if is_short && self.cleared_at.elapsed() >= CLEAR_EVERY {
             clear_parsed_definitions(&self.server);
             self.cleared_at = Instant::now();
@@ -115,25 +114,4 @@ fn clear_parsed_definitions(server: &Server) {
 fn check_interval(process: &ProcessMemory) -> Duration {
     let is_near_limit = process.used_bytes() > process.limit_bytes() / 2;
     if is_near_limit { NEAR_LIMIT_EVERY } else { CHECK_EVERY }
-}
-
-fn log_stall(server: &Server, stall: CpuStall) {
-    let (connection, task) = match stall.activity {
-        Activity::Connection { id } => (Some(id), None),
-        Activity::Task { name } => (None, Some(name)),
-    };
-    let operations = server.operations().list();
-    let operation = operations.iter().find(|operation| Some(operation.client.id) == connection);
-
-    tracing::warn!(
-        target: "CONTROL",
-        id = 7_148_001,
-        cpuMillis = stall.cpu_time.as_millis() as u64,
-        task,
-        connectionId = connection,
-        opId = operation.map(|operation| operation.id),
-        command = operation.map(|operation| operation.command.name),
-        ns = operation.map(|operation| operation.namespace.as_str()),
-        "CPU stall: work is running without yielding or checking for interruption"
-    );
 }

@@ -47,6 +47,7 @@ const SLOTS: usize = 256;
 pub static WORKERS: LazyLock<WorkerAdmission> = LazyLock::new(|| WorkerAdmission::new(cpu_count()));
 
 pub struct WorkerAdmission {
+    workers: usize,
     turns: FairSemaphore,
     created: Instant,
     /// When each debt will have drained, in microseconds since `created`.
@@ -141,10 +142,16 @@ fn queue_of(client: &Client) -> Tenant {
 impl WorkerAdmission {
     fn new(workers: usize) -> WorkerAdmission {
         WorkerAdmission {
+            workers,
             turns: FairSemaphore::new(workers, PermitDuration::TimeSlice),
             created: Instant::now(),
             drained_at: [const { AtomicU64::new(0) }; SLOTS],
         }
+    }
+
+    /// Adds `count` turns, in place of those that have been granted to tasks on stalled workers.
+    pub(crate) fn set_spare_turns(&self, count: usize) {
+        self.turns.resize(self.workers + count);
     }
 
     /// Runs a connection's task. Each step is admitted for the client's tenant, and charged to it.
@@ -197,7 +204,7 @@ impl WorkerAdmission {
     /// The permit ends before the step, which may wait for the disk or leave the worker.
     async fn wait_for_turn(&self, client: &Client) -> Result<(), Abandoned> {
         let mut queued = self.turns.acquire(queue_of(client));
-        let _permit = loop {
+        let permit = loop {
             match timeout(HANG_UP_POLL, &mut queued).await {
                 Ok(permit) => break permit,
                 Err(_) if client.try_continue() => {}
@@ -207,6 +214,10 @@ impl WorkerAdmission {
 
         // The worker polls its sockets and runs its other tasks first.
         yield_now().await;
+        drop(permit);
+
+        // No other worker can steal the task that was woken last. That must not be the next in turn, in case this step stalls.
+        tokio::spawn(async {});
         Ok(())
     }
 

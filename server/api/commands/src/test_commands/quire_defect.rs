@@ -6,18 +6,20 @@
 use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_errors::{CommandError, Result};
+use quire_query::interruption::checkpoint;
 use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::future::pending;
 use std::hint::black_box;
+use std::time::{Duration, Instant};
 
 /// Less than an operation may allocate between two checks of the memory limit.
 const BUFFER_BYTES: usize = 512 << 10;
 
 pub const COMMAND: Command = Command::new(
     "quireDefect",
-    "With 'allocate', allocates without accounting; with 'hold', keeps 512 KiB until it is killed; with 'leak', leaks 512 KiB; with 'spin', computes without yielding until it is killed",
+    "With 'allocate', allocates without accounting; with 'hold', keeps 512 KiB until it is killed; with 'leak', leaks 512 KiB; with 'spin', computes for afterMillis with checkpoints, and then for forMillis without",
     OVER_ALL_DATABASES,
     Audit::None,
     DataUse::Inspects,
@@ -26,7 +28,11 @@ pub const COMMAND: Command = Command::new(
 .for_tests();
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    context.arguments()?.finish()?;
+    let mut arguments = context.arguments()?;
+    let cooperative = Duration::from_millis(arguments.optional_count("afterMillis")?.unwrap_or(0));
+    let stalled = Duration::from_millis(arguments.optional_count("forMillis")?.unwrap_or(0));
+    arguments.finish()?;
+
     match context.target() {
         RawValue::String("allocate") => allocate(),
         RawValue::String("hold") => {
@@ -37,9 +43,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             black_box(vec![1_u8; BUFFER_BYTES].leak());
         }
         RawValue::String("spin") => {
-            while context.operation.check().is_ok() {
-                black_box((0..100_000_u64).map(black_box).sum::<u64>());
-            }
+            spin(cooperative, checkpoint)?;
+            spin(stalled, || Ok(()))?;
         }
         _ => {
             return Err(CommandError::bad_value(
@@ -48,6 +53,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         }
     }
     Ok(Reply::with(|_| {}))
+}
+
+fn spin(duration: Duration, check: fn() -> Result<()>) -> Result<()> {
+    let started = Instant::now();
+    while started.elapsed() < duration {
+        check()?;
+        black_box((0..100_000_u64).map(black_box).sum::<u64>());
+    }
+    Ok(())
 }
 
 /// Collects 2 GB of decoded documents.

@@ -1,22 +1,15 @@
 //! Measures the memory that finished operations have left behind, wherever it is kept (design record 0022).
 
 use super::Operation;
-use crate::command::{Admission, DatabaseScope, OperationClass};
 use parking_lot::Mutex;
-use quire_errors::{CommandError, Result};
 use quire_memory::{MemoryAccount, Tenant, unattributed};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct RetainedMemory {
     /// The accounts of finished operations, until all their allocations are freed. The allocator samples, so
     /// there is about one account for every 64 KiB at most.
     accounts: Mutex<BTreeMap<Tenant, Vec<MemoryAccount>>>,
-    /// The tenants that retain too much, and whose requests are refused.
-    suspended: Mutex<BTreeSet<Tenant>>,
-    /// Lets requests skip the lock of `suspended`.
-    has_suspended: AtomicBool,
 }
 
 impl RetainedMemory {
@@ -49,39 +42,4 @@ impl RetainedMemory {
             })
             .collect()
     }
-
-    /// Replaces the set of suspended tenants, and returns the previous one.
-    pub fn set_suspended(&self, tenants: BTreeSet<Tenant>) -> BTreeSet<Tenant> {
-        let mut suspended = self.suspended.lock();
-        self.has_suspended.store(!tenants.is_empty(), Ordering::Relaxed);
-        std::mem::replace(&mut suspended, tenants)
-    }
-
-    pub fn has_suspended(&self) -> bool {
-        self.has_suspended.load(Ordering::Relaxed)
-    }
-
-    pub fn is_suspended(&self, tenant: Tenant) -> bool {
-        self.has_suspended() && self.suspended.lock().contains(&tenant)
-    }
-
-    /// Fails if the operation's tenant is suspended, unless the command is exempt.
-    pub fn admit(&self, operation: &Operation) -> Result<()> {
-        if self.is_suspended(operation.tenant) && !is_exempt(operation) {
-            return Err(CommandError::overloaded(
-                "this database keeps too much memory between requests; close cursors, transactions \
-                 and connections, or raise memory.limitGB",
-            ));
-        }
-        Ok(())
-    }
-}
-
-/// An operator needs commands such as `killOp`. A `getMore` must report its closed cursor, so that a change stream resumes.
-fn is_exempt(operation: &Operation) -> bool {
-    let command = operation.command;
-    command.admission != Admission::Ordinary
-        || command.drops_definitions
-        || command.class == OperationClass::GetMore
-        || (command.scope == DatabaseScope::Admin && !operation.is_write)
 }

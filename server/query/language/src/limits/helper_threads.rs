@@ -54,10 +54,12 @@ impl<'scope> Helpers<'scope, '_> {
         let _ = thread.spawn_scoped(self.scope, move || {
             let mut supervisor = Some(Arc::clone(&helper) as Arc<dyn Supervisor>);
             let mut measured_step = || account.enter(|| supervised(&mut supervisor, &mut step));
-            while tenant.enter(&mut measured_step).is_continue()
-                && !helper.is_over.load(Ordering::Relaxed)
-                && !helper.cpu.lease.is_recalled()
-            {}
+            helper.cpu.lease.run(&mut || {
+                while tenant.enter(&mut measured_step).is_continue()
+                    && !helper.is_over.load(Ordering::Relaxed)
+                    && !helper.cpu.lease.is_recalled()
+                {}
+            });
         });
     }
 
@@ -87,6 +89,8 @@ impl Supervisor for Helper {
     }
 
     fn on_tick(&self) -> Result<()> {
+        self.cpu.lease.on_tick();
+
         let is_long = self.ticks.fetch_add(1, Ordering::Relaxed) >= STEP_TICKS_MAX;
         match self.is_over.load(Ordering::Relaxed) || is_long && self.cpu.lease.is_recalled() {
             true => Err(CommandError::new(Code::Interrupted, "the helper thread was stopped")),

@@ -74,6 +74,14 @@ pub trait CpuLease: Send + Sync {
 
     /// Returns the configuration of the helper thread.
     fn thread(&self) -> thread::Builder;
+
+    /// Runs the helper's work, on its thread.
+    fn run(&self, work: &mut dyn FnMut()) {
+        work();
+    }
+
+    /// Called at the helper's first interruption check in each step, and after each timer tick.
+    fn on_tick(&self) {}
 }
 
 /// A global counter that advances every few milliseconds to trigger interruption checks. Always

@@ -56,10 +56,10 @@ impl RetainedMemoryLimit {
         }
 
         // A suspended tenant has nothing more to give up.
-        let retained = &self.server.operations().retained;
-        let mut candidates = retained.measure();
+        let operations = self.server.operations();
+        let mut candidates = operations.retained.measure();
         add_databases(&mut candidates, self.server.search().retained_bytes_by_database());
-        candidates.retain(|tenant, _| !retained.is_suspended(*tenant));
+        candidates.retain(|tenant, _| !operations.suspensions.for_memory.contains(*tenant));
 
         let due = self.shortage.extend(interval, &candidates, budget.process.limit_bytes());
         if let Some(eviction) = due {
@@ -69,14 +69,14 @@ impl RetainedMemoryLimit {
 }
 
 fn limit_excess(server: &Server) -> Next {
-    let retained = &server.operations().retained;
+    let suspended = &server.operations().suspensions.for_memory;
     let mut victims = current_victims(server);
-    if victims.iter().any(|tenant| !retained.is_suspended(*tenant)) {
+    if victims.iter().any(|tenant| !suspended.contains(*tenant)) {
         clear_parsed_definitions(server);
         victims = current_victims(server);
     }
 
-    let suspended_before = retained.set_suspended(victims.clone());
+    let suspended_before = suspended.replace(victims.clone());
     if victims.is_empty() {
         return Next::After(check_interval(&server.workspace().memory.process));
     }

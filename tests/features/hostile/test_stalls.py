@@ -1,0 +1,131 @@
+"""Planted loops without a checkpoint are reported, and block neither the member nor other databases."""
+
+from __future__ import annotations
+
+import os
+import socket
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+import pytest
+from attacker import encode
+from observers import OVERLOADED, Bystander
+from operands import Document
+from pymongo.errors import OperationFailure
+
+from harness.replica_set import ReplicaSet
+from harness.server import CPU_STALL, TEST_COMMANDS, Client, Server
+from harness.waiting import eventually
+
+FLAGS = (*TEST_COMMANDS, "--setParameter", "quireCpuStallMillis=200")
+SUSPENDED = 7148005
+
+# Outlasts the test, which kills the server.
+ENDLESS = {"quireDefect": "spin", "forMillis": 3_600_000}
+
+# More than the server has workers and CPU permits, including the spare ones.
+CONNECTIONS = 4 * os.cpu_count() + 20
+
+
+@contextmanager
+def expecting_stalls() -> Iterator[ExitStack]:
+    """Holds servers, whose teardown must fail because of a stall."""
+    servers = ExitStack()
+    try:
+        yield servers
+    finally:
+        with pytest.raises(AssertionError, match="stalled a CPU"):
+            servers.close()
+
+
+def send(server: Server, held: ExitStack, command: Document, connections: int) -> None:
+    sockets = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(connections)]
+    for connection in sockets:
+        connection.sendall(encode(command))
+
+
+def is_suspended(client: Client) -> bool:
+    try:
+        client.hostile.command("find", "items")
+    except OperationFailure as error:
+        assert error.code == OVERLOADED
+        return True
+    return False
+
+
+def spinning(client: Client) -> list[Document]:
+    return client.admin.command({"currentOp": 1, "command.quireDefect": "spin"})["inprog"]
+
+
+def compute_for_long(client: Client) -> None:
+    client.bystander.command({"quireDefect": "spin", "afterMillis": 100})
+
+
+def test_single_stall_is_reported_and_suspends_nothing() -> None:
+    with expecting_stalls() as held:
+        server = held.enter_context(Server(*FLAGS))
+        client = held.enter_context(server.client(retryReads=False))
+        send(server, held, ENDLESS, 1)
+
+        reported = server.wait_for_log(CPU_STALL, timeout=120)["attr"]
+        (operation,) = spinning(client)
+        assert (reported["command"], reported["opId"]) == ("quireDefect", operation["opid"])
+        assert client.admin.command("serverStatus")["isolation"]["cpuStalls"] == 1
+        assert not is_suspended(client)
+
+
+@pytest.mark.parametrize("after_millis", [0, 100], ids=["on a worker", "with a CPU permit"])
+def test_other_database_is_served_during_stalls(after_millis: int) -> None:
+    with expecting_stalls() as held:
+        server = held.enter_context(Server(*FLAGS))
+        send(server, held, ENDLESS | {"afterMillis": after_millis}, CONNECTIONS)
+        server.wait_for_log(SUSPENDED, timeout=120)
+
+        client = held.enter_context(server.client(retryReads=False, socketTimeoutMS=120_000))
+        Bystander(client.bystander).work()
+        compute_for_long(client)
+        assert is_suspended(client)
+
+        # The operations that had not stalled yet were cancelled.
+        eventually(lambda: len(spinning(client)) < 3 * max(os.cpu_count(), 2), "the other operations to end")
+
+
+@pytest.mark.tier2
+def test_repeated_stalls_do_not_use_up_the_spare_workers() -> None:
+    with expecting_stalls() as held:
+        server = held.enter_context(Server(*FLAGS))
+        client = held.enter_context(server.client(retryReads=False, socketTimeoutMS=120_000))
+
+        def suspensions() -> int:
+            return sum(f'"id":{SUSPENDED},' in line for line in server.lines)
+
+        for _ in range(6):
+            with ExitStack() as attack:
+                send(server, attack, {"quireDefect": "spin", "forMillis": 3000}, CONNECTIONS)
+                time.sleep(1)
+            eventually(lambda: not spinning(client) and not is_suspended(client), "the suspension to end")
+
+        before = suspensions()
+        send(server, held, ENDLESS, CONNECTIONS)
+        eventually(lambda: suspensions() > before, "another suspension")
+        Bystander(client.bystander).work()
+
+
+@pytest.mark.tier2
+def test_stalls_on_all_members_cause_no_election() -> None:
+    with expecting_stalls() as held:
+        cluster = held.enter_context(ReplicaSet().start(3, *FLAGS))
+        primary = cluster.primary()
+        term = cluster.admin("replSetGetStatus")["term"]
+        for member in cluster.members:
+            send(member, held, ENDLESS, CONNECTIONS)
+        for member in cluster.members:
+            member.wait_for_log(SUSPENDED, timeout=120)
+
+        # The watchdog would have reported the primary as stalled by then.
+        bystander = Bystander(cluster.direct(primary).bystander)
+        end = time.monotonic() + 15
+        while time.monotonic() < end:
+            bystander.work()
+        assert cluster.admin("replSetGetStatus")["term"] == term
