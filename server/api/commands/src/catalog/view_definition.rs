@@ -1,7 +1,7 @@
 //! Validation of view definitions (`viewOn` and `pipeline`).
 //!
 //! The pipeline must parse, and the dependency graph, including views that stages read, must be
-//! acyclic and within the depth limit.
+//! acyclic and within the limits on depth and size.
 
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::{Catalog, Namespace};
@@ -14,6 +14,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 const DEPTH_MAX: usize = 20;
+
+/// The total size of the pipelines of the views that one view depends on. `collMod` visits them under the sequencer's lock.
+const DEPENDENCY_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Debug)]
 pub struct ViewDefinition {
@@ -85,7 +88,7 @@ pub fn check_pipeline(
     Ok(())
 }
 
-/// Checks a view's dependencies for collation conflicts, cycles and excessive depth.
+/// Checks a view's dependencies for collation conflicts, cycles, and excessive depth or size.
 pub fn check_base(
     catalog: &Catalog,
     namespace: &Namespace,
@@ -102,8 +105,12 @@ pub fn check_base(
         ));
     }
     let stages = view.pipeline.as_raw();
-    let mut below =
-        DependencyWalk { catalog, chain: vec![namespace.clone()], visited: HashSet::new() };
+    let mut below = DependencyWalk {
+        catalog,
+        chain: vec![namespace.clone()],
+        visited: HashSet::new(),
+        pipeline_bytes: 0,
+    };
     below.check(base)?;
     below.check_stages(stages)
 }
@@ -116,6 +123,8 @@ struct DependencyWalk<'a> {
     chain: Vec<Namespace>,
     /// Views whose dependencies have been fully checked.
     visited: HashSet<Namespace>,
+    /// The total size of the pipelines that have been reached.
+    pipeline_bytes: usize,
 }
 
 impl DependencyWalk<'_> {
@@ -137,10 +146,23 @@ impl DependencyWalk<'_> {
                     format!("View depth limit exceeded; maximum depth is {DEPTH_MAX}"),
                 ));
             }
+
+            let stages = view.option("pipeline").and_then(RawValue::as_array);
+            let stages = stages.unwrap_or(RawDoc::EMPTY);
+            self.pipeline_bytes += stages.as_bytes().len();
+            if self.pipeline_bytes > DEPENDENCY_BYTES_MAX {
+                return Err(CommandError::new(
+                    Code::ViewPipelineMaxSizeExceeded,
+                    format!(
+                        "The pipelines of the views that this view depends on exceed \
+                         {DEPENDENCY_BYTES_MAX} bytes"
+                    ),
+                ));
+            }
+
             let view_on = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
             self.check(quire_request::namespaces::namespace(next.database(), view_on)?)?;
-            let stages = view.option("pipeline").and_then(RawValue::as_array);
-            self.check_stages(stages.unwrap_or(RawDoc::EMPTY))?;
+            self.check_stages(stages)?;
             self.visited.insert(next);
         }
         self.chain.pop();

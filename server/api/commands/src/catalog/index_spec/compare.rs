@@ -1,6 +1,6 @@
 //! Detects whether a requested index duplicates or conflicts with an existing one.
 
-use quire_bson::{DocBuf, RawDoc, RawValue, compare_docs, shell_text};
+use quire_bson::{Decimal128, DocBuf, RawDoc, RawValue, compare_docs, shell_text};
 use quire_documents::{FIELDS_MAX, Index, IndexSpec};
 use quire_errors::{Code, CommandError};
 use quire_query::Constants;
@@ -178,9 +178,10 @@ pub fn same_pattern(a: RawDoc<'_>, b: RawDoc<'_>) -> bool {
         (None, None) => quire_bson::compare(x, y).is_eq(),
         (x, y) => x == y,
     };
-    // A client's pattern can have millions of fields, and is compared under the sequencer's lock.
-    let length = |pattern: RawDoc<'_>| pattern.iter().take(FIELDS_MAX + 1).count();
-    length(a) == length(b)
+    // A client's pattern can have megabytes, and is compared with each index under the sequencer's lock. Equal patterns
+    // differ in size only by the width of their numbers.
+    a.as_bytes().len().abs_diff(b.as_bytes().len()) <= FIELDS_MAX * size_of::<Decimal128>()
+        && a.count() == b.count()
         && a.iter()
             .zip(b)
             .all(|(x, y)| x.key_bytes() == y.key_bytes() && alike(x.value(), y.value()))
