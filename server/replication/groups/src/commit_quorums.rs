@@ -5,13 +5,14 @@
 //! entry, like a write concern.
 
 use parking_lot::Mutex;
-use quire_bson::RawValue;
+use quire_bson::{RawValue, call_checkpoint_hook};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, Signal, race};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, ReplicaSetConfig};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The members that an index build waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +21,7 @@ pub struct CommitQuorum(WriteConcern);
 /// The commit quorums of the index builds in progress.
 #[derive(Debug, Default)]
 pub struct CommitQuorums {
-    running: Mutex<Vec<Running>>,
+    running: Mutex<Vec<Arc<Running>>>,
     changed: Signal,
 }
 
@@ -29,69 +30,60 @@ struct Running {
     collection: Namespace,
     indexes: Vec<String>,
     /// The build's commit quorum, or `None` if the build does not wait for other members.
-    quorum: Option<CommitQuorum>,
+    quorum: Mutex<Option<CommitQuorum>>,
 }
 
 /// Registers an index build's commit quorum until dropped.
 pub struct BuildCommitQuorum<'a> {
     quorums: &'a CommitQuorums,
-    collection: &'a Namespace,
-    first: String,
+    build: Arc<Running>,
 }
 
 impl CommitQuorums {
-    pub fn begin<'a>(
-        &'a self,
-        collection: &'a Namespace,
+    pub fn begin(
+        &self,
+        collection: &Namespace,
         indexes: Vec<String>,
         quorum: Option<CommitQuorum>,
-    ) -> BuildCommitQuorum<'a> {
-        let first = indexes.first().cloned().unwrap_or_default();
-        self.running.lock().push(Running { collection: collection.clone(), indexes, quorum });
-        BuildCommitQuorum { quorums: self, collection, first }
+    ) -> BuildCommitQuorum<'_> {
+        let quorum = Mutex::new(quorum);
+        let build = Arc::new(Running { collection: collection.clone(), indexes, quorum });
+        self.running.lock().push(build.clone());
+        BuildCommitQuorum { quorums: self, build }
     }
 
-    /// Changes an index build's commit quorum. Returns false unless one running build includes all
-    /// the indexes in `names`.
+    /// Changes the commit quorum of each running build that includes all the indexes in `names`. Returns
+    /// whether there is one.
     pub fn set(
         &self,
         collection: &Namespace,
         names: &BTreeSet<&str>,
         quorum: &CommitQuorum,
     ) -> bool {
-        let matches_build = |running: &&mut Running| {
-            running.collection == *collection
+        // The names can be long, so compare them without the lock that all builds share.
+        let mut builds = self.running.lock().clone();
+        builds.retain(|build| {
+            call_checkpoint_hook();
+            build.collection == *collection
                 && !names.is_empty()
-                && names.iter().all(|name| running.indexes.iter().any(|own| own == name))
-        };
-        if let Some(running) = self.running.lock().iter_mut().find(matches_build) {
-            running.quorum = Some(quorum.clone());
-        } else {
-            return false;
+                && names.iter().all(|name| build.indexes.iter().any(|own| own == name))
+        });
+
+        for build in &builds {
+            *build.quorum.lock() = Some(quorum.clone());
         }
         self.changed.notify();
-        true
+        !builds.is_empty()
     }
 }
 
 impl BuildCommitQuorum<'_> {
-    fn position(&self, running: &[Running]) -> Option<usize> {
-        let own = |one: &Running| {
-            one.collection == *self.collection && one.indexes.first() == Some(&self.first)
-        };
-        running.iter().position(own)
-    }
-
     /// Waits until the members of the commit quorum have replicated everything that this member has
     /// applied. `setIndexCommitQuorum` may change the quorum during the wait.
     pub async fn wait(&self, set: Option<&ReplicaSet>) -> Result<()> {
         loop {
             let generation = self.quorums.changed.generation();
-            let quorum = {
-                let running = self.quorums.running.lock();
-                self.position(&running).and_then(|at| running.get(at)?.quorum.clone())
-            };
-            let Some(quorum) = quorum else { return Ok(()) };
+            let Some(quorum) = self.build.quorum.lock().clone() else { return Ok(()) };
             match race(quorum.wait(set), self.quorums.changed.changed_since(generation)).await {
                 Either::First(waited) => return waited,
                 Either::Second(()) => {}
@@ -102,10 +94,7 @@ impl BuildCommitQuorum<'_> {
 
 impl Drop for BuildCommitQuorum<'_> {
     fn drop(&mut self) {
-        let mut running = self.quorums.running.lock();
-        if let Some(own) = self.position(&running) {
-            running.swap_remove(own);
-        }
+        self.quorums.running.lock().retain(|build| !Arc::ptr_eq(build, &self.build));
     }
 }
 

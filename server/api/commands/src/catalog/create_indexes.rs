@@ -99,7 +99,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return in_transaction::create(context, transaction.open(), &namespace, &specs).await;
     }
     let server = context.server;
-    // A request with more indexes cannot succeed, and the names are searched under a lock that all builds share.
+    // A request with more indexes cannot succeed, and `setIndexCommitQuorum` searches the names in quadratic time.
     let names = specs.iter().take(INDEXES_MAX).map(|spec| spec.name.clone()).collect();
     let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
