@@ -11,7 +11,7 @@ use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation, uninterrupted};
 use crate::SecurityState;
 use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, shell_value};
-use quire_documents::{Catalog, Namespace};
+use quire_documents::{Catalog, NAMESPACE_BYTES_MAX, Namespace};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::ends_command;
 use quire_execution::{CatalogRecorder, ProposedChanges};
@@ -82,7 +82,10 @@ impl<'a> AuditContext<'a> {
         let database = self.request.database();
         match self.target().as_str() {
             Some(collection) if self.command.scope == DatabaseScope::Collection => {
-                format!("{database}.{collection}")
+                // The name may be invalid, and a command can have many events.
+                let (kept, _) =
+                    collection.split_at(collection.floor_char_boundary(NAMESPACE_BYTES_MAX));
+                format!("{database}.{kept}")
             }
             _ => database.to_owned(),
         }
@@ -298,9 +301,9 @@ fn created(context: &AuditContext<'_>, proposed: &ProposedChanges) -> Vec<AuditE
     }
 
     // This omits the temporary collection of `$out`.
-    let written = written_collections(context);
-    let created = written.iter().filter(|namespace| proposed.created.contains(namespace));
+    let created = written_collections(context, |namespace| proposed.created.contains(namespace));
     created
+        .iter()
         .chain(committed)
         .map(|namespace| AuditEvent {
             kind: "createCollection",
@@ -321,8 +324,11 @@ fn users(context: &AuditContext<'_>) -> Vec<Document> {
     context.client.login.current().iter().map(|user| user_document(&user.name)).collect()
 }
 
-/// Returns the collections that the request writes to.
-pub(super) fn written_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
+/// Returns the distinct collections that the request writes to, and that are `wanted`.
+pub(super) fn written_collections(
+    context: &AuditContext<'_>,
+    wanted: impl Fn(&Namespace) -> bool,
+) -> Vec<Namespace> {
     if !context.operation.is_write {
         return Vec::new();
     }
@@ -330,8 +336,8 @@ pub(super) fn written_collections(context: &AuditContext<'_>) -> Vec<Namespace> 
         let names = context.documents("nsInfo").filter_map(|entry| entry.get("ns")?.as_str());
         let mut seen = BTreeSet::new();
         return names
-            .filter(|name| seen.insert(*name))
             .filter_map(|name| Namespace::parse(name).ok())
+            .filter(|namespace| wanted(namespace) && seen.insert(namespace.clone()))
             .collect();
     }
 
@@ -344,7 +350,7 @@ pub(super) fn written_collections(context: &AuditContext<'_>) -> Vec<Namespace> 
             .as_str()
             .and_then(|name| namespace(context.request.database(), name).ok()),
     };
-    written.into_iter().collect()
+    written.into_iter().filter(wanted).collect()
 }
 
 /// Returns the collection that the `out` argument of `mapReduce` names.

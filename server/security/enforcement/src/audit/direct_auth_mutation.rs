@@ -23,12 +23,11 @@ const AUTH_COLLECTIONS: [AuthCollection; 2] = [
 ];
 
 pub(super) fn of_writes(context: &AuditContext<'_>) -> Vec<AuditEvent> {
-    let written = written_collections(context);
-    events(context, |collection| {
-        written
-            .iter()
-            .any(|name| name.database() == DATABASE && name.collection() == collection.name)
-    })
+    let written = written_collections(context, |name| {
+        name.database() == DATABASE
+            && AUTH_COLLECTIONS.iter().any(|collection| collection.name == name.collection())
+    });
+    events(context, |collection| written.iter().any(|name| name.collection() == collection.name))
 }
 
 pub(super) fn of_apply_ops(context: &AuditContext<'_>) -> Vec<AuditEvent> {
