@@ -77,7 +77,7 @@ pub fn role_names(array: RawDoc<'_>, database: &str) -> Result<Vec<RoleName>> {
     }
 
     let (mut names, mut seen) = (Vec::new(), HashSet::new());
-    for element in array {
+    for element in array.iter_interruptibly() {
         let name = RoleName::read(element.value(), database)?;
         if seen.insert(name.clone()) {
             names.push(name);

@@ -4,7 +4,7 @@
 
 use super::views::ViewOperation;
 use quire_bson::{RawDoc, RawValue, fields};
-use quire_documents::Namespace;
+use quire_documents::{Namespace, check_database};
 use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_entry::{OplogEntry, OplogEntryKind};
 use quire_request::arguments::is_true;
@@ -60,7 +60,7 @@ fn collect<'a>(
     if depth > DEPTH_MAX {
         return Err(CommandError::failed_to_parse("Too many nested applyOps"));
     }
-    for (n, element) in operations.iter().enumerate() {
+    for (n, element) in operations.iter_interruptibly().enumerate() {
         let entry = element.value().as_document().map(OplogEntry::new).ok_or_else(|| {
             fields::wrong_type(&format!("applyOps.applyOps.{n}"), element.value(), "object")
         })?;
@@ -106,8 +106,7 @@ fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
 
 fn row(entry: OplogEntry<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {
     let name = entry.namespace()?;
-    let namespace = Namespace::parse(name)
-        .map_err(|_| CommandError::invalid_namespace(format!("invalid ns: {name}")))?;
+    let namespace = Namespace::parse(name).map_err(|_| invalid_ns(name))?;
     let o = entry.object()?;
     let names_id = if kind == RowOperationKind::Update { entry.update_key()? } else { o };
     let id = names_id.get("_id").ok_or_else(|| {
@@ -123,5 +122,11 @@ fn row(entry: OplogEntry<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>
 fn change(entry: OplogEntry<'_>) -> Result<CatalogOperation<'_>> {
     let name = entry.namespace()?;
     let database = name.split_once('.').map_or(name, |(database, _)| database);
+    // Commands rely on the dispatcher's validation of their database, and may copy its name many times.
+    check_database(database).map_err(|_| invalid_ns(name))?;
     Ok(CatalogOperation { database, uuid: entry.collection_uuid()?, o: entry.object()? })
+}
+
+fn invalid_ns(name: &str) -> CommandError {
+    CommandError::invalid_namespace(format!("invalid ns: {name}"))
 }

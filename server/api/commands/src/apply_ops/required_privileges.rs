@@ -5,6 +5,7 @@ use super::operation::{AppliedOperation, CatalogOperation, RowOperationKind};
 use quire_bson::RawValue;
 use quire_errors::Result;
 use quire_protocol::Request;
+use quire_query::interruption::checkpoint;
 use quire_request::command::{AccessRequest, AccessTarget, PrivilegeAction, RequiredPrivileges};
 
 pub(super) fn add_required(
@@ -16,6 +17,7 @@ pub(super) fn add_required(
     // If the `applyOps` argument is not an array, the command itself rejects it later.
     let RawValue::Array(operations) = access.named() else { return Ok(()) };
     for operation in AppliedOperation::read_all(operations)? {
+        checkpoint()?;
         let names_uuid = match &operation {
             AppliedOperation::Row(row) => {
                 let namespace = &row.namespace;

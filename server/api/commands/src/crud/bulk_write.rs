@@ -18,6 +18,7 @@ use quire_compat::stable_api::Api;
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{InsertOptions, WriteContext};
+use quire_query::interruption::checkpoint;
 use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::integer;
 use quire_request::command::{
@@ -55,6 +56,7 @@ fn required_privileges(
 ) -> Result<()> {
     let namespaces = request.documents("nsInfo");
     for operation in request.documents("ops") {
+        checkpoint()?;
         let Some(kind) = operation.nth(0) else { continue };
         let ns_index = integer(kind.value()).and_then(|ns_index| usize::try_from(ns_index).ok());
         let named = ns_index.and_then(|ns_index| namespaces.get(ns_index)?.get("ns")?.as_str());

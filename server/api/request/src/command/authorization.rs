@@ -30,6 +30,8 @@ pub enum Authorization {
 /// Computes the privileges that a request requires. Validation is left to the command, but an
 /// ambiguous request must require the privileges of every interpretation. Null counts as absent, as
 /// in argument parsing.
+///
+/// Any user can run a resolver, on names of any length, so its loops need checkpoints.
 pub type PrivilegeResolver = fn(&AccessRequest<'_>, &mut RequiredPrivileges) -> Result<()>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

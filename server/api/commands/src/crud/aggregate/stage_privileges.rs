@@ -8,6 +8,7 @@
 
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
+use quire_query::interruption::checkpoint;
 use quire_query::pipeline::check_stage_names;
 use quire_request::arguments::is_true;
 use quire_request::command::{AccessRequest, AccessTarget, PrivilegeAction, RequiredPrivileges};
@@ -105,7 +106,9 @@ fn add_stage_privileges(
     if PURE.contains(&name) || SEARCH_STAGES.contains(&name) {
         return Ok(());
     }
+    checkpoint()?;
     reject_duplicate_options(options)?;
+
     let find = |table: &[(&str, PrivilegeAction)]| {
         table.iter().find(|(known, _)| *known == name).map(|(_, action)| *action)
     };
@@ -243,7 +246,7 @@ fn add_sink_privileges(
 fn reject_duplicate_options(options: RawValue<'_>) -> Result<()> {
     let fields = options.as_document().unwrap_or(RawDoc::EMPTY);
     let mut seen = HashSet::new();
-    for element in fields {
+    for element in fields.iter_interruptibly() {
         if !seen.insert(element.key()) {
             let message =
                 format!("Duplicate field '{}' in the options of a pipeline stage", element.key());
