@@ -1,12 +1,10 @@
-"""Requests that refer many times to one long string, which nothing has validated when they are authorised or audited.
-
-The server's teardown fails after a stall.
-"""
+"""Requests that read or copy one long string many times. The server's teardown fails after a stall."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
+from functools import reduce
 from pathlib import Path
 from random import Random
 
@@ -86,6 +84,22 @@ def test_request_costs_little(server: Server, audit_log: Path, request_name: str
     assert audit_log.stat().st_size - logged < 1 << 20
 
 
+def test_long_role_is_not_repeated_in_every_audit_record(server: Server, audit_log: Path, owner: Client) -> None:
+    role = "r" * 30_000
+    owner.hostile.command("createRole", role, privileges=[], roles=["readWrite"])
+    owner.hostile.command("createUser", "writer", pwd=PASSWORD, roles=[role])
+    namespaces = [{"ns": f"hostile.{name}"} for name in NAMES[:600]]
+    inserts = [{"insert": number, "document": {}} for number in range(600)]
+
+    logged = audit_log.stat().st_size
+    with closing(Connection(server, "writer")) as connection:
+        assert connection.run({"bulkWrite": 1, "nsInfo": namespaces, "ops": inserts, "$db": "admin"})["nInserted"] == 600
+
+    records = audit_log.read_bytes()[logged:]
+    assert records.count(b'"createCollection"') == 600
+    assert 0 < records.count(role.encode()) < 300
+
+
 @pytest.mark.tier2
 def test_long_key_pattern_is_not_compared_with_each_index(owner: Client) -> None:
     indexes = [{"key": {"a": 1, name: 1}, "name": name} for name in NAMES[20:83]]
@@ -105,3 +119,32 @@ def test_dependencies_of_a_view_are_limited() -> None:
 
         reply = client.hostile.command("collMod", "root", viewOn="a", pipeline=[{"$unionWith": name} for name in "bc"], check=False)
         assert reply["codeName"] == "ViewPipelineMaxSizeExceeded"
+
+
+def update(change: Document, **options: object) -> Document:
+    return {"update": "items", "updates": [{"q": {}, "u": {"$set": change}, **options}]}
+
+
+HUGE = "x" * 7_000_000
+DEEP = ".".join("x" * 190)
+FILTERED = {"arrayFilters": [{"j": 1}]}
+RANGES = {HUGE: {"$elemMatch": {name: {"$gt": 1} for name in "abcdefgh"}}, "$or": [{name: 1} for name in "abcdefgh"]}
+COPIES = {
+    "merged paths with a long end": update({f"a.$[].{DEEP}.{HUGE}": 1, f"a.$[j].{DEEP}.y": 1}, **FILTERED),
+    "merged paths with a long start": update({f"a.$[].{HUGE}.{DEEP}.y": 1, f"a.$[j].{HUGE}.{DEEP}.z": 1}, **FILTERED),
+    "nested value": update({HUGE: reduce(lambda inner, _: {"a": inner}, range(170), 1)}),
+    "filter shape": {"planCacheClear": "items", "query": {HUGE * 2: {"$all": list(range(32))}}},
+    "advice on a view": {"quireAdviseIndex": {"find": "view"}},
+}
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("request_name", COPIES)
+def test_copies_of_a_long_path_obey_the_memory_limit(request_name: str) -> None:
+    # Only versions before 5.0 check the names in an update's values.
+    with Server(*LIMIT, "--emulateVersion=4.4") as server, server.client() as client:
+        client.hostile.items.insert_one({"a": [1]})
+        client.hostile.create_collection("view", viewOn="items", pipeline=[{"$match": RANGES}])
+
+        client.hostile.command(COPIES[request_name], check=False)
+        assert memory_mib(server) <= TOLERATED_MIB

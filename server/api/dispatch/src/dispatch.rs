@@ -243,8 +243,6 @@ fn admit(
         }
     }
     server.operations().suspensions.check_stalls(operation)?;
-    // Authorising a large request can take long.
-    set_deadline(server, generic, operation)?;
     authorize(server.security(), operation, request)?;
     check_reply_backlog(server, operation)?;
     let (database, body) = (request.database(), request.body());
@@ -270,25 +268,19 @@ fn admit(
         let key = session_key(lsid.as_raw())?;
         server.sessions().touch(&key, now)?;
     }
-    operation.check()?;
-    Ok(concerns)
-}
-
-/// Applies `maxTimeMS`, or the default limit for reads.
-fn set_deadline(server: &Server, generic: &GenericArguments, operation: &Operation) -> Result<()> {
-    let command = operation.command;
+    // For `getMore`, `maxTimeMS` bounds the wait for new documents, not the command.
     let limit = match generic.max_time_millis {
-        // For `getMore`, `maxTimeMS` bounds the wait for new documents, not the command.
         _ if command.class == OperationClass::GetMore => None,
         None if command.data_use.latency() == LatencyClass::Reads => default_read_limit(server)?,
         _ => generic.time_limit(),
     };
-
-    // Time already spent blocked by a fail point counts towards `maxTimeMS`.
     if let Some(limit) = limit {
-        server.limit(operation, limit.saturating_sub(operation.started.elapsed()));
+        // Time already spent blocked by a fail point counts towards `maxTimeMS`.
+        let limit = limit.saturating_sub(operation.started.elapsed());
+        server.limit(operation, limit);
     }
-    Ok(())
+    operation.check()?;
+    Ok(concerns)
 }
 
 /// Returns the error that is logged when a fail point closes the connection.

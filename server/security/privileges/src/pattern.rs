@@ -4,6 +4,9 @@ use quire_bson::{DocBuilder, FieldReader, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::fmt;
 
+/// More than any valid name has. A request can name one invalid collection in thousands of stages or operations.
+const NAME_BYTES_MAX: usize = 1024;
+
 /// The resource that a request acts on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AccessTarget {
@@ -18,12 +21,16 @@ pub enum AccessTarget {
 
 impl AccessTarget {
     pub fn database(name: &str) -> AccessTarget {
-        AccessTarget::Database(name.to_owned())
+        AccessTarget::Database(truncated(name))
     }
 
     pub fn collection(database: &str, collection: &str) -> AccessTarget {
-        AccessTarget::Collection(database.to_owned(), collection.to_owned())
+        AccessTarget::Collection(truncated(database), truncated(collection))
     }
+}
+
+fn truncated(name: &str) -> String {
+    name.split_at(name.floor_char_boundary(NAME_BYTES_MAX)).0.to_owned()
 }
 
 /// The resource of a privilege: `{resource: …}`.

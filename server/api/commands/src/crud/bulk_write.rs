@@ -54,14 +54,20 @@ fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
 ) -> Result<()> {
-    let namespaces = request.documents("nsInfo");
+    let bypasses_validation = request.has_flag(BYPASS);
+    let mut namespaces = Vec::new();
+    for entry in request.documents("nsInfo") {
+        checkpoint()?;
+        namespaces.push(entry.get("ns").and_then(|name| name.as_str()?.split_once('.')));
+    }
+
     for operation in request.documents("ops") {
         checkpoint()?;
         let Some(kind) = operation.nth(0) else { continue };
         let ns_index = integer(kind.value()).and_then(|ns_index| usize::try_from(ns_index).ok());
-        let named = ns_index.and_then(|ns_index| namespaces.get(ns_index)?.get("ns")?.as_str());
         // A missing namespace is rejected later, when the request is parsed.
-        let Some((database, collection)) = named.and_then(|named| named.split_once('.')) else {
+        let Some((database, collection)) = ns_index.and_then(|index| *namespaces.get(index)?)
+        else {
             continue;
         };
         let target = AccessTarget::collection(database, collection);
@@ -70,7 +76,7 @@ fn required_privileges(
             "delete" => privileges.add(target.clone(), &[PrivilegeAction::Remove]),
             _ => privileges.add(target.clone(), &[PrivilegeAction::Insert]),
         }
-        if request.has_flag(BYPASS) {
+        if bypasses_validation {
             privileges.add(target, &[PrivilegeAction::BypassDocumentValidation]);
         }
     }

@@ -37,12 +37,12 @@ pub fn check_update(version: EmulatedVersion, update: RawValue<'_>) -> Result<()
     }
     let is_replacement = update.nth(0).is_none_or(|first| !first.key().starts_with('$'));
     if is_replacement {
-        return check_document(update, "");
+        return check_document(update, &mut Vec::new());
     }
     let setters = update.iter().filter(|operator| SETTERS.contains(&operator.key()));
     for fields in setters.filter_map(|operator| operator.value().as_document()) {
         for field in fields {
-            check_value(field.value(), field.key())?;
+            check_value(field.value(), &mut vec![field.key()])?;
         }
     }
     Ok(())
@@ -50,11 +50,12 @@ pub fn check_update(version: EmulatedVersion, update: RawValue<'_>) -> Result<()
 
 /// Rejects `$`-prefixed field names at any depth. Recursion is bounded because BSON validation
 /// limits nesting.
-fn check_document(document: RawDoc<'_>, prefix: &str) -> Result<()> {
+fn check_document<'a>(document: RawDoc<'a>, path: &mut Vec<&'a str>) -> Result<()> {
     for element in document {
         let name = element.key();
-        let path = if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") };
+        path.push(name);
         if name.starts_with('$') && !DBREF_FIELDS.contains(&name) {
+            let path = path.join(".");
             return Err(CommandError::new(
                 Code::DollarPrefixedFieldName,
                 format!(
@@ -62,12 +63,13 @@ fn check_document(document: RawDoc<'_>, prefix: &str) -> Result<()> {
                 ),
             ));
         }
-        check_value(element.value(), &path)?;
+        check_value(element.value(), path)?;
+        path.pop();
     }
     Ok(())
 }
 
-fn check_value(value: RawValue<'_>, path: &str) -> Result<()> {
+fn check_value<'a>(value: RawValue<'a>, path: &mut Vec<&'a str>) -> Result<()> {
     match value {
         RawValue::Document(inner) | RawValue::Array(inner) => check_document(inner, path),
         _ => Ok(()),

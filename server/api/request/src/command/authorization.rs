@@ -31,7 +31,7 @@ pub enum Authorization {
 /// ambiguous request must require the privileges of every interpretation. Null counts as absent, as
 /// in argument parsing.
 ///
-/// Any user can run a resolver, on names of any length, so its loops need checkpoints.
+/// Any user can run a resolver on unvalidated input, before `maxTimeMS` applies. It must take linear time.
 pub type PrivilegeResolver = fn(&AccessRequest<'_>, &mut RequiredPrivileges) -> Result<()>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

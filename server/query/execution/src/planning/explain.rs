@@ -213,6 +213,8 @@ impl ExplainablePlan {
     }
 
     fn add_index_fields(&self, access: &Planned, found: &mut Vec<Vec<String>>) {
+        call_checkpoint_hook();
+
         let fields = |at: usize| {
             let fields = self.indexes.get(at)?.spec.fields.iter();
             Some(fields.map(|field| field.path.to_string()).collect())

@@ -5,6 +5,7 @@
 
 use super::operator::UpdateOperator;
 use super::path::{PathComponent, compare_names};
+use crate::limits::interruption::checkpoint;
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -179,6 +180,9 @@ fn conflict(path: &str, components: usize) -> CommandError {
 
 /// Merges two plans that apply to the same array element.
 pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, location: &str) -> Result<UpdatePlan> {
+    // Each level of the recursion copies the names below it.
+    checkpoint()?;
+
     match (a, b) {
         (UpdatePlan::Fields(a), UpdatePlan::Fields(b)) => {
             let mut both = a.clone();

@@ -182,13 +182,13 @@ impl BeforeCommand {
     fn record(&self, context: &AuditContext<'_>, ending: Ending<'_>) {
         let Ending { error, may_be_pending } = ending;
         let security = context.security;
-        let record = |event| security.audit(Some(context.client), event);
         let is_denied = error.is_some_and(|error| error.code() == Code::Unauthorized);
         let is_public = matches!(context.command.authorization, Authorization::Anyone);
         let is_allowed = error.is_none() && !is_public && security.parameters.audits_successes();
         if is_denied || is_allowed {
             let result = if is_denied { Code::Unauthorized.number() } else { 0 };
-            record(AuditEvent { kind: "authCheck", param: auth_check_param(context), result });
+            let event = AuditEvent { kind: "authCheck", param: auth_check_param(context), result };
+            security.audit(Some(context.client), event);
         }
 
         let records_failure = context.command.audit == Audit::Command && !is_denied;
@@ -199,9 +199,8 @@ impl BeforeCommand {
         if records_failure || may_have_changed {
             let changes = self.changes(context, &proposed, may_be_pending).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
-            changes
-                .map(|event| AuditEvent { result: outcome(event.result), ..event })
-                .for_each(record);
+            let events = changes.map(|event| AuditEvent { result: outcome(event.result), ..event });
+            security.audit_all(Some(context.client), events);
         }
     }
 

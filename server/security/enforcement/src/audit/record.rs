@@ -10,6 +10,9 @@ use std::net::SocketAddr;
 /// Bounds the list of roles in a record, which is built outside the limits of an operation.
 const ROLES_BYTES_MAX: usize = 32 << 10;
 
+/// The number of a command's records that list roles. A `bulkWrite` can have 100,000 records.
+const RECORDS_WITH_ROLES_MAX: usize = 256;
+
 /// The encoded size of a listed role, without its names.
 const ROLE_OVERHEAD_BYTES: usize = 24;
 
@@ -35,12 +38,30 @@ impl SecurityState {
     /// Writes an event to the audit log, if auditing is enabled and the filter matches. `client` is
     /// `None` for internal events.
     pub fn audit(&self, client: Option<&Client>, event: AuditEvent) {
-        if let Some(log) = &self.audit_log {
-            uninterrupted(|| self.write_record(log, client, event));
-        }
+        self.audit_all(client, [event]);
     }
 
-    fn write_record(&self, log: &AuditLog, client: Option<&Client>, event: AuditEvent) {
+    /// Like [`SecurityState::audit`], for the events of one command.
+    pub(super) fn audit_all(
+        &self,
+        client: Option<&Client>,
+        events: impl IntoIterator<Item = AuditEvent>,
+    ) {
+        let Some(log) = &self.audit_log else { return };
+        uninterrupted(|| {
+            for (number, event) in events.into_iter().enumerate() {
+                self.write_record(log, client, event, number < RECORDS_WITH_ROLES_MAX);
+            }
+        });
+    }
+
+    fn write_record(
+        &self,
+        log: &AuditLog,
+        client: Option<&Client>,
+        event: AuditEvent,
+        lists_roles: bool,
+    ) {
         let connection = self.connection_uuid(client.map_or(0, |client| client.id));
         let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
             None => doc! { "isSystemUser": true },
@@ -54,7 +75,7 @@ impl SecurityState {
         let user = client.and_then(|client| client.login.current());
         let users: Vec<Document> = user.iter().map(|user| user_document(&user.name)).collect();
         let rights = user.map(|user| user.cached_rights()).unwrap_or_default();
-        let roles = role_documents(&rights.roles);
+        let roles = if lists_roles { role_documents(&rights.roles) } else { Vec::new() };
         let omitted_roles = rights.roles.len() - roles.len();
 
         let mut record = doc! {

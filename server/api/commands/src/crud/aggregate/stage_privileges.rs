@@ -6,6 +6,7 @@
 //! This check precedes execution, so a pipeline is rejected even if it would never reach the stage.
 //! Each namespace is checked again when a stage opens it.
 
+use crate::crud::write_privileges::BYPASS;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use quire_query::interruption::checkpoint;
@@ -72,9 +73,29 @@ const ADMIN_SOURCES: &[(&str, PrivilegeAction)] = &[
 /// specialised index.
 const SEARCH_STAGES: &[&str] = &["$geoNear", "$search", "$searchMeta", "$vectorSearch"];
 
+/// The arguments of a request that its stages depend on. They are read once, because a lookup can be slow.
+struct PipelineRequest<'a> {
+    database: &'a str,
+    bypasses_validation: bool,
+}
+
 /// Adds the privileges required by a pipeline on `source`.
 pub fn add_pipeline_privileges(
-    request: &AccessRequest<'_>,
+    access: &AccessRequest<'_>,
+    source: &AccessTarget,
+    stages: RawDoc<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let request = PipelineRequest {
+        database: access.database(),
+        bypasses_validation: access.has_flag(BYPASS),
+    };
+    add_reading_privileges(&request, source, stages, privileges)
+}
+
+/// Adds the privileges of a pipeline that reads `source` itself.
+fn add_reading_privileges(
+    request: &PipelineRequest<'_>,
     source: &AccessTarget,
     stages: RawDoc<'_>,
     privileges: &mut RequiredPrivileges,
@@ -98,7 +119,7 @@ fn is_source_stage(first: &str) -> bool {
 }
 
 fn add_stage_privileges(
-    request: &AccessRequest<'_>,
+    request: &PipelineRequest<'_>,
     source: &AccessTarget,
     (name, options): (&str, RawValue<'_>),
     privileges: &mut RequiredPrivileges,
@@ -119,9 +140,9 @@ fn add_stage_privileges(
         if fields.get("allUsers").is_some_and(is_true) || fields.get("users").is_some() {
             privileges.add(AccessTarget::Cluster, &[action]);
         }
-    } else if name == "$listClusterCatalog" && request.database() != "admin" {
+    } else if name == "$listClusterCatalog" && request.database != "admin" {
         privileges
-            .add(AccessTarget::database(request.database()), &[PrivilegeAction::ListCollections]);
+            .add(AccessTarget::database(request.database), &[PrivilegeAction::ListCollections]);
     } else if let Some(action) = find(ADMIN_SOURCES) {
         // Output with hashed identifiers requires only the weaker `queryStatsReadTransformed`
         // action.
@@ -172,7 +193,7 @@ fn add_stage_privileges(
 
 /// Adds the privileges of a sub-pipeline that runs on the enclosing stage's input.
 fn add_sub_pipeline_privileges(
-    request: &AccessRequest<'_>,
+    request: &PipelineRequest<'_>,
     source: &AccessTarget,
     stages: RawDoc<'_>,
     privileges: &mut RequiredPrivileges,
@@ -187,27 +208,27 @@ fn add_sub_pipeline_privileges(
 /// Adds the privileges for reading another collection, directly or through a sub-pipeline. The
 /// sub-pipeline is checked even if the collection name is missing or null.
 fn add_foreign_privileges(
-    request: &AccessRequest<'_>,
+    request: &PipelineRequest<'_>,
     other: Option<RawValue<'_>>,
     stages: Option<RawValue<'_>>,
     privileges: &mut RequiredPrivileges,
 ) -> Result<()> {
     let stages = stages.and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
     let other = match other {
-        Some(RawValue::String(name)) => request.collection(name),
+        Some(RawValue::String(name)) => AccessTarget::collection(request.database, name),
         Some(RawValue::Document(named)) => {
             reject_duplicate_options(RawValue::Document(named))?;
             let text = |field: &str| named.get(field).and_then(RawValue::as_str);
-            let database = text("db").unwrap_or(request.database());
+            let database = text("db").unwrap_or(request.database);
             AccessTarget::collection(database, text("coll").unwrap_or_default())
         }
-        _ => AccessTarget::database(request.database()),
+        _ => AccessTarget::database(request.database),
     };
-    add_pipeline_privileges(request, &other, stages, privileges)
+    add_reading_privileges(request, &other, stages, privileges)
 }
 
 fn add_sink_privileges(
-    request: &AccessRequest<'_>,
+    request: &PipelineRequest<'_>,
     name: &str,
     options: RawValue<'_>,
     privileges: &mut RequiredPrivileges,
@@ -216,14 +237,14 @@ fn add_sink_privileges(
     let fields = options.as_document().unwrap_or(RawDoc::EMPTY);
     let named = if name == "$out" { options } else { fields.get("into").unwrap_or(options) };
     let target = match named {
-        RawValue::String(collection) => request.collection(collection),
+        RawValue::String(collection) => AccessTarget::collection(request.database, collection),
         RawValue::Document(named) => {
             let text = |field: &str| named.get(field).and_then(RawValue::as_str);
-            let database = text("db").unwrap_or(request.database());
+            let database = text("db").unwrap_or(request.database);
             AccessTarget::collection(database, text("coll").unwrap_or_default())
         }
         // A malformed target is rejected later, when the stage is parsed.
-        _ => AccessTarget::database(request.database()),
+        _ => AccessTarget::database(request.database),
     };
     let mode = |field: &str| fields.get(field).and_then(RawValue::as_str);
     if name == "$out" {
@@ -236,7 +257,7 @@ fn add_sink_privileges(
             privileges.add(target.clone(), &[Update]);
         }
     }
-    if request.has_flag(crate::crud::write_privileges::BYPASS) {
+    if request.bypasses_validation {
         privileges.add(target, &[BypassDocumentValidation]);
     }
 }
