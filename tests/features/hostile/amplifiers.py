@@ -1,4 +1,4 @@
-"""Makes one part of a valid request enormous, without knowing what the request means.
+"""Makes one or two parts of a valid request enormous, without knowing what the request means.
 
 Most amplifiers keep the type and the form of the part, so that the request stays valid and reaches the expensive code.
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from types import NoneType
 from typing import Any
 
@@ -16,6 +17,9 @@ import bson
 BYTES = 6_000_000
 # The depth of a nested request, which is below the limit for BSON.
 DEPTH = 140
+# A request that copies or reads this name once for each of so many elements cannot finish.
+LONG_NAME = "a" * 1_000_000
+ELEMENTS = 20_000
 
 Position = tuple[str | int, ...]
 
@@ -33,9 +37,9 @@ def repetitions(value: Any) -> int:
     return BYTES // (len(bson.encode({"": value})) + 6)
 
 
-def distinct_items(items: list[Any]) -> list[Any]:
+def distinct_items(items: list[Any], count: int | None = None) -> list[Any]:
     last = items[-1] if items else 0
-    count = repetitions(last)
+    count = count or repetitions(last)
     if type(last) is int:
         return items + list(range(last + 1, last + count))
     if type(last) is str:
@@ -46,6 +50,18 @@ def distinct_items(items: list[Any]) -> list[Any]:
 def distinct_fields(document: dict[str, Any], count: int | None = None, suffix: str = "") -> dict[str, Any]:
     value = next(reversed(document.values()), 1)
     return document | {f"f{number}{suffix}": value for number in range(count or repetitions({suffix: value}))}
+
+
+def wide_parent(document: dict[str, Any]) -> dict[str, Any]:
+    value = next(reversed(document.values()), 1)
+    return document | {LONG_NAME: {f"f{number}": value for number in range(ELEMENTS)}}
+
+
+def deep_parent(document: dict[str, Any]) -> dict[str, Any]:
+    value = next(reversed(document.values()), 1)
+    for _ in range(DEPTH):
+        value = {"a": value}
+    return document | {"a" * BYTES: value}
 
 
 AMPLIFIERS = [
@@ -61,6 +77,8 @@ AMPLIFIERS = [
     Amplifier("fields", (dict,), distinct_fields),
     Amplifier("paths", (dict,), lambda document: distinct_fields(document, suffix=".a" * 40)),
     Amplifier("repeated fields", (dict,), lambda document: distinct_fields(document, 900), reads_large_data=True),
+    Amplifier("long name above many fields", (dict,), wide_parent),
+    Amplifier("long name above many levels", (dict,), deep_parent),
     # Of all values, these grow most when they are decoded.
     Amplifier("nulls", (int, list, NoneType), lambda _: [[None] * 10] * (BYTES // 42)),
     Amplifier("scope", (NoneType,), lambda _: bson.Code("", {"a": [[None] * 10] * (BYTES // 42)})),
@@ -102,3 +120,29 @@ def nesting(operator: str, position: Position) -> Amplifier:
         return nested
 
     return Amplifier(f"nesting {operator} in {list(position)}", (), nest)
+
+
+def long_name_pairs(operand: Any) -> Iterator[Amplifier]:
+    """Lengthens each string or field name of an operand, together with each of its arrays and documents."""
+
+    def widen(value: Any) -> Any:
+        return distinct_items(value, ELEMENTS) if type(value) is list else distinct_fields(value, ELEMENTS)
+
+    def rename(name: str, document: dict[str, Any]) -> dict[str, Any]:
+        return {key + LONG_NAME if key == name else key: value for key, value in document.items()}
+
+    def amplify(wide: Position, long: Position, lengthen: Callable[[Any], Any], value: Any) -> Any:
+        return replaced(replaced(value, wide, widen), long, lengthen)
+
+    names = []
+    for position, part in parts(operand):
+        if type(part) is str:
+            names.append(("string", position, lambda text: text + LONG_NAME))
+        elif type(part) is dict:
+            names += [(f"field {key}", position, partial(rename, key)) for key in part if not key.startswith("$")]
+
+    for wide, part in parts(operand):
+        if type(part) in (list, dict):
+            for kind, long, lengthen in names:
+                name = f"long name ({kind} at {list(long)}) and many elements at {list(wide)}"
+                yield Amplifier(name, (), partial(amplify, wide, long, lengthen))

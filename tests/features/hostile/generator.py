@@ -14,7 +14,7 @@ from typing import Any
 
 import operands
 import tables
-from amplifiers import AMPLIFIERS, Amplifier, Position, nesting, parts, replaced
+from amplifiers import AMPLIFIERS, Amplifier, Position, long_name_pairs, nesting, parts, replaced
 from operands import Document
 
 # These would end the attacker's access, or remove the data that the other attacks use.
@@ -65,6 +65,8 @@ def attacks(example: Example) -> Iterator[Attack]:
         if isinstance(part, str) and part.startswith("$") and example.table != "stage":
             continue
         yield from (Attack(example, position, amplifier) for amplifier in AMPLIFIERS if type(part) in amplifier.types)
+
+    yield from (Attack(example, (), amplifier) for amplifier in long_name_pairs(example.operand))
 
     # A parser that copies its input at each level multiplies the size by the depth.
     for position, part in parts(example.operand):
