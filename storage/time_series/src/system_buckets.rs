@@ -13,7 +13,7 @@ mod presentation;
 mod unpack;
 
 pub use index_spec::to_time_series_spec;
-pub use presentation::{SingleBucket, view_definition};
+pub use presentation::{SingleBucket, fits_in_bucket, view_definition};
 pub use unpack::{UnpackChecks, unpack};
 
 /// Name prefix of MongoDB's time series bucket collections.

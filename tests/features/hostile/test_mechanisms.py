@@ -946,8 +946,8 @@ def test_slow_scans_of_the_longest_keys_obey_the_limit(server: Server, client: C
 @pytest.mark.tier2
 def test_bucket_of_a_wide_measurement_is_built_without_a_stall(server: Server, client: Client) -> None:
     series = client.hostile.create_collection("series", timeseries={"timeField": "time"})
-    series.insert_one({"time": datetime(2026, 1, 1)} | {f"{number:x}": None for number in range(1_500_000)})
-    client.admin.command("setParameter", quireCpuStallMillis=500)
+    series.insert_one({"time": datetime(2026, 1, 1)} | {f"{number:x}": None for number in range(550_000)})
+    client.admin.command("setParameter", quireCpuStallMillis=200)
     with ExitStack() as held:
         count = {"count": "system.buckets.series", "query": {"absent": None}}
         for connection in [send_without_reading(server, held, count) for _ in range(8)]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 import struct
+from datetime import UTC, datetime
+from random import Random
 
 import pytest
 from bson.raw_bson import RawBSONDocument
@@ -58,3 +60,15 @@ def test_request_does_not_stall(request_name: str) -> None:
         reply = client.hostile.command(REQUESTS[request_name] | {"maxTimeMS": 1000}, check=False)
         codes = {outcome.get("code") for outcome in [reply, *reply.get("writeErrors", [])]}
         assert codes <= {None, MAX_TIME_EXPIRED, DOCUMENT_VALIDATION_FAILURE}
+
+
+@pytest.mark.tier2
+def test_wide_metadata_is_sorted_without_a_stall() -> None:
+    names = [f"{number:x}" for number in range(1_500_000)]
+    Random(1).shuffle(names)
+    with Server("--memoryLimitGB=2") as server, server.client() as client:
+        client.hostile.create_collection("series", timeseries={"timeField": "t", "metaField": "m"})
+        client.admin.command("setParameter", quireCpuStallMillis=300)
+
+        measurement = {"t": datetime.now(UTC), "m": dict.fromkeys(names)}
+        client.hostile.command("insert", "series", documents=[measurement], maxTimeMS=200, check=False)

@@ -3,6 +3,7 @@
 
 use super::SYSTEM_BUCKETS;
 use crate::TimeSeries;
+use quire_bson::validate::USER_BYTES_MAX;
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawElement, RawValue, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_records::Namespace;
@@ -30,6 +31,31 @@ pub fn view_definition(namespace: &Namespace, options: RawDoc<'_>) -> Option<Doc
         definition.insert("collation", collation.to_bson());
     }
     Some(DocBuf::from(&definition))
+}
+
+/// Returns whether the bucket that presents a measurement stays within the document size limit. Otherwise the
+/// collection could not be dumped and restored.
+pub fn fits_in_bucket(series: TimeSeries<'_>, measurement: RawDoc<'_>) -> bool {
+    /// More than a bucket's `_id`, time bounds and fixed field names take.
+    const BUCKET_OVERHEAD_BYTES: usize = 128;
+    /// The three element headers of a column, and the document around its value.
+    const COLUMN_OVERHEAD_BYTES: usize = 14;
+
+    // The worst case is a field of two bytes.
+    let bytes = measurement.as_bytes().len();
+    if bytes < USER_BYTES_MAX / COLUMN_OVERHEAD_BYTES {
+        return true;
+    }
+
+    let value_copies = if bytes <= EXACT_BOUNDS_BYTES_MAX { 3 } else { 1 };
+    let field_bytes = measurement.iter().map(|field| {
+        let (name, value) = (field.key_bytes(), field.value_bytes());
+        match series.meta_field.is_some_and(|meta| meta.as_bytes() == name) {
+            true => value.len(),
+            false => COLUMN_OVERHEAD_BYTES + 3 * name.len() + value_copies * value.len(),
+        }
+    });
+    BUCKET_OVERHEAD_BYTES + field_bytes.sum::<usize>() <= USER_BYTES_MAX
 }
 
 /// A time-series measurement, presented to clients as a bucket that contains only that measurement.

@@ -34,6 +34,51 @@ fn oversized_unpacked_bucket_is_rejected() {
 }
 
 #[test]
+fn accepted_measurement_can_be_dumped_and_restored() {
+    let at = DateTime::from_millis(1_700_000_000_000);
+    let text = |bytes: usize| "x".repeat(bytes);
+    let wide = |count: usize| Document::from_iter((0..count).map(|n| (n.to_string(), 1.into())));
+    for (fields, fits) in [
+        (doc! {"v": text(16_776_000)}, true),
+        (doc! {"v": text(16_777_100)}, false),
+        (doc! {"of": text(16_776_000)}, true),
+        (doc! {"of": text(16_777_100)}, false),
+        (doc! {text(5_592_000): 1}, true),
+        (doc! {text(5_592_400): 1}, false),
+        (wide(340_000), true),
+        (wide(500_000), false),
+    ] {
+        let rig = Rig::new();
+        for name in ["s", "t"] {
+            rig.create("db", name, doc! {"timeseries": {"timeField": "at", "metaField": "of"}});
+        }
+        let mut measurement = doc! {"at": at};
+        measurement.extend(fields);
+
+        let inserted = rig.run("db", doc! {"insert": "s", "documents": [measurement]});
+        assert_eq!(inserted.get_i32("n").unwrap(), i32::from(fits));
+        if fits {
+            let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
+            let restored = rig.ok("db", doc! {"insert": "system.buckets.t", "documents": buckets});
+            assert_eq!(restored.get_i32("n").unwrap(), 1);
+        }
+    }
+}
+
+#[test]
+fn update_cannot_make_a_measurement_too_large_for_a_bucket() {
+    let rig = Rig::new();
+    rig.create("db", "s", doc! {"timeseries": {"timeField": "at", "metaField": "of"}});
+    let measurement = doc! {"at": DateTime::from_millis(0), "x".repeat(5_000_000): 1};
+    rig.ok("db", doc! {"insert": "s", "documents": [measurement]});
+
+    let update = doc! {"q": {}, "u": {"$set": {"of": "x".repeat(5_000_000)}}, "multi": true};
+    let reply = rig.run("db", doc! {"update": "s", "updates": [update]});
+    let error = reply.get_array("writeErrors").unwrap()[0].as_document().unwrap();
+    assert_eq!(error.get_i32("code").unwrap(), 10_334);
+}
+
+#[test]
 fn time_series_copies_through_buckets() {
     let rig = Rig::new();
     filled(&rig);

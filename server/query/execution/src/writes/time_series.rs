@@ -4,22 +4,34 @@
 //! modifies only the `metaField`. Deletes are unrestricted.
 
 use super::UpdateStatement;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue, call_checkpoint_hook};
 use quire_documents::{Collection, TimeSeries};
-use quire_errors::{CommandError, Result};
+use quire_errors::{Code, CommandError, Result};
 use quire_query::interruption::checkpoint;
 use quire_query::update::{UpdateKind, check_id};
 use quire_time_series::system_buckets::{self, UnpackChecks};
 
-/// Rejects a measurement whose `timeField` is not a date.
+/// Rejects a measurement whose `timeField` is not a date, or that is too large for a bucket.
 pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Result<()> {
-    let Some(TimeSeries { time_field, .. }) = collection.time_series() else { return Ok(()) };
-    match doc.get(time_field) {
-        Some(RawValue::DateTime(_)) => Ok(()),
-        _ => Err(CommandError::bad_value(format!(
+    let Some(series) = collection.time_series() else { return Ok(()) };
+    let time_field = series.time_field;
+    if !matches!(doc.get(time_field), Some(RawValue::DateTime(_))) {
+        return Err(CommandError::bad_value(format!(
             "'{time_field}' must be present and contain a valid BSON UTC datetime value"
-        ))),
+        )));
     }
+
+    if !system_buckets::fits_in_bucket(series, doc) {
+        return Err(CommandError::new(
+            Code::BSONObjectTooLarge,
+            format!(
+                "The measurement of {} bytes does not fit into a bucket of 16 MB; use fewer fields \
+                 or shorter names and values",
+                doc.as_bytes().len()
+            ),
+        ));
+    }
+    Ok(())
 }
 
 /// Returns a copy of a measurement with the subfields of its `metaField` sorted by name, or `None`
@@ -53,14 +65,19 @@ fn is_sorted(value: RawValue<'_>) -> bool {
 }
 
 fn append_sorted(out: &mut DocBuilder, element: RawElement<'_>) {
+    call_checkpoint_hook();
+
     let (RawValue::Document(inner) | RawValue::Array(inner)) = element.value() else {
         out.append_element(element);
         return;
     };
     let is_array = matches!(element.value(), RawValue::Array(_));
-    let mut elements: Vec<RawElement<'_>> = inner.iter().collect();
+    let mut elements: Vec<RawElement<'_>> = inner.iter_interruptibly().collect();
     if !is_array {
-        elements.sort_by_key(|field| field.key_bytes());
+        elements.sort_by_key(|field| {
+            call_checkpoint_hook();
+            field.key_bytes()
+        });
     }
     let mut sorted = DocBuilder::new();
     elements.into_iter().for_each(|element| append_sorted(&mut sorted, element));

@@ -3,7 +3,7 @@
 use super::WriteContext;
 use super::row_edit::{Edit, Editor, WriteKind, edit_all, edit_one};
 use super::selection::Selection;
-use super::time_series::check_update;
+use super::time_series::{check_measurement, check_update};
 use super::upsert::{Upserted, upsert};
 use crate::{CurrentRow, DocumentRules};
 use quire_bson::{Bson, RawDoc, difference};
@@ -53,6 +53,7 @@ impl Editor for UpdateEditor<'_> {
         let UpdateOutcome::Changed { doc, replaced_paths } = outcome else {
             return Ok(Edit::Unchanged);
         };
+        check_measurement(collection, doc.as_raw())?;
         if !self.writer.bypass_validation {
             rules.validate(collection, Some(before), doc.as_raw(), self.writer.constants)?;
         }
