@@ -14,10 +14,10 @@ from bson import Binary, Int64
 from bson.binary import SENSITIVE_SUBTYPE
 from operands import Document
 from pymongo.errors import OperationFailure
-from test_mechanisms import isolation, send_without_reading
+from test_mechanisms import endless, isolation, send_without_reading
 
 from harness.replica_set import ReplicaSet
-from harness.server import Client, Server
+from harness.server import TEST_COMMANDS, Client, Server
 from harness.waiting import eventually
 
 CURSORS = 3000
@@ -159,3 +159,20 @@ def test_commit_quorum_of_many_indexes_is_searched_without_a_stall() -> None:
         send_without_reading(cluster.primary(), held, {"createIndexes": "items", "indexes": indexes})
         eventually(lambda: set_quorum([indexes[0]["name"]])["ok"], "the build to be registered")
         assert set_quorum([indexes[-1]["name"]] * 300_000)["codeName"] == "IndexNotFound"
+
+
+def test_session_of_a_running_command_is_not_evicted() -> None:
+    """Its cursor would be closed, because it has no session."""
+    session = new_session()
+    with Server(*TEST_COMMANDS, "--setParameter", "maxSessions=1000") as server, server.client() as client, ExitStack() as held:
+
+        def is_cached() -> bool:
+            return bool(client.admin.aggregate([{"$listLocalSessions": {}}, {"$match": {"_id.id": session["id"]}}]).to_list())
+
+        send_without_reading(server, held, endless(10) | {"lsid": session})
+        eventually(is_cached, "the command to start")
+
+        client.admin.command("refreshSessions", [new_session() for _ in range(700)])
+        client.admin.command("refreshLogicalSessionCacheNow")
+        assert client.admin.command("serverStatus")["logicalSessionRecordCache"]["activeSessionsCount"] < 10
+        assert is_cached()

@@ -49,7 +49,10 @@ impl SessionUpkeep<'_> {
             // Evict the sessions already written to `config.system.sessions` from the cache, so
             // that clients that never end their sessions cannot fill it.
             Ok(()) if self.sessions.count() > self.sessions.capacity / 2 => {
-                self.sessions.evict_stored(&self.sessions_with_cursors());
+                // List the commands first, because one that ends may leave a cursor.
+                let mut in_use = self.sessions_with_commands();
+                in_use.extend(self.sessions_with_cursors());
+                self.sessions.evict_stored(&in_use);
             }
             Ok(()) => {}
         }
@@ -66,11 +69,8 @@ impl SessionUpkeep<'_> {
 
     /// Marks all sessions with a running command as used.
     pub fn keep_sessions_in_use(&self, now_millis: i64) {
-        for operation in self.operations.list() {
-            let key = operation.lsid.as_ref().map(|lsid| session_key(lsid.as_raw()));
-            if let Some(Ok(key)) = key {
-                self.sessions.still_used(&key, now_millis);
-            }
+        for key in self.sessions_with_commands() {
+            self.sessions.still_used(&key, now_millis);
         }
     }
 
@@ -109,6 +109,12 @@ impl SessionUpkeep<'_> {
         }
         let closed = self.cursors.kill_in_sessions(|session| !self.sessions.contains(session));
         self.sessions.stats.closed_cursors(closed);
+    }
+
+    fn sessions_with_commands(&self) -> HashSet<SessionKey> {
+        let operations = self.operations.list();
+        let lsids = operations.iter().filter_map(|operation| operation.lsid.as_ref());
+        lsids.filter_map(|lsid| session_key(lsid.as_raw()).ok()).collect()
     }
 
     fn sessions_with_cursors(&self) -> HashSet<SessionKey> {
