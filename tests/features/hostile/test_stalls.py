@@ -80,7 +80,7 @@ def test_other_database_is_served_during_stalls(after_millis: int) -> None:
     with expecting_stalls() as held:
         server = held.enter_context(Server(*FLAGS))
         send(server, held, ENDLESS | {"afterMillis": after_millis}, CONNECTIONS)
-        server.wait_for_log(SUSPENDED, timeout=120)
+        assert server.wait_for_log(SUSPENDED, timeout=120)["attr"]["ns"] == "hostile.$cmd"
 
         client = held.enter_context(server.client(retryReads=False, socketTimeoutMS=120_000))
         Bystander(client.bystander).work()

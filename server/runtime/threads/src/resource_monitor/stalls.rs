@@ -56,20 +56,21 @@ impl StallMonitor {
     }
 
     fn suspend_offenders(&self, stalled: &[Activity], operations: &[Arc<Operation>]) {
-        let mut threads = BTreeMap::<Tenant, usize>::new();
+        let mut by_tenant = BTreeMap::<Tenant, Vec<&Operation>>::new();
         for operation in stalled.iter().filter_map(|activity| operation_of(*activity, operations)) {
-            *threads.entry(operation.tenant).or_default() += 1;
+            by_tenant.entry(operation.tenant).or_default().push(operation);
         }
-        threads.retain(|_, count| *count >= self.suspension_threshold);
-        let offenders = BTreeSet::from_iter(threads.into_keys());
+        by_tenant.retain(|_, own| own.len() >= self.suspension_threshold);
+        let offenders = BTreeSet::from_iter(by_tenant.keys().copied());
 
         let suspensions = &self.server.operations().suspensions;
         let suspended_before = suspensions.for_stalls.replace(offenders.clone());
-        for _ in offenders.difference(&suspended_before) {
+        for (_, own) in by_tenant.iter().filter(|(tenant, _)| !suspended_before.contains(tenant)) {
             tracing::warn!(
                 target: "CONTROL",
                 id = 7_148_005,
-                stalledThreads = stalled.len(),
+                ns = own.first().map(|operation| operation.namespace.as_str()),
+                stalledThreads = own.len(),
                 "Suspended a database until its CPU stalls end"
             );
         }
