@@ -480,3 +480,25 @@ def test_unauthenticated_requests_do_not_run_a_profiler_filter(tenant: Tenant) -
 
     eventually(lambda: any("from the owner" in line for line in tenant.server.lines), "the owner's request is logged")
     assert not any("from an anonymous client" in line for line in tenant.server.lines)
+
+
+def test_audit_filter_selects_events_with_omitted_roles(tmp_path: Path) -> None:
+    log = tmp_path / "audit"
+    audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", str(log), "--auditFilter", '{"roles.role": "readWrite"}']
+    with Server("--auth", *audit) as server, ExitStack() as clients:
+        tenant = Tenant(server, clients)
+        padding = "a" * 40_000
+        tenant.root.hostile.command("createRole", padding, roles=[], privileges=[])
+        tenant.new_user("user", [padding, "readWrite"]).create_collection("items")
+
+    assert [json.loads(line)["atype"] for line in log.read_text().splitlines()] == ["authenticate", "createCollection"]
+
+
+def test_padding_does_not_hide_a_denied_pipeline(tenant: Tenant, tmp_path: Path) -> None:
+    pipeline = [{"$out": {"db": "other", "coll": "large"}}]
+    with pytest.raises(OperationFailure, match="not authorized"):
+        tenant.new_user("user", ["readWrite"]).command({"aggregate": "items", "hint": ["x" * 100] * 2000, "pipeline": pipeline})
+
+    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    (denied,) = [record for record in records if record["atype"] == "authCheck"]
+    assert denied["param"]["args"]["pipeline"] == pipeline

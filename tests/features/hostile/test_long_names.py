@@ -10,10 +10,12 @@ from random import Random
 
 import pytest
 from attacker import PASSWORD, USER, Connection
+from bson import Code
 from observers import LIMIT, TOLERATED_MIB, memory_mib
 from operands import Document
 
-from harness.server import Client, Server
+from harness.fail_points import fail_point
+from harness.server import TEST_COMMANDS, Client, Server
 
 # Characters of unpredictable length are slow to validate.
 LONG = "".join(Random(1).choices("aé€", k=600_000))
@@ -46,6 +48,10 @@ REQUESTS = {
     "operations without a collection": bulk_write(LONG),
     "operations with a flag": bulk_write("hostile.items") | BYPASS,
     "audited index drops": {"dropIndexes": LONG, "index": NAMES},
+    "audited index name": {"dropIndexes": "items", "index": LONG},
+    "audited new name": {"renameCollection": "hostile.items", "to": f"hostile.{LONG}", "$db": "admin"},
+    "audited code": {"renameCollection": "hostile.items", "to": Code(LONG), "$db": "admin"},
+    "audited role name": {"dropRole": LONG},
     "audited index builds": {"createIndexes": LONG, "indexes": [{"key": {"a": 1}, "name": name} for name in NAMES]},
 }
 
@@ -58,7 +64,7 @@ def audit_log(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def server(audit_log: Path) -> Iterator[Server]:
     audit = ["--auditDestination", "file", "--auditFormat", "JSON", "--auditPath", str(audit_log)]
-    with Server(*LIMIT, "--auth", *audit, "--setParameter", "quireCpuStallMillis=500") as server:
+    with Server(*LIMIT, "--auth", *audit, *TEST_COMMANDS, "--setParameter", "quireCpuStallMillis=500") as server:
         with server.client() as client:
             client.admin.command("createUser", "root", pwd="secret", roles=["root"])
         with server.client(username="root", password="secret") as root:
@@ -75,10 +81,12 @@ def owner(server: Server) -> Iterator[Client]:
 @pytest.mark.parametrize("request_name", REQUESTS)
 def test_request_costs_little(server: Server, audit_log: Path, request_name: str) -> None:
     logged = audit_log.stat().st_size
-    with closing(Connection(server)) as connection:
+    with closing(Connection(server)) as connection, server.client(username="root", password="secret") as root:
+        assert not connection.run(REQUESTS[request_name] | {"maxTimeMS": 200})["ok"]
+
         # A command that has timed out is audited, although it may be invalid.
-        for limit in [1, 200]:
-            assert not connection.run(REQUESTS[request_name] | {"maxTimeMS": limit})["ok"]
+        with fail_point(root, "maxTimeAlwaysTimeOut", "alwaysOn"):
+            assert not connection.run(REQUESTS[request_name] | {"maxTimeMS": 200})["ok"]
 
     assert memory_mib(server) <= TOLERATED_MIB
     assert audit_log.stat().st_size - logged < 1 << 20

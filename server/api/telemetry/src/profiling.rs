@@ -68,6 +68,11 @@ impl ProfileFilter {
         self.parsed()?.matches(record)
     }
 
+    /// Returns whether the filter may read this top-level field.
+    pub fn may_read(&self, field: &str) -> Result<bool> {
+        Ok(self.parsed()?.may_read(field))
+    }
+
     fn parsed(&self) -> Result<Arc<Filter>> {
         if let Some(filter) = self.parsed.read().clone() {
             return Ok(filter);

@@ -1,9 +1,10 @@
-//! Records which collections a command creates and drops, for the audit log.
+//! Records which collections and indexes a command creates, and whether it drops any, for the audit log.
 //!
 //! Comparing the catalog before and after the command would miss a change that is still pending when the command is
 //! interrupted, or that races with another client's. The sequencer therefore reports each change as it proposes it.
 
 use parking_lot::Mutex;
+use quire_bson::DocBuf;
 use quire_documents::{Effect, Namespace};
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -13,12 +14,20 @@ thread_local! {
     static CURRENT: RefCell<Option<CatalogRecorder>> = const { RefCell::new(None) };
 }
 
-/// The catalog changes that were proposed outside transactions. They may still fail to commit.
+/// The catalog changes that were proposed. They may still fail to commit. Of a transaction's, only the indexes are included.
 #[derive(Debug, Default)]
 pub struct ProposedChanges {
     /// The names that were not in use before.
     pub created: HashSet<Namespace>,
+    /// The specifications of new indexes.
+    pub indexes: Vec<DocBuf>,
     pub has_dropped: bool,
+}
+
+impl ProposedChanges {
+    pub fn is_empty(&self) -> bool {
+        self.created.is_empty() && self.indexes.is_empty() && !self.has_dropped
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,6 +65,7 @@ pub(crate) fn note_proposal(effects: &[Effect]) {
             | Effect::RenameCollection { to: namespace, drop_target: None, .. } => {
                 changes.created.insert(namespace.clone());
             }
+            Effect::CreateIndex { spec, .. } => changes.indexes.push(spec.clone()),
             Effect::DropCollection { .. } => changes.has_dropped = true,
             _ => {}
         }

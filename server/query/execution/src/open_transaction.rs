@@ -7,6 +7,7 @@
 //! briefly needs three times the written size on every member. A transaction is therefore limited
 //! to a quarter of the request memory budget.
 
+use crate::catalog_recorder::note_proposal;
 use crate::concurrency::{IdLocation, Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
 use crate::sequencer::LockRejection;
@@ -237,6 +238,8 @@ impl OpenTransaction {
             effects.push(Effect::CreateIndex { collection, id, spec: spec.document.clone() });
             effects.push(Effect::IndexReady { collection, index: id });
         }
+
+        note_proposal(&effects);
         self.modify(|inner| inner.create(effects))
     }
 

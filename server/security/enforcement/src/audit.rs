@@ -77,8 +77,11 @@ impl AuditLog {
     fn write(&self, mut record: Document, connection: &[u8]) {
         let bytes = DocBuf::from(&record);
 
-        // Keep the record if the filter fails, because the client may have caused that.
-        let is_selected = self.filter.as_ref().map(|filter| filter.matches(bytes.as_raw()));
+        // Keep the record if the filter fails or needs omitted roles, because the client may have caused that.
+        let is_selected = self.filter.as_ref().map(|filter| {
+            let is_incomplete = record.contains_key("omittedRoles") && filter.may_read("roles")?;
+            if is_incomplete { Ok(true) } else { filter.matches(bytes.as_raw()) }
+        });
         if matches!(is_selected, Some(Ok(false))) {
             return;
         }

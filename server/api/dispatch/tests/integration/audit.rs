@@ -34,7 +34,7 @@ fn audits_ddl_but_not_document_writes() {
         ]
     );
     let spec = doc! {"key": {"x": 1}, "name": "x_1"};
-    rig.ok("db", doc! {"createIndexes": "b", "indexes": [spec.clone()]});
+    rig.ok("db", doc! {"createIndexes": "b", "indexes": [spec]});
     rig.ok("db", doc! {"dropIndexes": "b", "index": "x_1"});
     rig.ok("admin", doc! {"renameCollection": "db.b", "to": "db.c"});
     rig.ok("db", doc! {"drop": "c"});
@@ -47,7 +47,7 @@ fn audits_ddl_but_not_document_writes() {
                 doc! {
                     "ns": "db.b",
                     "indexName": "x_1",
-                    "indexSpec": spec,
+                    "indexSpec": {"v": 2, "key": {"x": 1}, "name": "x_1"},
                     "indexBuildState": "IndexBuildSucceeded",
                 }
             ),
@@ -233,6 +233,26 @@ fn audits_collection_created_by_an_index() {
     rig.ok("db", doc! {"createIndexes": "a", "indexes": [{"key": {"x": 1}, "name": "x_1"}]});
     let kinds = Vec::from_iter(audited(&rig).into_iter().map(|(kind, ..)| kind));
     assert_eq!(kinds, ["createCollection", "createIndex"]);
+}
+
+#[test]
+fn audits_the_indexes_that_are_built() {
+    let rig = Rig::with_audit_log(None);
+    let indexes = [doc! {"key": {"_id": 1}, "name": "n"}, doc! {"key": {"z": 1}, "name": "n"}];
+    let create = |name| doc! {"createIndexes": name, "indexes": indexes.to_vec()};
+    let audited_specs = || {
+        let events = audited(&rig).into_iter().filter(|(kind, ..)| kind == "createIndex");
+        Vec::from_iter(events.map(|(_, param, _)| param.get_document("indexSpec").unwrap().clone()))
+    };
+    let built = [doc! {"v": 2, "key": {"z": 1}, "name": "n"}];
+
+    rig.ok("db", doc! {"insert": "filled", "documents": [{}]});
+    for collection in ["new", "filled"] {
+        rig.ok("db", create(collection));
+        assert_eq!(audited_specs(), built);
+        rig.ok("db", create(collection));
+        assert_eq!(audited_specs(), []);
+    }
 }
 
 #[test]

@@ -27,6 +27,11 @@ impl Filter {
         is_requested && self.reads() == FieldSet::ALL
     }
 
+    /// Returns whether the filter may read this top-level field.
+    pub fn may_read(&self, field: &str) -> bool {
+        self.reads().has(field)
+    }
+
     /// Returns true if the filter reads only this field and its subfields.
     pub fn reads_only(&self, field: &str) -> bool {
         self.reads().without(&FieldSet::of([field])) == FieldSet::NONE

@@ -4,13 +4,15 @@
 //! interrupted, because it may still take effect. Otherwise a client could avoid the audit log by
 //! disconnecting or by setting a tiny `maxTimeMS`. The same holds for a command that fails after a write.
 //!
-//! The events for created and dropped collections follow what the command has proposed. A few others
+//! The events for new indexes, and for created and dropped collections, follow what the command has proposed. A few others
 //! compare the state before and after it, and record the request too if its change may still be pending.
 
 use super::record::user_document;
 use super::{AuditEvent, database_replacement, direct_auth_mutation, uninterrupted};
 use crate::SecurityState;
-use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, shell_value};
+use quire_bson::{
+    Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, RawValue, doc, shell_value,
+};
 use quire_documents::{Catalog, NAMESPACE_BYTES_MAX, Namespace};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::ends_command;
@@ -34,6 +36,7 @@ const COMMAND_BYTES_MAX: usize = 50_000;
 /// See [`AuditContext::copy`].
 const DECODED_REQUEST_BYTES_MAX: usize = 256 << 10;
 const DECODED_VALUE_BYTES_MAX: usize = 1 << 10;
+const TEXT_BYTES_MAX: usize = 64 << 10;
 
 /// More indexes than a collection can have. A command that names more has no effect.
 const INDEX_EVENTS_MAX: usize = 256;
@@ -60,19 +63,25 @@ impl<'a> AuditContext<'a> {
         self.request.body().nth(0).map_or(RawValue::Null, |first| first.value())
     }
 
-    /// Copies an argument into an event. Decoding expands a value, and events are written even if the
-    /// memory limit has cancelled the command, so a large value of a large request stays encoded.
+    /// Copies an argument into an event. Events are written even if the memory limit has cancelled the command, so this
+    /// must not expand a large value, as decoding and JSON's escape sequences do.
     fn copy(&self, value: RawValue<'_>) -> Bson {
-        let encoded = match value {
-            RawValue::Document(nested)
-            | RawValue::Array(nested)
-            | RawValue::CodeWithScope { scope: nested, .. } => nested.as_bytes(),
-            _ => &[],
+        let is_small_request = self.request.message_bytes() <= DECODED_REQUEST_BYTES_MAX;
+        let (RawValue::Document(nested) | RawValue::Array(nested)) = value else {
+            return match value {
+                RawValue::String(text) => truncated(text).into(),
+                _ if is_small_request => value.to_bson(),
+                _ => shell_value(value).into(),
+            };
         };
-        if self.request.message_bytes() <= DECODED_REQUEST_BYTES_MAX
-            || encoded.len() <= DECODED_VALUE_BYTES_MAX
-        {
-            return value.to_bson();
+
+        // Decoding keeps the last of duplicate fields, whereas the command may have used the first.
+        let encoded = nested.as_bytes();
+        if is_small_request || encoded.len() <= DECODED_VALUE_BYTES_MAX {
+            let is_lossless = DocBuf::from(&nested.to_document()).as_bytes().len() == encoded.len();
+            if is_lossless {
+                return value.to_bson();
+            }
         }
         Binary { subtype: BinarySubtype::Generic, bytes: encoded.to_vec() }.into()
     }
@@ -96,6 +105,13 @@ impl<'a> AuditContext<'a> {
         let array = self.request.body().get(name).and_then(RawValue::as_array);
         let in_body = array.into_iter().flatten().filter_map(|item| item.value().as_document());
         in_body.chain(self.request.sequence(name).into_iter().flatten())
+    }
+}
+
+fn truncated(text: &str) -> String {
+    match text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX)) {
+        (whole, "") => whole.to_owned(),
+        (start, _) => format!("{start}..."),
     }
 }
 
@@ -193,8 +209,7 @@ impl BeforeCommand {
 
         let records_failure = context.command.audit == Audit::Command && !is_denied;
         let proposed = self.catalog_recorder.take();
-        let has_proposed =
-            context.operation.wrote() || proposed.has_dropped || !proposed.created.is_empty();
+        let has_proposed = context.operation.wrote() || !proposed.is_empty();
         let may_have_changed = error.is_none() || may_be_pending || has_proposed;
         if records_failure || may_have_changed {
             let changes = self.changes(context, &proposed, may_be_pending).into_iter();
@@ -236,7 +251,12 @@ impl BeforeCommand {
             Audit::CreateCollection => {
                 one("createCollection", with(doc! { "ns": ns }, context, &["viewOn", "pipeline"]))
             }
-            Audit::CreateIndexes => [created(context, proposed), indexes(ns, context)].concat(),
+            Audit::CreateIndexes => {
+                let mut events = created(context, proposed);
+                let specs = proposed.indexes.iter().map(DocBuf::as_raw);
+                events.extend(specs.map(|spec| created_index(ns, spec, context)));
+                events
+            }
             Audit::DropCollection => {
                 let result = match proposed.has_dropped {
                     true => 0,
@@ -395,11 +415,18 @@ fn replica_set_config(context: &AuditContext<'_>) -> Option<Document> {
 /// Returns the `param` of an `authCheck` event: the command, its namespace and its redacted
 /// arguments.
 fn auth_check_param(context: &AuditContext<'_>) -> Document {
+    // A client must not hide an argument by padding an earlier one.
+    let body = context.request.body();
+    let whole = redaction::command(body, COMMAND_BYTES_MAX);
+    let is_truncated = body.nth(whole.len()).is_some();
+    let arguments =
+        if is_truncated { redaction::arguments(body, COMMAND_BYTES_MAX) } else { whole };
+
     let ns = context.operation.namespace.as_str();
     doc! {
         "command": context.command.name,
         "ns": ns.strip_suffix(".$cmd").unwrap_or(ns),
-        "args": redaction::command(context.request.body(), COMMAND_BYTES_MAX),
+        "args": arguments,
     }
 }
 
@@ -412,35 +439,26 @@ fn with(mut param: Document, context: &AuditContext<'_>, fields: &[&str]) -> Doc
     param
 }
 
-fn indexes(ns: &str, context: &AuditContext<'_>) -> Vec<AuditEvent> {
-    let mut names = BTreeSet::new();
-    context
-        .documents("indexes")
-        .filter(|spec| names.insert(spec.get("name").and_then(RawValue::as_str)))
-        .take(INDEX_EVENTS_MAX)
-        .map(|spec| AuditEvent {
-            kind: "createIndex",
-            param: doc! {
-                "ns": ns,
-                "indexName": spec.get("name").map(|name| context.copy(name)),
-                "indexSpec": context.copy(RawValue::Document(spec)),
-                "indexBuildState": "IndexBuildSucceeded",
-            },
-            result: 0,
-        })
-        .collect()
+fn created_index(ns: &str, spec: RawDoc<'_>, context: &AuditContext<'_>) -> AuditEvent {
+    let param = doc! {
+        "ns": ns,
+        "indexName": spec.get("name").map(|name| context.copy(name)),
+        "indexSpec": context.copy(RawValue::Document(spec)),
+        "indexBuildState": "IndexBuildSucceeded",
+    };
+    AuditEvent { kind: "createIndex", param, result: 0 }
 }
 
 fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
     let names: Vec<String> = match body.get("index") {
-        Some(RawValue::String(name)) => vec![name.to_owned()],
+        Some(RawValue::String(name)) => vec![truncated(name)],
         Some(RawValue::Array(names)) => {
             let mut seen = BTreeSet::new();
             let distinct = names
                 .iter()
                 .filter_map(|name| name.value().as_str())
                 .filter(|name| seen.insert(*name));
-            distinct.take(INDEX_EVENTS_MAX).map(str::to_owned).collect()
+            distinct.take(INDEX_EVENTS_MAX).map(truncated).collect()
         }
         Some(key) => vec![shell_value(key)],
         None => Vec::new(),
@@ -460,7 +478,7 @@ fn user_management_event(context: &AuditContext<'_>, name_field: &str) -> AuditE
 
     let mut param = Document::new();
     if let RawValue::String(name) = context.target() {
-        param.insert(name_field, name);
+        param.insert(name_field, truncated(name));
     }
     param.insert("db", context.request.database());
     if command.name == "updateUser" {

@@ -10,19 +10,20 @@ use std::net::SocketAddr;
 /// Bounds the list of roles in a record, which is built outside the limits of an operation.
 const ROLES_BYTES_MAX: usize = 32 << 10;
 
-/// The number of a command's records that list roles. A `bulkWrite` can have 100,000 records.
-const RECORDS_WITH_ROLES_MAX: usize = 256;
+/// A `bulkWrite` can have 100,000 records, so those after the first few have a lower bound.
+const FIRST_RECORDS: usize = 256;
+const LATER_ROLES_BYTES_MAX: usize = 512;
 
 /// The encoded size of a listed role, without its names.
 const ROLE_OVERHEAD_BYTES: usize = 24;
 
-/// Returns the first of the roles, as many as fit into a record.
-fn role_documents(roles: &[RoleName]) -> Vec<Document> {
+/// Returns the first of the roles, as many as fit into `bytes_max`.
+fn role_documents(roles: &[RoleName], bytes_max: usize) -> Vec<Document> {
     let mut documents = Vec::new();
     let mut bytes = 0;
     for role in roles {
         bytes += ROLE_OVERHEAD_BYTES + role.role.len() + role.database.len();
-        if bytes > ROLES_BYTES_MAX {
+        if bytes > bytes_max {
             break;
         }
         documents.push(doc! { "role": &role.role, "db": &role.database });
@@ -50,7 +51,9 @@ impl SecurityState {
         let Some(log) = &self.audit_log else { return };
         uninterrupted(|| {
             for (number, event) in events.into_iter().enumerate() {
-                self.write_record(log, client, event, number < RECORDS_WITH_ROLES_MAX);
+                let roles_bytes_max =
+                    if number < FIRST_RECORDS { ROLES_BYTES_MAX } else { LATER_ROLES_BYTES_MAX };
+                self.write_record(log, client, event, roles_bytes_max);
             }
         });
     }
@@ -60,7 +63,7 @@ impl SecurityState {
         log: &AuditLog,
         client: Option<&Client>,
         event: AuditEvent,
-        lists_roles: bool,
+        roles_bytes_max: usize,
     ) {
         let connection = self.connection_uuid(client.map_or(0, |client| client.id));
         let end = |address: fn(&Client) -> Option<SocketAddr>| match client {
@@ -75,7 +78,7 @@ impl SecurityState {
         let user = client.and_then(|client| client.login.current());
         let users: Vec<Document> = user.iter().map(|user| user_document(&user.name)).collect();
         let rights = user.map(|user| user.cached_rights()).unwrap_or_default();
-        let roles = if lists_roles { role_documents(&rights.roles) } else { Vec::new() };
+        let roles = role_documents(&rights.roles, roles_bytes_max);
         let omitted_roles = rights.roles.len() - roles.len();
 
         let mut record = doc! {
