@@ -156,3 +156,10 @@ def test_copies_of_a_long_path_obey_the_memory_limit(request_name: str) -> None:
 
         client.hostile.command(COPIES[request_name], check=False)
         assert memory_mib(server) <= TOLERATED_MIB
+
+
+def test_command_that_was_not_authorised_is_not_audited_as_a_change(server: Server, audit_log: Path, owner: Client) -> None:
+    interruption = {"failCommands": ["dropDatabase"], "errorCode": 50}
+    with server.client(username="root", password="secret") as root, fail_point(root, "failCommand", "alwaysOn", **interruption):
+        assert not owner.other.command("dropDatabase", check=False)["ok"]
+    assert b'"atype":"dropDatabase"' not in audit_log.read_bytes()

@@ -86,6 +86,13 @@ impl<'a> AuditContext<'a> {
         Binary { subtype: BinarySubtype::Generic, bytes: encoded.to_vec() }.into()
     }
 
+    /// Returns whether the command has passed authorisation, without which it cannot have started.
+    fn is_authorized(&self) -> bool {
+        !self.security.access.is_enforced()
+            || matches!(self.command.authorization, Authorization::Anyone)
+            || self.operation.rights.get().is_some()
+    }
+
     /// Returns the full name of the command's collection, or its database if it names none.
     fn namespace(&self) -> String {
         let database = self.request.database();
@@ -166,7 +173,8 @@ impl<'a> AuditedCommand<'a> {
             Ok(reply) => reply.write_concern_error.is_some(),
             Err(error) => ends_command(error) || attached_write_concern_error(error).is_some(),
         };
-        let may_be_pending = is_unacknowledged || self.context.operation.check().is_err();
+        let is_interrupted = is_unacknowledged || self.context.operation.check().is_err();
+        let may_be_pending = is_interrupted && self.context.is_authorized();
         self.record_once(Ending { error: outcome.err(), may_be_pending });
     }
 
