@@ -25,6 +25,39 @@ fn names(document: &Document) -> Vec<&str> {
 }
 
 #[test]
+fn large_writes_leave_the_oplog_readable() {
+    let rig = Rig::primary();
+    let large = |id: &str| doc! {"_id": id, "text": "x".repeat((16 << 20) - 100 - id.len())};
+    let error_of = |command| {
+        let reply = rig.run("db", command);
+        let error = reply.get_array("writeErrors").ok()?[0].as_document()?;
+        error.get_i32("code").ok()
+    };
+
+    for (id_bytes, error) in [(14_000, None), (60_000, Some(10_334))] {
+        let [inserted, upserted, replaced] = ["a", "b", "c"].map(|letter| letter.repeat(id_bytes));
+        assert_eq!(error_of(doc! {"insert": "c", "documents": [large(&inserted)]}), error);
+
+        rig.ok("db", doc! {"insert": "c", "documents": [{"_id": &replaced}]});
+        for id in [upserted, replaced] {
+            let mut replacement = large(&id);
+            replacement.remove("_id");
+            let update = doc! {"q": {"_id": id}, "u": replacement, "upsert": true};
+            assert_eq!(error_of(doc! {"update": "c", "updates": [update]}), error);
+        }
+    }
+
+    let name = "n".repeat(9_000_000);
+    rig.index("db", "other", doc! {"key": {"a": 1}, "name": &name});
+    rig.ok("db", doc! {"dropIndexes": "other", "index": name});
+
+    let size = doc! {"$bsonSize": "$$ROOT"};
+    let entries = find(&rig, doc! {"projection": {"size": size}, "batchSize": 1_000});
+    let largest = entries.iter().map(|entry| entry.get_i32("size").unwrap()).max().unwrap();
+    assert!((16 << 20..=(16 << 20) + (16 << 10)).contains(&largest), "{largest}");
+}
+
+#[test]
 fn writes_appear_in_order() {
     let rig = Rig::primary();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "a": 1}, {"_id": 2.0, "a": 2}]});

@@ -7,7 +7,7 @@ use super::time_series::{check_measurement, with_sorted_meta};
 use super::{CommitBacklog, WriteContext};
 use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::{ChangeVerdict, DocumentRules, RowChange, rules_of};
-use quire_bson::validate::{STORED_LEVELS_MAX, USER_BYTES_MAX, is_nested_deeper_than};
+use quire_bson::validate::{BYTES_MAX, STORED_LEVELS_MAX, USER_BYTES_MAX, is_nested_deeper_than};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, ErrorDetailBudget, Result};
@@ -230,6 +230,7 @@ impl InsertState<'_, '_> {
         doc: &Arc<DocBuf>,
     ) -> Result<RowChange> {
         check_capped(collection, doc)?;
+        check_oplog_size(doc)?;
         check_measurement(collection, doc.as_raw())?;
         let doc = with_sorted_meta(collection, doc.as_raw()).map_or_else(|| doc.clone(), Arc::new);
         if !self.writer.bypass_validation {
@@ -274,6 +275,30 @@ pub(super) fn check_capped(collection: &Collection, doc: &DocBuf) -> Result<()> 
         return Ok(());
     }
     Err(CommandError::bad_value("object to insert exceeds cappedMaxSize"))
+}
+
+/// Rejects a document whose oplog entry, which repeats the `_id`, would be too large for the oplog's readers.
+pub(super) fn check_oplog_size(doc: &DocBuf) -> Result<()> {
+    /// More than the other fields of an oplog entry take, also in a transaction.
+    const ENTRY_OVERHEAD_BYTES: usize = 2 << 10;
+    const CONTENT_BYTES_MAX: usize = BYTES_MAX - ENTRY_OVERHEAD_BYTES;
+
+    let doc_bytes = doc.as_bytes().len();
+    if doc_bytes <= CONTENT_BYTES_MAX / 2 {
+        return Ok(());
+    }
+
+    let id_bytes = doc.as_raw().find("_id").map_or(0, |id| id.value_bytes().len());
+    if doc_bytes + id_bytes <= CONTENT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(CommandError::new(
+        Code::BSONObjectTooLarge,
+        format!(
+            "A document of {doc_bytes} bytes with an _id of {id_bytes} bytes does not fit into an \
+             oplog entry; use a shorter _id"
+        ),
+    ))
 }
 
 /// Validates a document and returns its stored form, with `_id` as the first field.

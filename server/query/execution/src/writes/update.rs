@@ -1,6 +1,7 @@
 //! The update statement.
 
 use super::WriteContext;
+use super::insert::check_oplog_size;
 use super::row_edit::{Edit, Editor, WriteKind, edit_all, edit_one};
 use super::selection::Selection;
 use super::time_series::{check_measurement, check_update};
@@ -53,6 +54,7 @@ impl Editor for UpdateEditor<'_> {
         let UpdateOutcome::Changed { doc, replaced_paths } = outcome else {
             return Ok(Edit::Unchanged);
         };
+        check_oplog_size(&doc)?;
         check_measurement(collection, doc.as_raw())?;
         if !self.writer.bypass_validation {
             rules.validate(collection, Some(before), doc.as_raw(), self.writer.constants)?;

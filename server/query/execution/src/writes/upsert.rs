@@ -42,6 +42,7 @@ pub(super) async fn upsert(
             rules.validate(&collection, None, doc.as_raw(), writer.constants)?;
         }
         super::insert::check_capped(&collection, &doc)?;
+        super::insert::check_oplog_size(&doc)?;
         let partial = rules.partial_of(doc.as_raw())?;
         let change = RowChange::Insert { doc: doc.clone(), partial };
         let id = doc.as_raw().get("_id").map_or(Bson::Null, RawValue::to_bson);

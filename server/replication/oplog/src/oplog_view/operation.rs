@@ -8,6 +8,7 @@ mod commands;
 mod time_series;
 mod transaction;
 
+use quire_bson::validate::USER_BYTES_MAX;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_consensus::Membership;
 use quire_documents::{
@@ -349,7 +350,10 @@ fn append_operation(b: &mut DocBuilder, operation: &Operation<'_>) {
             b.append_str("ns", &format!("{}.$cmd", target.namespace.database()));
             append_uuid(b, target);
             b.append_doc("o", o.as_raw());
-            if let Some(o2) = o2 {
+
+            // The previous state is not needed for replay, and must not make the entry unreadable.
+            let fits = |o2: &&DocBuf| o.as_bytes().len() + o2.as_bytes().len() <= USER_BYTES_MAX;
+            if let Some(o2) = o2.as_ref().filter(fits) {
                 b.append_doc("o2", o2.as_raw());
             }
         }
