@@ -125,7 +125,8 @@ mod tests {
         pause: fn() -> F,
     ) -> Vec<Arc<AtomicUsize>> {
         let counters = Vec::from_iter((0..20).map(|_| Arc::new(AtomicUsize::new(0))));
-        for counter in counters.iter().cloned() {
+        for counter in &counters {
+            let counter = Arc::clone(counter);
             runtime.spawn(async move {
                 loop {
                     counter.fetch_add(1, Ordering::Relaxed);
