@@ -163,3 +163,13 @@ def test_command_that_was_not_authorised_is_not_audited_as_a_change(server: Serv
     with server.client(username="root", password="secret") as root, fail_point(root, "failCommand", "alwaysOn", **interruption):
         assert not owner.other.command("dropDatabase", check=False)["ok"]
     assert b'"atype":"dropDatabase"' not in audit_log.read_bytes()
+
+
+def test_meta_field_is_not_copied_for_each_field_of_a_long_key() -> None:
+    key = {f"meta.{number:x}": True for number in range(700_000)}
+    with Server(*LIMIT) as server, server.client() as client:
+        client.hostile.create_collection("series", timeseries={"timeField": "t", "metaField": "m" * 1024})
+
+        reply = client.hostile.command("createIndexes", "system.buckets.series", indexes=[{"key": key, "name": "i"}], check=False)
+        assert not reply["ok"]
+        assert memory_mib(server) <= TOLERATED_MIB

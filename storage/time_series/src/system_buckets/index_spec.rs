@@ -4,6 +4,7 @@
 use crate::TimeSeries;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
+use quire_keys::FIELDS_MAX;
 
 /// Converts an index specification on the buckets collection to the equivalent one on the time
 /// series.
@@ -23,6 +24,11 @@ pub fn to_time_series_spec(series: TimeSeries<'_>, spec: RawDoc<'_>) -> Result<D
 }
 
 fn to_time_series_key(series: TimeSeries<'_>, key: RawDoc<'_>) -> Result<DocBuf> {
+    // Each field can expand to the name of the `metaField`. A field of the result has at most two in `key`.
+    if key.count() > 2 * FIELDS_MAX {
+        return Err(CommandError::location(13103, "too many compound keys"));
+    }
+
     let mut b = DocBuilder::new();
     for field in key {
         let path = field.key();

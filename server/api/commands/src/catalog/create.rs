@@ -161,6 +161,11 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
         Some(series) => quire_request::namespaces::namespace(namespace.database(), series)?,
         None => namespace,
     };
+    if options.is_series {
+        // `mongodump` reads the collection under this name, which must be valid too.
+        let buckets = format!("{SYSTEM_BUCKETS}{}", namespace.collection());
+        quire_request::namespaces::namespace(namespace.database(), &buckets)?;
+    }
     Ok(NewCollection { namespace, layout: options.layout(), options: options.normalised })
 }
 

@@ -79,6 +79,15 @@ fn update_cannot_make_a_measurement_too_large_for_a_bucket() {
 }
 
 #[test]
+fn name_of_the_buckets_must_be_valid() {
+    let rig = Rig::new();
+    let create = |length| doc! {"create": "n".repeat(length), "timeseries": {"timeField": "at"}};
+    rig.ok("db", create(237));
+    rig.ok("db", doc! {"find": format!("system.buckets.{}", "n".repeat(237))});
+    assert_eq!(rig.rejected("db", create(238)).0, 73);
+}
+
+#[test]
 fn time_series_copies_through_buckets() {
     let rig = Rig::new();
     filled(&rig);
