@@ -221,6 +221,30 @@ fn commit_succeeds_despite_write_concern_error() {
 }
 
 #[test]
+fn creations_must_fit_into_an_oplog_entry_with_a_document() {
+    let rig = rig();
+    let create =
+        |name, bytes| doc! { "create": name, "validator": { "$comment": "x".repeat(bytes) } };
+    let insert = doc! { "insert": "c", "documents": [{ "text": "x".repeat(16_777_000) }] };
+
+    let mut session = Session::new(&rig, 1);
+    session.ok(create("small", 100));
+    session.ok(insert.clone());
+    session.commit();
+
+    for (first, second) in [
+        (create("a", 100_000), insert.clone()),
+        (insert, create("a", 100_000)),
+        (create("a", 9_000_000), create("b", 9_000_000)),
+    ] {
+        session.next();
+        session.ok(first);
+        let reply = session.run(second).to_string();
+        assert!(reply.contains("create them before the transaction"), "{reply}");
+    }
+}
+
+#[test]
 fn transaction_reads_from_snapshot() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);

@@ -20,6 +20,7 @@ use super::{ApplyCost, ChangeVerdict, ConcurrencyControl, IdLocation, Lookup, Ro
 use crate::catalog_check::check_catalog_change;
 use crate::collection_cache::rules_of;
 use crate::local_failure;
+use quire_bson::validate::BYTES_MAX;
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexState, KEY_COST_MAX, Namespace, ReadView,
     RowLogging, SessionKey, UncommittedState,
@@ -47,6 +48,9 @@ const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
 
 /// The commit looks up the keys of a unique index that is being built again, under the sequencer's lock.
 const BUILDING_INDEX_KEYS_MAX: usize = 200_000;
+
+/// More than the fields that an operation has only in the oplog, such as its namespace and a collection's `idIndex`.
+const OPLOG_OVERHEAD_BYTES: usize = 640;
 
 pub struct Transaction {
     id: TransactionId,
@@ -86,6 +90,9 @@ pub struct Transaction {
     key_cost: usize,
     /// The number of keys that the transaction adds to unique indexes that are being built.
     building_index_keys: usize,
+    /// Upper bounds on the size in the oplog of all creations, and of any one change.
+    creation_oplog_bytes: usize,
+    change_oplog_bytes: usize,
     row_logging: RowLogging,
 }
 
@@ -244,6 +251,11 @@ impl Transaction {
     /// [`ConcurrencyControl::reserve_ids`].
     pub fn create(&mut self, effects: Vec<Effect>) -> Result<()> {
         check_catalog_change(self.catalog(), &effects)?;
+        let oplog_bytes =
+            effects.iter().map(|effect| effect.encoded_bytes() + OPLOG_OVERHEAD_BYTES);
+        self.creation_oplog_bytes += oplog_bytes.sum::<usize>();
+        self.check_first_oplog_entry()?;
+
         self.materialise_rows()?;
         self.state.apply(&effects).map_err(local_failure)?;
         self.add_bytes(&effects);
@@ -336,9 +348,14 @@ impl Transaction {
         if change.seen.is_none() {
             change.absent_at = Some(self.read_at());
         }
+        let (in_log, left_out) = change.effect_bytes();
+        // The oplog repeats the `_id`, which is one of the keys.
+        let oplog_bytes = in_log + change.longest_key_bytes() + OPLOG_OVERHEAD_BYTES;
+        self.change_oplog_bytes = self.change_oplog_bytes.max(oplog_bytes);
+        self.check_first_oplog_entry()?;
+
         self.last = self.last.next();
         let revision = self.last;
-        let (in_log, left_out) = change.effect_bytes();
         self.log_bytes = self.log_bytes.saturating_add(in_log);
         self.left_out_bytes = self.left_out_bytes.saturating_add(left_out);
         // The old row is logged only at commit, but already counts towards the
@@ -356,6 +373,19 @@ impl Transaction {
             self.materialise_rows()?;
         }
         Ok(ChangeVerdict::Accepted)
+    }
+
+    /// Creations have no timestamps of their own, so they share one oplog entry with the first change.
+    fn check_first_oplog_entry(&self) -> Result<()> {
+        let bytes = self.creation_oplog_bytes + self.change_oplog_bytes;
+        if self.creation_oplog_bytes == 0 || bytes <= BYTES_MAX {
+            return Ok(());
+        }
+        Err(CommandError::new(
+            Code::TransactionTooLarge,
+            "the transaction's new collections and indexes, together with its largest document, \
+             exceed 16 MB; create them before the transaction",
+        ))
     }
 
     fn count_building_index_keys(
@@ -415,6 +445,8 @@ impl ConcurrencyControl {
             left_out_bytes: 0,
             key_cost: 0,
             building_index_keys: 0,
+            creation_oplog_bytes: 0,
+            change_oplog_bytes: 0,
             row_logging,
         }
     }

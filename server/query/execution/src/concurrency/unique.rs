@@ -238,6 +238,12 @@ impl PreparedChange {
         key_bytes + self.locked_values().len() * VALUE_OVERHEAD_BYTES
     }
 
+    /// Returns the length of the longest of the change's unique keys and row key.
+    pub(super) fn longest_key_bytes(&self) -> usize {
+        let values = self.held.iter().chain(&self.released).map(|(_, value)| value);
+        values.chain(&self.row_key).map(Vec::len).max().unwrap_or(0)
+    }
+
     /// Reads the stored data that validating this change reads, for prefetching. Ignores the results.
     pub(super) fn read_inputs(&self, view: &ReadView, collection: &Collection) {
         if let Some(row_key) = &self.row_key {
