@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 from attacker import PASSWORD, USER, Connection
-from bson import Code
+from bson import Code, Regex
 from observers import LIMIT, TOLERATED_MIB, memory_mib
 from operands import Document
 
@@ -172,4 +172,20 @@ def test_meta_field_is_not_copied_for_each_field_of_a_long_key() -> None:
 
         reply = client.hostile.command("createIndexes", "system.buckets.series", indexes=[{"key": key, "name": "i"}], check=False)
         assert not reply["ok"]
+        assert memory_mib(server) <= TOLERATED_MIB
+
+
+@pytest.mark.parametrize(
+    "join",
+    [
+        {"$lookup": {"from": "items", "localField": "a", "foreignField": "n" * 20_000, "as": "joined"}},
+        {"$graphLookup": {"from": "items", "startWith": "$a", "connectFromField": "a", "connectToField": "n" * 20_000, "as": "joined"}},
+    ],
+    ids=["$lookup", "$graphLookup"],
+)
+def test_join_on_a_long_path_obeys_the_memory_limit(join: Document) -> None:
+    with Server(*LIMIT) as server, server.client(retryReads=False) as client:
+        client.hostile.items.insert_one({"a": [Regex(name) for name in NAMES]})
+
+        client.hostile.command("aggregate", "items", pipeline=[join], cursor={}, check=False)
         assert memory_mib(server) <= TOLERATED_MIB

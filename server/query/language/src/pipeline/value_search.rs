@@ -96,6 +96,8 @@ impl ValueSearch {
                         append_condition(branch, field, "$in", RawValue::Array(plain.as_raw()));
                     });
                     for value in others.as_raw() {
+                        // Each branch copies the path.
+                        yield_point();
                         branches.push_with(|branch| {
                             append_condition(branch, field, "$eq", value.value());
                         });
