@@ -189,3 +189,14 @@ def test_join_on_a_long_path_obeys_the_memory_limit(join: Document) -> None:
 
         client.hostile.command("aggregate", "items", pipeline=[join], cursor={}, check=False)
         assert memory_mib(server) <= TOLERATED_MIB
+
+
+def test_merge_on_nested_fields_obeys_the_memory_limit() -> None:
+    paths = [".".join("a" * depth) for depth in range(1, 33)]
+    pipeline = [{"$project": {paths[-1]: {"$concat": ["$text"] * 4}}}, {"$merge": {"into": "target", "on": paths}}]
+    with Server(*LIMIT) as server, server.client() as client:
+        client.hostile.items.insert_one({"text": HUGE})
+        client.hostile.target.create_index(paths, name="nested", unique=True)
+
+        assert not client.hostile.command("aggregate", "items", pipeline=pipeline, cursor={}, check=False)["ok"]
+        assert memory_mib(server) <= TOLERATED_MIB

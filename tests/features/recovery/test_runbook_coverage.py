@@ -33,7 +33,7 @@ ELSEWHERE = {
     "What happens near the limit": ["features/hostile/test_mechanisms.py::test_concurrent_expressions_share_one_limit"],
     "Find the operation that uses memory": ["features/hostile/test_mechanisms.py::test_current_op_shows_measured_memory"],
     "How CPUs are shared": ["features/hostile/test_mechanisms.py::test_one_database_cannot_take_all_threads"],
-    "CPU stalls": ["features/hostile/test_mechanisms.py::test_planted_loop_is_reported_and_fails_the_test"],
+    "CPU stalls": ["features/hostile/test_stalls.py::test_single_stall_is_reported_and_suspends_nothing"],
     "Login throttling": ["features/security/test_lockout.py::test_disconnecting_gives_no_more_guesses_or_log_lines"],
     "Take a heap profile": ["features/release/test_monitoring.py::test_heap_profile_contains_a_leak"],
     "Safety rules": [

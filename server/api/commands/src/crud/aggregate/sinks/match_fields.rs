@@ -3,6 +3,7 @@
 use quire_bson::{DocBuf, DocBuilder, ObjectId, RawDoc, RawValue};
 use quire_documents::{Catalog, FieldOrder, Index, Namespace};
 use quire_errors::{CommandError, Result};
+use quire_query::interruption::checkpoint;
 use quire_query::{Constants, ValueOrder, Vocabulary, check_field_path};
 use std::collections::HashSet;
 
@@ -106,6 +107,8 @@ impl MatchFields {
     pub(super) fn filter(&self, doc: RawDoc<'_>) -> Result<DocBuf> {
         let mut filter = DocBuilder::new();
         for field in &self.fields {
+            // Nested fields copy the same value.
+            checkpoint()?;
             let value = self.value_at(doc, field)?;
             filter.append_with(field, |equals| {
                 equals.append("$eq", value);
