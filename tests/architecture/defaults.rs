@@ -51,7 +51,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/query/execution/src/capped_trim.rs", 1, "a lost batch deleted nothing and is planned again"),
     ("server/query/execution/src/concurrency/capped.rs", 2, "clamps a negative limit; a ControlFlow"),
     ("server/query/execution/src/concurrency/duplicate_key.rs", 1, "an error's text"),
-    ("server/query/execution/src/concurrency/unique.rs", 3, "a document without _id; prefetches, which validation repeats"),
+    ("server/query/execution/src/concurrency/unique.rs", 4, "a document without _id; a change without keys; prefetches, which validation repeats"),
     ("server/query/execution/src/writes/insert.rs", 1, "clamps a negative limit"),
     ("server/search/analysis/src/builtin.rs", 1, "a language without stop words"),
     ("server/search/analysis/src/char_filter.rs", 1, "the end of the text"),

@@ -48,7 +48,7 @@ fn large_writes_leave_the_oplog_readable() {
     }
 
     let name = "n".repeat(9_000_000);
-    rig.index("db", "other", doc! {"key": {"a": 1}, "name": &name});
+    rig.ok("db", doc! {"createIndexes": "other", "indexes": [{"key": {"a": 1}, "name": &name}]});
     rig.ok("db", doc! {"dropIndexes": "other", "index": name});
 
     let size = doc! {"$bsonSize": "$$ROOT"};
