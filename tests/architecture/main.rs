@@ -12,6 +12,7 @@ mod names;
 mod sources;
 mod spawns;
 mod storage_access;
+mod unwinding;
 mod wording;
 
 use std::path::{Path, PathBuf};

@@ -2,16 +2,11 @@
 
 use std::cell::Cell;
 use std::ptr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 
 /// How much a thread may allocate before it should check its memory limit again.
 const STEP_BYTES: usize = 1 << 20;
-
-/// How much a thread may allocate without such a check before the overrun hook is called.
-const OVERRUN_BYTES: usize = 8 << 20;
-
-static OVERRUN_HOOK: OnceLock<extern "C" fn()> = OnceLock::new();
 
 // These have no destructors, so the allocator can use them while a thread starts or exits.
 thread_local! {
@@ -162,24 +157,14 @@ pub fn start_step() {
     ALLOCATED_IN_STEP.set(0);
 }
 
-/// Sets the function that the allocator calls while a thread has charged over 8 MiB since its last
-/// [`start_step`], unless one is already set. It may block, but must not allocate. Its calling convention
-/// keeps a panic from unwinding through the allocator.
-#[inline]
-pub fn set_overrun_hook(hook: extern "C" fn()) {
-    OVERRUN_HOOK.get_or_init(|| hook);
-}
-
 /// Ends an overrun on this thread, without affecting [`has_allocated_step`].
 #[inline]
 pub fn clear_overrun() {
     ALLOCATED_IN_STEP.set(ALLOCATED_IN_STEP.get().min(STEP_BYTES));
 }
 
-pub(crate) fn report_overrun() {
-    if let Some(hook) = OVERRUN_HOOK.get().filter(|_| ALLOCATED_IN_STEP.get() > OVERRUN_BYTES) {
-        hook();
-    }
+pub(crate) fn allocated_in_step() -> usize {
+    ALLOCATED_IN_STEP.get()
 }
 
 #[inline]

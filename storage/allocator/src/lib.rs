@@ -6,16 +6,20 @@
 //!
 //! Accounts stay at zero in a program whose global allocator is not a [`TrackingAllocator`].
 
+// The only unstable feature in Quire. `.cargo/config.toml` permits it for this crate.
+#![feature(alloc_error_hook)]
+
 mod account;
 #[cfg(feature = "jemalloc")]
 pub mod jemalloc;
+mod overrun;
 mod samples;
 mod slabs;
 mod tracking;
 
 pub use account::{
-    ExternalMemory, MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook, start_step,
-    unattributed,
+    ExternalMemory, MemoryAccount, clear_overrun, has_allocated_step, start_step, unattributed,
 };
+pub use overrun::{OverrunPolicy, infallible};
 pub use samples::{FragmentationScan, ScanScope};
 pub use tracking::TrackingAllocator;

@@ -5,7 +5,7 @@
 //! address. Freeing memory repeats that decision, and so needs neither a header nor a lookup for
 //! the allocations that were not sampled.
 
-use crate::account::{MemoryAccount, report_overrun};
+use crate::account::MemoryAccount;
 use crate::slabs::SlabOccupancy;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -67,10 +67,11 @@ pub(crate) fn insert(address: usize, size: usize, occupancy: OccupancyQuery) {
         owner.add(size.max(PERIOD_BYTES));
         samples.insert(address, Sample { owner, occupancy, pinned_bytes: 0 })
     });
+}
 
-    if !IN_TABLE.get() {
-        report_overrun();
-    }
+/// Returns whether the table itself is allocating on this thread.
+pub(crate) fn is_in_table() -> bool {
+    IN_TABLE.get()
 }
 
 /// Credits a sampled allocation to its owner. Call it before the allocation is freed.

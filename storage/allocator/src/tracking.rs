@@ -1,9 +1,11 @@
 //! The allocator that reports allocations to the table of samples.
 
 use crate::account::charges_unevictable;
+use crate::overrun::is_refused;
 use crate::samples;
 use crate::slabs::SlabAllocator;
 use std::alloc::{GlobalAlloc, Layout};
+use std::ptr;
 
 /// Wraps an allocator, and attributes its memory to [`crate::MemoryAccount`]s.
 pub struct TrackingAllocator<A>(pub A);
@@ -50,6 +52,9 @@ unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
             // SAFETY: the caller upholds the same contract.
             return unsafe { Segregated(&self.0).alloc(layout) };
         }
+        if is_refused(layout, layout.size()) {
+            return ptr::null_mut();
+        }
 
         // SAFETY: the caller upholds the same contract.
         track::<A>(unsafe { self.0.alloc(layout) }, layout.size())
@@ -60,6 +65,9 @@ unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
         if charges_unevictable() {
             // SAFETY: the caller upholds the same contract.
             return unsafe { Segregated(&self.0).alloc_zeroed(layout) };
+        }
+        if is_refused(layout, layout.size()) {
+            return ptr::null_mut();
         }
 
         // SAFETY: the caller upholds the same contract.
@@ -78,6 +86,9 @@ unsafe impl<A: SlabAllocator> GlobalAlloc for TrackingAllocator<A> {
         if charges_unevictable() {
             // SAFETY: the caller upholds the same contract.
             return unsafe { Segregated(&self.0).realloc(pointer, layout, new_size) };
+        }
+        if is_refused(layout, new_size.saturating_sub(layout.size())) {
+            return ptr::null_mut();
         }
 
         untrack(pointer, layout.size());

@@ -68,7 +68,8 @@ impl<K: Hash + Eq, V: Clone> BudgetedCache<K, V> {
             contents.bytes -= evicted.bytes;
         }
 
-        contents.entries.put(key, Entry { value, bytes });
+        // The list and the map would disagree if the map failed to grow.
+        quire_allocator::infallible(|| contents.entries.put(key, Entry { value, bytes }));
         contents.bytes += bytes;
         debug_assert!(contents.bytes <= self.budget_bytes || contents.entries.len() == 1);
     }

@@ -9,7 +9,7 @@
 //! - **Buffers.** RocksDB lends a buffer exclusively for one read. It is initialised before it becomes
 //!   a slice, and the returned length is limited to its size. Paths and messages end in a zero byte.
 //! - **Unwinding.** A panic in an `extern "C"` function aborts the process, as does an exception in
-//!   the `noexcept` functions that Rust calls.
+//!   the `noexcept` functions that Rust calls. The callbacks' allocations are therefore [`infallible`].
 //! - **Layout.** `hook.cc` repeats `Outcome`, `Callbacks` and RocksDB's private `rocksdb_env_t`, and
 //!   the other files its `rocksdb_options_t` and `rocksdb_iterator_t`. Compare these with `db/c.cc` when upgrading RocksDB.
 
@@ -19,6 +19,7 @@ mod partial_seek;
 pub use block_cache::evict_excess_blocks;
 pub use partial_seek::{SeekEnd, partial_seek};
 
+use quire_allocator::infallible;
 use std::ffi::{CStr, OsStr, c_char, c_void};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -109,7 +110,7 @@ unsafe extern "C" fn open(
 ) -> Option<Box<Reader>> {
     // SAFETY: `path` is the `c_str()` of a string that outlives this call.
     let path = to_path(unsafe { CStr::from_ptr(path) });
-    outcome.record(files.open(path)).map(Box::new)
+    infallible(|| outcome.record(files.open(path)).map(Box::new))
 }
 
 unsafe extern "C" fn notify(
@@ -120,7 +121,7 @@ unsafe extern "C" fn notify(
 ) {
     // SAFETY: `path` is the `c_str()` of a string that outlives this call.
     let path = to_path(unsafe { CStr::from_ptr(path) });
-    outcome.record(if is_added { files.add(path) } else { files.remove(path) });
+    infallible(|| outcome.record(if is_added { files.add(path) } else { files.remove(path) }));
 }
 
 unsafe extern "C" fn read(
@@ -144,7 +145,10 @@ unsafe extern "C" fn read(
         (false, true) => TableRead::Compaction,
         (false, false) => TableRead::Normal,
     };
-    outcome.record(reader.read(offset, buffer, kind)).map_or(0, |filled| filled.min(length))
+    let filled = infallible(|| outcome.record(reader.read(offset, buffer, kind)));
+    filled.map_or(0, |filled| filled.min(length))
 }
 
-extern "C" fn release<T>(_: Box<T>) {}
+extern "C" fn release<T>(owned: Box<T>) {
+    infallible(|| drop(owned));
+}

@@ -43,7 +43,7 @@ pub fn partial_seek(db: &DB, family: &str, reads: &ReadOptions, is_forward: bool
 
 unsafe extern "C" fn receive_key(target: *mut c_void, key: *const u8, length: usize) {
     // SAFETY: `target` is the `SeekEnd` of `partial_seek`, and `key` is the data of a live C++ string.
-    unsafe {
-        *target.cast::<SeekEnd>() = SeekEnd::At(std::slice::from_raw_parts(key, length).to_vec());
-    }
+    let (end, key) =
+        unsafe { (&mut *target.cast::<SeekEnd>(), std::slice::from_raw_parts(key, length)) };
+    *end = SeekEnd::At(quire_allocator::infallible(|| key.to_vec()));
 }

@@ -50,5 +50,5 @@ type Result<T> = std::result::Result<T, GeometryError>;
 /// Runs an S2 computation, returning `None` if it panics. A shape that trips an S2 assertion is
 /// then rejected or unmatched instead of crashing the server.
 fn catch_panic<T>(compute: impl FnOnce() -> T) -> Option<T> {
-    catch_unwind(AssertUnwindSafe(compute)).ok()
+    quire_allocator::infallible(|| catch_unwind(AssertUnwindSafe(compute)).ok())
 }

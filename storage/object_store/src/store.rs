@@ -202,7 +202,10 @@ fn block_on<T>(request: impl Future<Output = Result<T, Error>>) -> BucketResult<
     let runtime = RUNTIME
         .as_ref()
         .map_err(|error| BucketError::Other(format!("cannot start threads: {error}")))?;
-    Ok(tokio::task::block_in_place(|| runtime.block_on(request))?)
+
+    // An abort could poison the locks of the shared HTTP client.
+    let wait = || quire_allocator::infallible(|| runtime.block_on(request));
+    Ok(tokio::task::block_in_place(wait)?)
 }
 
 impl Bucket for Client {

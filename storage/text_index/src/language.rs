@@ -101,7 +101,8 @@ impl TextLanguage {
         };
         // If a generated stemmer panics, use the word unchanged. This is deterministic on all
         // members and avoids a crash loop.
-        let stem = catch_unwind(|| Stemmer::new(known.stemmer).stem(word));
+        let stem =
+            quire_allocator::infallible(|| catch_unwind(|| Stemmer::new(known.stemmer).stem(word)));
         stem.unwrap_or(Cow::Borrowed(word))
     }
 

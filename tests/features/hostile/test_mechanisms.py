@@ -105,8 +105,9 @@ def script(body: str) -> Document:
     return computing({"$function": {"body": f"function () {{ {body} }}", "args": [], "lang": "js"}})
 
 
-def test_planted_allocation_is_cancelled(client: Client) -> None:
-    with running(client, {"quireDefect": "allocate"}, 10, "admin") as codes:
+@pytest.mark.parametrize("defect", ["allocate", "copy"])
+def test_planted_allocation_is_cancelled(client: Client, defect: str) -> None:
+    with running(client, {"quireDefect": defect}, 10, "admin") as codes:
         eventually(lambda: len(codes) == 10, "all requests to fail")
     assert set(codes) == {OVERLOADED}
     assert isolation(client)["operationsCancelled"] == 10

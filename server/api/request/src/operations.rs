@@ -373,6 +373,18 @@ impl Supervisor for Operation {
         self.check_growth()
     }
 
+    fn may_allocate(&self, bytes: usize) -> bool {
+        self.is_memory_exempt()
+            || self.memory.as_ref().is_none_or(|budget| budget.has_room(self, bytes))
+    }
+
+    fn on_refused_allocation(&self) -> CommandError {
+        if let Some(budget) = self.memory.as_ref().filter(|_| !self.is_stopped()) {
+            budget.consumers.cancel(self);
+        }
+        self.out_of_memory_error()
+    }
+
     fn tenant(&self) -> Tenant {
         self.tenant
     }

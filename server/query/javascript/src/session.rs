@@ -13,6 +13,7 @@ use quire_bson::validate::BYTES_MAX;
 use quire_bson::{ArrayBuilder, Bson, DocumentLimits, RawDoc};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{ChildMemory, FairPermit, FairSemaphore, MemoryBudget, PermitDuration, Tenant};
+use quire_query::abort::AbortShield;
 use quire_query::interruption::note_blocked;
 use quire_query::scripts::{Check, Script, ScriptEngine, Scripts};
 use quire_tasks::block_until;
@@ -152,6 +153,8 @@ impl Session {
             })
         })?;
         if !reply.payload.is_empty() {
+            // An abort would poison the `Once`.
+            let _shield = AbortShield::raise();
             WARNING.call_once(|| {
                 tracing::warn!(
                     target: "QUERY",

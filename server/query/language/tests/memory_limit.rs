@@ -2,7 +2,7 @@
 //!
 //! These tests have their own program, because they replace the global allocator.
 
-use quire_allocator::{MemoryAccount, TrackingAllocator, unattributed};
+use quire_allocator::{MemoryAccount, TrackingAllocator, infallible, unattributed};
 use quire_bson::{Bson, DocBuf, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::{MemoryBudget, MemoryProbe, ProcessMemory};
@@ -10,6 +10,7 @@ use quire_query::abort::{AbortShield, catch_abort};
 use quire_query::background_job::run_job;
 use quire_query::interruption::{Supervisor, checkpoint, supervised};
 use std::alloc::System;
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::hint::black_box;
 use std::panic::resume_unwind;
 use std::pin::pin;
@@ -38,6 +39,9 @@ static SMALL_BUDGET: LazyLock<Arc<MemoryBudget>> = LazyLock::new(|| {
     Arc::new(MemoryBudget::in_process(LIMIT, ProcessMemory::new(LIMIT, Box::new(EmptyProcess))))
 });
 
+/// The limit at which the allocator stops code that never checks.
+const LAST_RESORT: usize = 128 << 20;
+
 struct Limited(MemoryAccount);
 
 impl Supervisor for Limited {
@@ -60,6 +64,14 @@ impl Supervisor for Limited {
             true => Ok(()),
             false => Err(CommandError::new(Code::ExceededMemoryLimit, "over the limit")),
         }
+    }
+
+    fn may_allocate(&self, bytes: usize) -> bool {
+        self.0.bytes() + bytes <= LAST_RESORT
+    }
+
+    fn on_refused_allocation(&self) -> CommandError {
+        CommandError::new(Code::ExceededMemoryLimit, "refused")
     }
 }
 
@@ -118,6 +130,65 @@ fn without_an_abort_the_next_checkpoint_fails() {
         checkpoint()
     });
     assert!(outcome.is_err());
+}
+
+#[test]
+fn allocator_aborts_code_that_never_checks() {
+    // Each of these would allocate about 400 MB.
+    let name = "x".repeat(1000);
+    let counts = || 0..400_000_u64;
+    let hoarders: [(&str, &dyn Fn()); 7] = [
+        ("clones", &|| drop(black_box(vec![name.clone(); 400_000]))),
+        ("one string", &|| drop(black_box(String::from_iter(counts().map(|_| name.as_str()))))),
+        ("one buffer", &|| drop(black_box(vec![0_u8; 400 << 20]))),
+        ("queue", &|| drop(black_box(VecDeque::from_iter(counts().map(|n| [n; 125]))))),
+        ("hash table", &|| drop(black_box(HashSet::<_>::from_iter(counts().map(|n| [n; 125]))))),
+        ("formatting", &|| drop(black_box(Vec::from_iter(counts().map(|n| format!("{name}{n}")))))),
+        ("tree", &|| {
+            let mut tree = BTreeMap::new();
+            counts().for_each(|n| drop(tree.insert(n, name.clone())));
+            black_box(tree);
+        }),
+    ];
+
+    for (kind, hoard) in hoarders {
+        let account = MemoryAccount::default();
+        let error = run_limited(&account, || catch_abort(hoard)).expect_err(kind);
+
+        assert_eq!(error.message(), "refused", "{kind}");
+        assert!(account.peak_bytes() < LAST_RESORT + (1 << 20), "{kind}: {}", account.peak_bytes());
+        assert_eq!(account.bytes(), 0, "{kind}");
+    }
+}
+
+#[test]
+fn allocator_spares_nodes_and_protected_code() {
+    let allocate = || drop(black_box(vec![0_u8; 2 * LAST_RESORT]));
+    let outcome = run_limited(&MemoryAccount::default(), || {
+        // Nothing would catch an abort here.
+        allocate();
+
+        catch_abort(|| {
+            infallible(allocate);
+            unattributed(allocate);
+            MemoryAccount::unevictable().enter(allocate);
+
+            let shield = AbortShield::raise();
+            let _held = black_box(vec![0_u8; 2 * LAST_RESORT]);
+            drop(shield);
+
+            let mut tree = BTreeMap::new();
+            (0..100_000).for_each(|n| _ = tree.insert(n, n));
+            black_box(tree);
+        })
+    });
+    outcome.unwrap();
+}
+
+#[test]
+fn allocation_that_the_system_refuses_aborts_only_the_operation() {
+    let allocate = || drop(black_box(Vec::<u8>::with_capacity(1 << 60)));
+    assert!(run_limited(&MemoryAccount::default(), || catch_abort(allocate)).is_err());
 }
 
 #[test]

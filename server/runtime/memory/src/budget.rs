@@ -151,6 +151,22 @@ impl MemoryBudget {
         self.consumers.enforce(&self.process, growing);
     }
 
+    /// Returns whether `consumer` can allocate `bytes` more without exceeding the limit of the process, or that of
+    /// all operations by itself. Runs inside the allocator, so it neither allocates nor takes a lock.
+    pub fn has_room(&self, consumer: &dyn MemoryConsumer, bytes: usize) -> bool {
+        let Some(used_bytes) = consumer.memory_bytes() else { return true };
+        let needed_bytes = used_bytes.saturating_add(bytes);
+        if needed_bytes > self.consumers.bytes_max() {
+            return false;
+        }
+
+        // The last measurement may lack all of the consumer's memory. Repeat it only if that matters.
+        if !self.process.has_room(needed_bytes) {
+            self.process.measure(|_| false);
+        }
+        self.process.has_room(bytes)
+    }
+
     pub fn shares(&self) -> impl Iterator<Item = MemoryShare> {
         MemoryUser::ALL.into_iter().zip(&self.users).map(|(user, share)| MemoryShare {
             user,

@@ -69,6 +69,10 @@ impl MemoryConsumers {
         self.measured_bytes.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
     pub fn cancellations(&self) -> u64 {
         self.cancellations.load(Ordering::Relaxed)
     }
@@ -152,7 +156,8 @@ impl MemoryConsumers {
         }
     }
 
-    fn cancel(&self, consumer: &dyn MemoryConsumer) {
+    /// Cancels an operation, and counts it.
+    pub fn cancel(&self, consumer: &dyn MemoryConsumer) {
         self.cancellations.fetch_add(1, Ordering::Relaxed);
         consumer.cancel();
     }

@@ -19,7 +19,7 @@ const CACHE_PARTS: usize = 4;
 
 /// The operating system and the allocator.
 pub trait MemoryProbe: fmt::Debug + Send + Sync {
-    /// Returns the resident memory of this process, without its children.
+    /// Returns the resident memory of this process, without its children. Must not allocate.
     fn resident_bytes(&self) -> usize;
 
     /// Makes the allocator return its free pages to the operating system.
@@ -110,6 +110,10 @@ impl ProcessMemory {
         let excess = used.saturating_sub(self.part(SHRINK_CACHES_PERCENT));
         let minimum = configured.min(self.limit_bytes / 2) / CACHE_PARTS;
         current.min(self.limit_bytes).saturating_sub(excess).max(minimum)
+    }
+
+    pub(crate) fn has_room(&self, bytes: usize) -> bool {
+        self.used_bytes().saturating_add(bytes) <= self.limit_bytes
     }
 
     /// Returns whether a few operations could exhaust the remaining memory between two checks.

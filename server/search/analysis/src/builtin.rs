@@ -26,7 +26,7 @@ const ITALIAN_ARTICLES: &[&str] = &[
 static CJK_STOP_WORDS: LazyLock<Arc<WordSet>> = LazyLock::new(|| {
     let mut words = [ENGLISH_STOP_WORDS, &["s", "t", "www"]].concat();
     words.retain(|&word| word != "an");
-    Arc::new(WordSet::new(&words, false))
+    quire_allocator::infallible(|| Arc::new(WordSet::new(&words, false)))
 });
 
 static LANGUAGES: [Language; 24] = [

@@ -11,7 +11,8 @@ pub(crate) fn snowball(algorithm: Algorithm, word: &str) -> String {
         return word.to_owned();
     }
     // A panic in a generated stemmer must not make a document impossible to index.
-    catch_unwind(|| Stemmer::new(algorithm).stem(word)).unwrap_or(word.into()).into_owned()
+    let stem = quire_allocator::infallible(|| catch_unwind(|| Stemmer::new(algorithm).stem(word)));
+    stem.unwrap_or(word.into()).into_owned()
 }
 
 /// Snowball implements Porter's paper. Lucene follows the reference implementation, whose

@@ -215,7 +215,7 @@ impl ScanCache {
         let from = draft.from().to_vec();
         let make = |since| ScanPage::new(draft, to.to_vec(), since, area.number, charge);
         if let Some(page) = unattributed(|| area.admit((&from, to), snapshot, make)) {
-            self.enqueue(&page);
+            unattributed(|| self.enqueue(&page));
             self.budget.resize_block_cache();
         }
     }

@@ -24,6 +24,7 @@ use super::read::successor;
 use crate::cold_reads::{ValueBound, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
+use quire_allocator::infallible;
 use quire_file_hook::{SeekEnd, partial_seek};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::{Bound, ControlFlow};
@@ -217,17 +218,21 @@ impl Store {
     /// empty. Errors are ignored, because the scan reports any that affect its snapshot.
     fn probe(&self, scan: (Space, Direction), keys: &KeyInterval) {
         let Some(keys) = self.empty.begin_probe(scan, keys) else { return };
-        let end =
-            self.seek(self.without_waiting(ignoring_range_tombstones()), STEP_ENTRIES, scan, &keys);
 
-        // The iterator's state is no newer than this.
-        let since = self.db.latest_sequence_number();
-        let found = match &end {
-            SeekEnd::At(key) => Some((since, Some(key.as_slice()))),
-            SeekEnd::Exhausted => Some((since, None)),
-            SeekEnd::Failed => None,
-        };
-        self.empty.end_probe(scan.0, found);
+        // A probe that never ends would prevent all later ones.
+        infallible(|| {
+            let reads = self.without_waiting(ignoring_range_tombstones());
+            let end = self.seek(reads, STEP_ENTRIES, scan, &keys);
+
+            // The iterator's state is no newer than this.
+            let since = self.db.latest_sequence_number();
+            let found = match &end {
+                SeekEnd::At(key) => Some((since, Some(key.as_slice()))),
+                SeekEnd::Exhausted => Some((since, None)),
+                SeekEnd::Failed => None,
+            };
+            self.empty.end_probe(scan.0, found);
+        });
     }
 
     /// Seeks the first visible key of `keys`, but stops after `limit` invisible entries.

@@ -20,6 +20,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Either, race};
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_privileges::AccessTarget;
+use quire_query::abort::AbortShield;
 use quire_request::command::PrivilegeAction::{self, CreateCollection, CreateIndex, Find, Insert};
 use quire_request::command::{
     AccessRequest, Audit, Authorization, DataUse, RequiredPrivileges, Resource,
@@ -326,6 +327,8 @@ async fn recover_collections(
     let sequencer = context.catalog_writer(&names[0], DESTINATION_ACTIONS)?;
     Replacement::complete_all(sequencer, context.server.as_ref(), &temporaries, &views).await?;
 
+    // The collections exist, so their audit events must follow.
+    let _shield = AbortShield::raise();
     for name in &names {
         let param = doc! { "ns": name.to_string() };
         let event = AuditEvent { kind: "createCollection", param, result: 0 };

@@ -8,6 +8,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, QueryStep, TimeSlice, Watch};
 use quire_memory::{MemoryBudget, unattributed};
 use quire_query::PipelineRow;
+use quire_query::abort::AbortShield;
 use quire_query::pipeline::{Flow, Stopped};
 use quire_request::reply::Reply;
 use quire_request::reply_memory::ReplyMemory;
@@ -274,6 +275,9 @@ pub async fn open_cursor(
 }
 
 pub fn reply(context: &Context<'_>, batch: ReplyBatch, id: i64, namespace: &str) -> Reply {
+    // The cursor has advanced, so a failure would lose the batch.
+    let _shield = AbortShield::raise();
+
     let metrics = &context.operation.stats;
     metrics.returned.fetch_add(batch.count(), Ordering::Relaxed);
     context.server.counters().docs_returned.fetch_add(batch.count(), Ordering::Relaxed);

@@ -19,7 +19,7 @@ const BUFFER_BYTES: usize = 512 << 10;
 
 pub const COMMAND: Command = Command::new(
     "quireDefect",
-    "With 'allocate', allocates without accounting; with 'hold', keeps 512 KiB until it is killed; with 'leak', leaks 512 KiB; with 'spin', computes for afterMillis with checkpoints, and then for forMillis without",
+    "With 'allocate' or 'copy', decodes documents or copies a string without accounting; with 'hold', keeps 512 KiB until it is killed; with 'leak', leaks 512 KiB; with 'spin', computes for afterMillis with checkpoints, and then for forMillis without",
     OVER_ALL_DATABASES,
     Audit::None,
     DataUse::Inspects,
@@ -35,6 +35,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
     match context.target() {
         RawValue::String("allocate") => allocate(),
+        RawValue::String("copy") => {
+            black_box(vec!["x".repeat(1000); 2_000_000]);
+        }
         RawValue::String("hold") => {
             let _buffer = black_box(vec![1_u8; BUFFER_BYTES]);
             pending::<()>().await;
@@ -48,7 +51,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         }
         _ => {
             return Err(CommandError::bad_value(
-                r#"quireDefect must be "allocate", "hold", "leak" or "spin""#,
+                r#"quireDefect must be "allocate", "copy", "hold", "leak" or "spin""#,
             ));
         }
     }

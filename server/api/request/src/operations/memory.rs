@@ -47,12 +47,16 @@ impl Operation {
         self.stats.catalog.lock().upgrade()
     }
 
-    /// Makes the operation a candidate for cancellation if it has measurable memory. Returns
-    /// whether it has. Commits and aborts are exempt, because they free a transaction's memory.
+    /// Returns whether the operation is a commit or an abort, which frees a transaction's memory.
+    pub(super) fn is_memory_exempt(&self) -> bool {
+        self.command.admission == Admission::Ahead
+    }
+
+    /// Makes the operation a candidate for cancellation if it has measurable memory and is not exempt. Returns
+    /// whether it is one.
     pub fn register_as_consumer(&self) -> bool {
         let Some(budget) = &self.memory else { return false };
-        let is_exempt = self.command.admission == Admission::Ahead;
-        if is_exempt || self.memory_bytes().is_none_or(|bytes| bytes == 0) {
+        if self.is_memory_exempt() || self.memory_bytes().is_none_or(|bytes| bytes == 0) {
             return false;
         }
 
@@ -65,7 +69,7 @@ impl Operation {
     pub fn evict(&self) {
         if self.is_executed.load(Ordering::SeqCst) {
             self.stop(Stop::Killed);
-        } else if self.command.admission != Admission::Ahead && !self.is_stopped() {
+        } else if !self.is_memory_exempt() && !self.is_stopped() {
             self.cancel();
         }
     }
@@ -122,6 +126,7 @@ impl MemoryConsumer for Operation {
             command = self.command.name,
             ns = self.namespace,
             memoryBytes = self.account.footprint_bytes(),
+            peakMemoryBytes = self.account.peak_bytes(),
             "Cancelled an operation to stay within the memory limit"
         );
         self.stop(Stop::OutOfMemory);

@@ -2,7 +2,7 @@
 
 use super::Operation;
 use crate::compute_pool::ComputeFuture;
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_memory::{MemoryBudget, Tenant};
 use quire_query::abort::catch_abort;
@@ -59,6 +59,14 @@ impl Supervisor for ReportSupervisor {
             return Ok(());
         }
         self.operation.on_growth()
+    }
+
+    fn may_allocate(&self, bytes: usize) -> bool {
+        self.operation.may_allocate(bytes)
+    }
+
+    fn on_refused_allocation(&self) -> CommandError {
+        self.operation.on_refused_allocation()
     }
 
     fn tenant(&self) -> Tenant {

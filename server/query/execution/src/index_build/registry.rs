@@ -8,6 +8,7 @@ use crate::Watch;
 use crate::wait::Signal;
 use parking_lot::Mutex;
 use quire_documents::{CollectionId, IndexId};
+use quire_query::abort::AbortShield;
 use std::collections::HashSet;
 
 #[derive(Debug, Default)]
@@ -90,6 +91,7 @@ impl IndexBuildGuard<'_> {
 
 impl Drop for IndexBuildGuard<'_> {
     fn drop(&mut self) {
+        let _shield = AbortShield::raise();
         let outcome = self.outcome.unwrap_or_else(|| self.outcome_of_interruption());
 
         let mut state = self.registry.state.lock();

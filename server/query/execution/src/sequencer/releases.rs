@@ -6,6 +6,7 @@
 use super::{Sequencer, State};
 use crate::concurrency::TransactionId;
 use quire_documents::CollectionId;
+use quire_query::abort::AbortShield;
 
 #[derive(Clone, Copy)]
 pub(super) enum Release {
@@ -19,6 +20,7 @@ pub(super) enum Release {
 
 impl Sequencer {
     pub(super) fn release(&self, release: Release) {
+        let _shield = AbortShield::raise();
         let is_first = {
             let mut releases = self.releases.lock();
             releases.push(release);

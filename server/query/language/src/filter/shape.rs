@@ -1,7 +1,6 @@
 //! Filter shapes: a filter's structure with its values removed.
 
 use super::{Filter, is_operator_document};
-use crate::limits::abort::abort_point;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 
 impl Filter {
@@ -15,7 +14,6 @@ impl Filter {
 
 fn append(shape: &mut DocBuilder, conditions: RawDoc<'_>) {
     for condition in conditions {
-        abort_point();
         let name = condition.key();
         match condition.value() {
             RawValue::Array(branches) if matches!(name, "$and" | "$or" | "$nor") => {

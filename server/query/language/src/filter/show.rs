@@ -7,7 +7,6 @@
 use super::array::ElemMatch;
 use super::node::{FieldPredicate, FilterNode};
 use super::predicate::Predicate;
-use crate::limits::abort::abort_point;
 use quire_bson::{DocBuilder, RawValue};
 
 pub(super) fn node(node: &FilterNode, out: &mut DocBuilder) {
@@ -63,9 +62,6 @@ fn list(name: &str, branches: &[FilterNode], out: &mut DocBuilder) {
 }
 
 pub(super) fn field(field: &FieldPredicate, out: &mut DocBuilder) {
-    // Predicates share their path, so the output can be much larger than the filter.
-    abort_point();
-
     match &field.predicate {
         Predicate::Never => {
             out.append_i32("$alwaysFalse", 1);

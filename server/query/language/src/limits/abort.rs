@@ -5,18 +5,24 @@
 //! is an abort point, so code that must not stop between two updates of shared state, and that decodes
 //! in between, holds an [`AbortShield`]. Work that runs under no account, such as applying a log entry
 //! on the proposer's thread, is never aborted.
+//!
+//! The last resort for code that reaches no abort point is the allocator. After 8 MiB without a check, it
+//! refuses strings and large buffers that would exceed a memory limit, which aborts the operation too.
 
 use super::interruption::{
-    announce_long_step, check_growth, checkpoint, current_budget, current_supervisor,
+    Supervisor, announce_long_step, check_growth, checkpoint, current_budget, current_supervisor,
     is_checkpoint_due, yield_point,
 };
-use quire_allocator::{MemoryAccount, clear_overrun, has_allocated_step, set_overrun_hook};
+use quire_allocator::{
+    MemoryAccount, OverrunPolicy, clear_overrun, has_allocated_step, unattributed,
+};
 use quire_errors::{CommandError, Result};
 use quire_memory::unchecked_growth::{end_turn, take_turn};
 use std::any::Any;
 use std::cell::Cell;
 use std::marker::PhantomData;
 use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
 use std::thread;
 
 thread_local! {
@@ -27,13 +33,16 @@ thread_local! {
 /// The payload with which an abort unwinds.
 struct Aborted(CommandError);
 
+/// The payload of an abort in the allocator. The supervisor is told after unwinding, when the thread holds no lock.
+struct RefusedAllocation(Arc<dyn Supervisor>);
+
 /// Runs `work`, and fails if it is aborted. Panics pass through.
 #[inline]
 pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
     quire_bson::set_decode_hook(abort_point);
     quire_bson::set_checkpoint_hook(on_checkpoint);
     quire_bson::set_long_step_hook(on_long_step);
-    set_overrun_hook(on_overrun);
+    OverrunPolicy { admit: admit_overrun, abort: abort_allocation }.install();
 
     // Do not attribute the unchecked allocations of this thread's previous work to `work`.
     if CATCHERS.get() == 0 {
@@ -50,8 +59,12 @@ pub fn catch_abort<T>(work: impl FnOnce() -> T) -> Result<T> {
 
 /// Returns the error of an abort, and resumes any other unwinding.
 fn abort_error(payload: Box<dyn Any + Send>) -> CommandError {
-    match payload.downcast::<Aborted>() {
-        Ok(aborted) => aborted.0,
+    let other = match payload.downcast::<Aborted>() {
+        Ok(aborted) => return aborted.0,
+        Err(other) => other,
+    };
+    match other.downcast::<RefusedAllocation>() {
+        Ok(refused) => unattributed(|| refused.0.on_refused_allocation()),
         Err(other) => panic::resume_unwind(other),
     }
 }
@@ -104,10 +117,25 @@ pub(crate) fn checkpoint_or_abort() {
     }
 }
 
-/// Called by the allocator when a thread has allocated much without reaching an abort point.
-extern "C" fn on_overrun() {
-    if may_stop_here() && current_budget().is_some_and(|budget| budget.process.is_scarce()) {
+/// Called by the allocator when a thread has allocated much without reaching an abort point. Returns whether it
+/// may allocate `bytes` more. The thread can hold any lock.
+extern "C" fn admit_overrun(bytes: usize) -> bool {
+    if !may_stop_here() {
+        return true;
+    }
+
+    if current_budget().is_some_and(|budget| budget.process.is_scarce()) {
         take_turn();
+    }
+    current_supervisor().is_none_or(|supervisor| supervisor.may_allocate(bytes))
+}
+
+/// Called when an allocation has failed. Returns if the operation cannot be aborted here.
+fn abort_allocation() {
+    if may_stop_here()
+        && let Some(supervisor) = current_supervisor()
+    {
+        panic::resume_unwind(Box::new(RefusedAllocation(supervisor)));
     }
 }
 

@@ -57,14 +57,18 @@ impl Job {
 
     fn check(&self) -> Result<()> {
         if self.is_ending() {
-            return Err(CommandError::new(
-                Code::TemporarilyUnavailable,
-                "background work was cancelled to stay within the server's memory limit; raise \
-                 memory.limitGB and memory.requestsGB",
-            ));
+            return Err(out_of_memory_error());
         }
         Ok(())
     }
+}
+
+fn out_of_memory_error() -> CommandError {
+    CommandError::new(
+        Code::TemporarilyUnavailable,
+        "background work was cancelled to stay within the server's memory limit; raise \
+         memory.limitGB and memory.requestsGB",
+    )
 }
 
 impl Supervisor for Job {
@@ -85,6 +89,17 @@ impl Supervisor for Job {
             unattributed(|| budget.enforce(Some(self)));
         }
         self.check()
+    }
+
+    fn may_allocate(&self, bytes: usize) -> bool {
+        self.task.memory().is_none_or(|budget| budget.has_room(self, bytes))
+    }
+
+    fn on_refused_allocation(&self) -> CommandError {
+        if let Some(budget) = self.task.memory() {
+            budget.consumers.cancel(self);
+        }
+        out_of_memory_error()
     }
 
     fn tenant(&self) -> Tenant {

@@ -104,6 +104,14 @@ impl Supervisor for Helper {
         self.cpu.request.on_growth()
     }
 
+    fn may_allocate(&self, bytes: usize) -> bool {
+        self.cpu.request.may_allocate(bytes)
+    }
+
+    fn on_refused_allocation(&self) -> CommandError {
+        self.cpu.request.on_refused_allocation()
+    }
+
     fn memory(&self) -> Option<&Arc<MemoryBudget>> {
         self.cpu.request.memory()
     }

@@ -10,7 +10,7 @@
 
 use super::abort::try_abort;
 use quire_allocator::{MemoryAccount, has_allocated_step, start_step};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use quire_memory::unchecked_growth::end_turn;
 use quire_memory::{MemoryBudget, Tenant};
 use std::cell::{Cell, RefCell};
@@ -42,6 +42,17 @@ pub trait Supervisor: Send + Sync {
     /// Must not wait for other computations.
     fn on_growth(&self) -> Result<()> {
         Ok(())
+    }
+
+    /// Called by the allocator if the computation has long been growing without [`Supervisor::on_growth`].
+    /// Returns whether it may allocate `bytes` more. Must neither allocate nor take a lock.
+    fn may_allocate(&self, _bytes: usize) -> bool {
+        true
+    }
+
+    /// Cancels a computation that a failed allocation has aborted, and returns its error.
+    fn on_refused_allocation(&self) -> CommandError {
+        CommandError::overloaded("the server is out of memory")
     }
 
     /// The tenant whose share of the CPUs the computation uses.

@@ -16,6 +16,7 @@ use quire_compat::json;
 use quire_documents::DATABASE_BYTES_MAX;
 use quire_errors::{Code, CommandError, Result};
 use quire_privileges::{EXTERNAL, LoggedIn, MemberKeys, SaslConversation, SaslStep, UserName};
+use quire_query::abort::AbortShield;
 use quire_request::client::Client;
 use quire_sasl::{OIDC, ScramCredentials, ScramMechanism, ScramServerStart};
 use sha2::{Digest, Sha256};
@@ -266,6 +267,9 @@ pub(super) fn log_in_with_info(
     if is_member {
         client.note_internal();
     }
+
+    // The login must not take effect without its audit event.
+    let _shield = AbortShield::raise();
     client.login.log_in(user.clone());
 
     let name = &user.name;
