@@ -120,7 +120,8 @@ impl<'a> LoggedChange<'a> {
         ResumeToken::of_event(event_position, self.uuid(), identifier.finish().as_raw())
     }
 
-    /// Builds the change event document. `showExpandedEvents` adds further fields.
+    /// Builds the change event document. `showExpandedEvents` adds further fields. An oversized
+    /// `updateDescription` is omitted.
     pub(crate) fn document(&self, options: &StreamOptions, images: &EventImages) -> DocBuf {
         let expanded = options.expanded;
         let after = match self.kind {
@@ -154,14 +155,13 @@ impl<'a> LoggedChange<'a> {
             b.append_doc("operationDescription", description.as_raw());
         }
         if let ChangeKind::Update { difference, .. } = self.kind {
-            match options.raw_differences {
-                true => b.append_with("rawUpdateDescription", |b| {
+            if options.raw_differences {
+                b.append_with("rawUpdateDescription", |b| {
                     b.append_i32("$v", 2).append_doc("diff", difference);
-                }),
-                false => b.append_with("updateDescription", |b| {
-                    update_description::append(b, difference, expanded);
-                }),
-            };
+                });
+            } else {
+                update_description::append(&mut b, difference, expanded);
+            }
         }
         if let ChangeKind::Expanded(DdlEvent { state_before: Some(before), .. }) = self.kind {
             b.append_doc("stateBeforeChange", before);

@@ -8,14 +8,16 @@ use crate::options::{StreamOptions, StreamStart};
 use crate::resume_token::{EventPosition, ResumeToken};
 use crate::resumption::Resumption;
 use crate::scope::StreamScope;
+use crate::update_description::{self, DESCRIPTION_BYTES_MAX};
 use crate::watchers::WatchRegistration;
-use quire_bson::DocBuf;
+use quire_bson::{DocBuf, RawDoc, shell_text};
 use quire_documents::{Collection, ReadView};
-use quire_errors::{Code, Result};
+use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
 use quire_execution::{DocumentGenerator, local_failure};
 use quire_log::{AppliedPosition, Timestamp};
 use quire_query::interruption::checkpoint;
+use quire_query::pipeline::Pipeline;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -56,6 +58,8 @@ pub struct ChangeStream {
     watching: WatchRegistration,
     scope: StreamScope,
     options: StreamOptions,
+    /// The stages that consume the events.
+    pipeline: Pipeline,
     /// The state for skipping events up to the client's resume token; `None` once the stream has
     /// passed the token.
     resumption: Option<Resumption>,
@@ -79,6 +83,7 @@ impl ChangeStream {
         feed: Arc<ChangeFeed>,
         scope: StreamScope,
         options: StreamOptions,
+        pipeline: Pipeline,
         applied: AppliedPosition,
     ) -> ChangeStream {
         let now = ResumeToken::of_time(applied.timestamp.next());
@@ -93,6 +98,7 @@ impl ChangeStream {
             scope,
             catch_up: options.catch_up.as_ref().and_then(|at| CatchUpPosition::parse(at.as_raw())),
             options,
+            pipeline,
             resumption: (!is_new).then(|| Resumption::after(token.clone())),
             next: is_new.then(|| StreamLogPosition::at(applied.index.next().0)),
             ahead: VecDeque::new(),
@@ -264,12 +270,14 @@ impl ChangeStream {
             let images = EventImages::of(change, &self.options, snapshot)?;
             let is_plain = images.none_requested() && self.options.uses_default_format();
             let event = if is_plain { plain() } else { change.document(&self.options, &images) };
-            events.push(match &self.catch_up {
-                Some(position) => {
-                    position.mark_event(event.as_raw(), &change.token_at(change.event_position))
-                }
-                None => event,
-            });
+            if self.should_emit(change, event.as_raw())? {
+                events.push(match &self.catch_up {
+                    Some(position) => {
+                        position.mark_event(event.as_raw(), &change.token_at(change.event_position))
+                    }
+                    None => event,
+                });
+            }
             last = Some(change.event_position);
         }
         if is_invalidation_passed && self.is_invalidated_by(change) {
@@ -279,6 +287,32 @@ impl ChangeStream {
             self.catch_up = None;
         }
         Ok(last)
+    }
+
+    /// Handles an event whose `updateDescription` was too large to build. It is skipped if the pipeline would discard
+    /// it anyway, and is an error if the pipeline needs that field.
+    fn should_emit(&self, change: &LoggedChange<'_>, event: RawDoc<'_>) -> Result<bool> {
+        let field = update_description::FIELD;
+        let is_described =
+            matches!(change.kind, ChangeKind::Update { .. }) && !self.options.raw_differences;
+        if !is_described || event.get(field).is_some() {
+            return Ok(true);
+        }
+
+        if self.pipeline.discards_regardless_of(field, event)? {
+            return Ok(false);
+        }
+        if !self.pipeline.needs_field(field) {
+            return Ok(true);
+        }
+        Err(CommandError::new(
+            Code::BSONObjectTooLarge,
+            format!(
+                "the {field} of the change event {} exceeds {DESCRIPTION_BYTES_MAX} bytes; remove \
+                 that field with $unset before any stage reads it, or use showRawUpdateDescription",
+                shell_text(change.summary().as_raw())
+            ),
+        ))
     }
 
     /// Returns whether the event at this position comes after the resume point.

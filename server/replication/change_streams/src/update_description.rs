@@ -4,10 +4,13 @@
 //! names are also listed by component in `disambiguatedPaths`.
 
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
+use quire_query::interruption::yield_point;
 
-/// Size at which an `updateDescription` is cut off, just above the reply size limit. Each dotted
-/// path repeats its parents' names, so a small diff could otherwise expand to gigabytes.
-const DESCRIPTION_BYTES_MAX: usize = 17 << 20;
+pub(crate) const FIELD: &str = "updateDescription";
+
+/// The maximum size of a description, just above the reply size limit. Each dotted path repeats its
+/// parents' names, so a small diff could otherwise expand to gigabytes.
+pub(crate) const DESCRIPTION_BYTES_MAX: usize = 17 << 20;
 
 #[derive(Clone, Copy)]
 enum PathPart<'a> {
@@ -20,25 +23,32 @@ struct DescriptionBuilder<'a> {
     updated: DocBuilder,
     removed: ArrayBuilder,
     truncated: ArrayBuilder,
-    ambiguous: DocBuilder,
+    /// `None` unless `disambiguatedPaths` is requested.
+    ambiguous: Option<DocBuilder>,
 }
 
-/// Appends the fields of an `updateDescription`.
-pub(crate) fn append(b: &mut DocBuilder, difference: RawDoc<'_>, disambiguate: bool) {
+/// Appends the `updateDescription` field, unless it would exceed [`DESCRIPTION_BYTES_MAX`].
+pub(crate) fn append(event: &mut DocBuilder, difference: RawDoc<'_>, disambiguate: bool) {
     let mut found = DescriptionBuilder {
         path: Vec::new(),
         updated: DocBuilder::new(),
         removed: ArrayBuilder::detached(),
         truncated: ArrayBuilder::detached(),
-        ambiguous: DocBuilder::new(),
+        ambiguous: disambiguate.then(DocBuilder::new),
     };
     found.visit_document(difference);
-    b.append_doc("updatedFields", found.updated.finish().as_raw());
-    b.append("removedFields", RawValue::Array(found.removed.finish().as_raw()));
-    b.append("truncatedArrays", RawValue::Array(found.truncated.finish().as_raw()));
-    if disambiguate {
-        b.append_doc("disambiguatedPaths", found.ambiguous.finish().as_raw());
+    if found.is_full() {
+        return;
     }
+
+    event.append_with(FIELD, |b| {
+        b.append_doc("updatedFields", found.updated.finish().as_raw());
+        b.append("removedFields", RawValue::Array(found.removed.finish().as_raw()));
+        b.append("truncatedArrays", RawValue::Array(found.truncated.finish().as_raw()));
+        if let Some(ambiguous) = found.ambiguous {
+            b.append_doc("disambiguatedPaths", ambiguous.finish().as_raw());
+        }
+    });
 }
 
 impl<'a> DescriptionBuilder<'a> {
@@ -82,7 +92,8 @@ impl<'a> DescriptionBuilder<'a> {
     }
 
     fn is_full(&self) -> bool {
-        self.updated.len() + self.removed.len() + self.truncated.len() > DESCRIPTION_BYTES_MAX
+        let changes = self.updated.len() + self.removed.len() + self.truncated.len();
+        changes + self.ambiguous.as_ref().map_or(0, DocBuilder::len) > DESCRIPTION_BYTES_MAX
     }
 
     fn update(&mut self, last: PathPart<'a>, new: RawElement<'a>) {
@@ -115,15 +126,19 @@ impl<'a> DescriptionBuilder<'a> {
 
     /// Returns the current dotted path, and adds it to `disambiguatedPaths` if it is ambiguous.
     fn record_path(&mut self) -> String {
+        yield_point();
+
         let names: Vec<&str> = self.path.iter().map(|part| part.name()).collect();
         let path = names.join(".");
         let is_ambiguous = |(depth, part): (usize, &PathPart<'_>)| match part {
             PathPart::Field(name) => name.contains('.') || depth > 0 && is_array_index(name),
             PathPart::Item(_) => false,
         };
-        if self.path.iter().enumerate().any(is_ambiguous) {
+        if let Some(ambiguous) = &mut self.ambiguous
+            && self.path.iter().enumerate().any(is_ambiguous)
+        {
             let parts = &self.path;
-            self.ambiguous.append_array(&path, |list| {
+            ambiguous.append_array(&path, |list| {
                 for part in parts {
                     list.push(part.value());
                 }
@@ -156,7 +171,7 @@ fn is_array_index(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{DESCRIPTION_BYTES_MAX, append};
+    use super::{FIELD, append};
     use quire_bson::{Bson, DocBuf, DocBuilder, Document, difference, doc};
 
     fn described(before: Document, after: Document) -> Document {
@@ -164,7 +179,7 @@ mod tests {
         let difference = difference::between(before.as_raw(), after.as_raw());
         let mut description = DocBuilder::new();
         append(&mut description, difference.as_raw(), true);
-        description.finish().as_raw().to_document()
+        description.finish().as_raw().to_document().get_document(FIELD).unwrap().clone()
     }
 
     #[test]
@@ -186,15 +201,20 @@ mod tests {
     }
 
     #[test]
-    fn description_size_is_bounded() {
-        let fields = || (0..1000).map(|n| (format!("f{n}"), Bson::from(n))).collect::<Document>();
+    fn oversized_description_is_omitted() {
+        let is_present = |section: &str, name_bytes: usize, disambiguate: bool| {
+            let fields: Document = (0..1000).map(|n| (n.to_string(), Bson::from(n))).collect();
+            let within = format!("s{}", "x".repeat(name_bytes));
+            let difference = DocBuf::from(&doc! {within: {section: fields}});
+            let mut event = DocBuilder::new();
+            append(&mut event, difference.as_raw(), disambiguate);
+            event.finish().as_raw().get(FIELD).is_some()
+        };
+
         for section in ["u", "d"] {
-            let within = format!("s{}", "x".repeat(100_000));
-            let difference = DocBuf::from(&doc! {within: {section: fields()}});
-            let mut description = DocBuilder::new();
-            append(&mut description, difference.as_raw(), false);
-            let bytes = description.finish().as_bytes().len();
-            assert!((DESCRIPTION_BYTES_MAX..20 << 20).contains(&bytes), "{bytes}");
+            assert!(is_present(section, 15_000, false));
+            assert!(!is_present(section, 15_000, true));
+            assert!(!is_present(section, 100_000, false));
         }
     }
 

@@ -6,10 +6,13 @@
 
 use super::endpoint::Endpoint;
 use super::flow::{Stage, StageStep};
+use super::optimise::needed_for;
 use super::parsed::Pipeline;
 use super::run::StageChain;
-use super::stage::StageSpec;
+use super::stage::{StageKind, StageSpec};
+use crate::document::field_set::FieldSet;
 use crate::document::row::PipelineRow;
+use crate::expression::Env;
 use quire_bson::{RawDoc, RawValue, shell_text};
 use quire_errors::{Code, CommandError, Result};
 
@@ -39,6 +42,25 @@ impl Pipeline {
 
     pub fn splits_events(&self) -> bool {
         self.splits_events
+    }
+
+    /// Returns whether a top-level field of the input can affect the output.
+    pub fn needs_field(&self, field: &str) -> bool {
+        needed_for(&self.stages, FieldSet::ALL).has(field)
+    }
+
+    /// Returns whether the leading `$match` stages discard `event`, whatever the value of `field` is.
+    pub fn discards_regardless_of(&self, field: &str, event: RawDoc<'_>) -> Result<bool> {
+        let env = Env::new(event, &self.variables);
+        for stage in &self.stages {
+            let StageKind::Match(filter) = &stage.kind else { break };
+            for condition in filter.conditions() {
+                if !condition.may_read(field) && !condition.matches_in(&env)? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Starts a change stream's pipeline, followed by a check that the resume token is unmodified

@@ -52,7 +52,8 @@ pub fn prepare(
     let applied = context.group().replica().applied();
     let memory = &context.server.workspace().memory;
     let large = LargeEvents::new(pipeline.splits_events(), &options.start, memory);
-    let changes = ChangeStream::open(context.server.changes().clone(), scope, options, applied);
+    let feed = context.server.changes().clone();
+    let changes = ChangeStream::open(feed, scope, options, pipeline.clone(), applied);
     let prepared = PreparedQuery::of_changes(changes, large, pipeline);
     Ok(PlannedAggregate { namespace: shown, prepared, sink: None, constants })
 }

@@ -4,6 +4,7 @@
 mod catch_up;
 mod images;
 mod invalidation;
+mod large_descriptions;
 mod large_transactions;
 mod transactions;
 

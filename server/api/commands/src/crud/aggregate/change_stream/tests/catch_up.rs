@@ -287,7 +287,8 @@ fn lagging_token_identifies_collection() {
     let options = StreamOptions::parse(RawValue::Document(options.as_raw())).unwrap();
     let scope = StreamScope::Collection(Namespace::new("db", "c").unwrap());
     let (group, feed) = (rig.server.groups().replicated(), rig.server.changes().clone());
-    let mut stream = ChangeStream::open(feed, scope, options, group.replica().applied());
+    let pipeline = quire_query::pipeline::Pipeline::default();
+    let mut stream = ChangeStream::open(feed, scope, options, pipeline, group.replica().applied());
     assert!(stream.next_batch(&group.documents.view()).unwrap().is_empty() && stream.has_backlog());
     let behind = stream.resume_token().unwrap().as_raw().to_document();
     advance_clock(&rig);
