@@ -8,7 +8,6 @@ use quire_bson::{RawDoc, RawValue};
 use quire_commands::administration::default_read_limit;
 use quire_commands::legacy;
 use quire_compat::{emulated_version, stable_api};
-use quire_documents::NAMESPACE_BYTES_MAX;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
 use quire_failpoints::{CommandOutcome, FailCommand};
@@ -21,6 +20,7 @@ use quire_request::command::{
 };
 use quire_request::generic_arguments::GenericArguments;
 use quire_request::lsid::session_key;
+use quire_request::namespaces::reported_namespace;
 use quire_request::operations;
 use quire_request::operations::Operation;
 use quire_request::reply::{FinishedReply, Reply};
@@ -301,12 +301,7 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
         _ => None,
     };
     match target {
-        Some(RawValue::String(collection)) => {
-            // The name is not validated yet, and statistics and logs keep it.
-            let (kept, _) =
-                collection.split_at(collection.floor_char_boundary(NAMESPACE_BYTES_MAX));
-            [database, ".", kept].concat()
-        }
+        Some(RawValue::String(collection)) => reported_namespace(database, collection),
         _ => [database, ".$cmd"].concat(),
     }
 }

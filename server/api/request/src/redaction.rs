@@ -169,10 +169,15 @@ fn array(items: RawDoc<'_>, budget: &mut usize, depth: usize) -> Vec<Bson> {
 fn truncate_text(text: &str, budget: &mut usize) -> String {
     let limit = TEXT_BYTES_MAX.min(*budget);
     spend(budget, text.len().min(limit).saturating_add(8));
-    if text.len() <= limit {
-        return text.to_owned();
+    abbreviate(text, limit)
+}
+
+/// Returns `text`, or its first `bytes_max` bytes followed by an ellipsis.
+pub fn abbreviate(text: &str, bytes_max: usize) -> String {
+    match text.split_at(text.floor_char_boundary(bytes_max)) {
+        (whole, "") => whole.to_owned(),
+        (start, _) => format!("{start}..."),
     }
-    format!("{}...", text.get(..text.floor_char_boundary(limit)).unwrap_or_default())
 }
 
 #[cfg(test)]

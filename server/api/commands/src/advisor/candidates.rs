@@ -2,13 +2,11 @@
 //! [equality-sort-range rule](https://www.mongodb.com/docs/manual/tutorial/equality-sort-range-guideline/).
 
 use quire_bson::{RawDoc, RawValue};
+use quire_query::plan::KEY_PATTERN_BYTES_MAX;
 use std::collections::BTreeMap;
 
 const BRANCHES_MAX: usize = 8;
 pub const KEY_FIELDS_MAX: usize = 8;
-
-/// No key pattern can contain a longer path.
-const PATH_BYTES_MAX: usize = 2048;
 
 /// The planner merges at most this many scans to provide a sort, so a longer `$in` acts as a range.
 const IN_VALUES_MAX: usize = 200;
@@ -61,7 +59,7 @@ impl IndexableFields {
                 ("$regex", RawValue::String(pattern)) if is_prefix(pattern, conditions) => {
                     add(&mut self.ranges, path)
                 }
-                (name, _) if path.len() + name.len() > PATH_BYTES_MAX => {}
+                (name, _) if path.len() + name.len() > KEY_PATTERN_BYTES_MAX => {}
                 (name, RawValue::Document(inner)) if !name.starts_with('$') => {
                     let separator = if path.is_empty() { "" } else { "." };
                     self.collect(inner, &format!("{path}{separator}{name}"));

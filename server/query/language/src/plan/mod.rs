@@ -43,6 +43,7 @@ pub use key_checks::KeyChecks;
 pub use key_cutoff::KeyCutoff;
 pub use key_filter::KeyFilter;
 pub use needed_fields::NeededFields;
+pub use predicates::KEY_PATTERN_BYTES_MAX;
 pub use time_series::{BlockMatch, SeriesFields, SeriesReduction, time_range};
 
 use interval::Intervals;

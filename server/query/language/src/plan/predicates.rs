@@ -17,9 +17,9 @@ use std::borrow::Cow;
 /// query.
 const CANDIDATES_MAX: usize = 1000;
 
-/// An `$elemMatch` on a longer path gives no index bounds, because each of its predicates copies the path. No key
-/// pattern is this long.
-const ELEM_MATCH_PATH_BYTES_MAX: usize = 2048;
+/// The maximum size of an index's key pattern. An `$elemMatch` on a longer path gives no index bounds, because
+/// each of its predicates would copy the path.
+pub const KEY_PATTERN_BYTES_MAX: usize = 2048;
 
 /// A predicate that every matching document satisfies.
 #[derive(Clone, Debug)]
@@ -139,7 +139,7 @@ impl<'f> PlannerPredicates<'f> {
     }
 
     fn add_elem_match(&mut self, path: Cow<'f, str>, test: &'f ElemMatch) {
-        if path.len() > ELEM_MATCH_PATH_BYTES_MAX {
+        if path.len() > KEY_PATTERN_BYTES_MAX {
             return;
         }
 

@@ -13,7 +13,7 @@ use crate::SecurityState;
 use quire_bson::{
     Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, RawValue, doc, shell_value,
 };
-use quire_documents::{Catalog, NAMESPACE_BYTES_MAX, Namespace};
+use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::ends_command;
 use quire_execution::{CatalogRecorder, ProposedChanges};
@@ -24,7 +24,7 @@ use quire_request::command::{
     Audit, Authorization, CommandProperties, DataUse, DatabaseScope, OperationClass,
 };
 use quire_request::generic_arguments::GenericArguments;
-use quire_request::namespaces::namespace;
+use quire_request::namespaces::{namespace, reported_namespace};
 use quire_request::operations::Operation;
 use quire_request::redaction;
 use quire_request::reply::{Reply, attached_write_concern_error};
@@ -98,10 +98,7 @@ impl<'a> AuditContext<'a> {
         let database = self.request.database();
         match self.target().as_str() {
             Some(collection) if self.command.scope == DatabaseScope::Collection => {
-                // The name may be invalid, and a command can have many events.
-                let (kept, _) =
-                    collection.split_at(collection.floor_char_boundary(NAMESPACE_BYTES_MAX));
-                format!("{database}.{kept}")
+                reported_namespace(database, collection)
             }
             _ => database.to_owned(),
         }
@@ -116,10 +113,7 @@ impl<'a> AuditContext<'a> {
 }
 
 fn truncated(text: &str) -> String {
-    match text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX)) {
-        (whole, "") => whole.to_owned(),
-        (start, _) => format!("{start}..."),
-    }
+    redaction::abbreviate(text, TEXT_BYTES_MAX)
 }
 
 /// A running command whose audit events are written when it ends or is dropped.

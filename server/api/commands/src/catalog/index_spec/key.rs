@@ -4,16 +4,15 @@ use super::cannot_create;
 use quire_bson::{RawDoc, RawElement, RawValue, shell_text};
 use quire_documents::FIELDS_MAX;
 use quire_errors::{CommandError, Result};
+use quire_query::plan::KEY_PATTERN_BYTES_MAX;
 use quire_request::arguments::number;
-
-const BYTES_MAX: usize = 2048;
 
 /// Rejects key patterns that MongoDB rejects, and those that no query could use.
 pub fn check(key: RawDoc<'_>) -> Result<()> {
     if key.is_empty() {
         return Err(cannot_create("Index keys cannot be an empty object."));
     }
-    if key.as_bytes().len() > BYTES_MAX {
+    if key.as_bytes().len() > KEY_PATTERN_BYTES_MAX {
         return Err(cannot_create("Index key pattern too large."));
     }
     if key.count() > FIELDS_MAX {
