@@ -57,6 +57,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/search/analysis/src/char_filter.rs", 1, "the end of the text"),
     ("server/search/analysis/src/pattern.rs", 3, "the bounds of a match; the first digit of a number"),
     ("server/search/analysis/src/stream.rs", 2, "the bounds of a token"),
+    ("storage/allocator/src/overrun.rs", 1, "the last message before the process aborts"),
     ("storage/collation/src/long_runs.rs", 2, "the first and the last piece of a text have an empty neighbour"),
     ("storage/documents/src/catalog/change.rs", 1, "the caller has just found the index"),
     ("storage/documents/src/catalog/collection.rs", 1, "a view has no indexes"),
