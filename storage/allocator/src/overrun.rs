@@ -1,7 +1,11 @@
 //! Stops a thread that keeps allocating without a check of its memory limit.
 //!
 //! An allocator may not unwind, but it may fail. The standard library then calls the allocation error
-//! hook, which may. Only [`is_refusable`] allocations fail, because not all code survives that.
+//! hook, which may. Not all code survives that, so the allocator chooses what to refuse:
+//!
+//! - A string or other byte buffer, at once. Code copies those before it modifies a shared structure.
+//! - Another large buffer, only if the thread goes on for 16 MiB more. It may be a table of a shared cache.
+//! - Never a small object. A `BTreeMap` would be corrupted in the middle of a split.
 
 use crate::account::allocated_in_step;
 use crate::samples::is_in_table;
@@ -13,18 +17,25 @@ use std::sync::OnceLock;
 /// How much a thread may allocate without a check before the [`OverrunPolicy`] is consulted.
 const OVERRUN_BYTES: usize = 8 << 20;
 
-/// The policy is consulted once in this many bytes, so an allocation's chance of being refused is proportional to its size.
+/// The policy is consulted once per this many bytes, so an allocation's chance of being refused is proportional to its size.
 const PERIOD_BYTES: usize = 64 << 10;
 
 /// More than any node of a tree or list.
 const LARGE_BYTES: usize = 64 << 10;
 
+/// How much a thread may allocate against the policy before its large buffers are refused.
+const GRACE_BYTES: usize = 16 << 20;
+
 static POLICY: OnceLock<OverrunPolicy> = OnceLock::new();
 
 thread_local! {
-    /// The bytes in the current period, of other and of refusable allocations. With one count, all periods of a loop
-    /// could end on its nodes.
-    static PERIOD_COUNTS: [Cell<usize>; 2] = const { [const { Cell::new(0) }; 2] };
+    /// The bytes allocated in the current period. Byte buffers have their own count, because all periods of a loop
+    /// could otherwise end on its small objects.
+    static BYTE_BUFFER_PERIOD: Cell<usize> = const { Cell::new(0) };
+    static OTHER_PERIOD: Cell<usize> = const { Cell::new(0) };
+
+    /// The bytes allocated since the policy last admitted any.
+    static UNADMITTED_BYTES: Cell<usize> = const { Cell::new(0) };
     static IS_INFALLIBLE: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -69,33 +80,45 @@ pub fn infallible<T>(work: impl FnOnce() -> T) -> T {
 /// Returns whether to refuse an allocation of `added_bytes`, or the growth of one that has this layout.
 #[inline]
 pub(crate) fn is_refused(layout: Layout, added_bytes: usize) -> bool {
-    let is_refusable = is_refusable(layout) || added_bytes >= LARGE_BYTES;
-    let has_period_ended = PERIOD_COUNTS.with(|counts| {
-        let count = &counts[usize::from(is_refusable)];
-        let bytes = count.get().saturating_add(added_bytes);
-        count.set(if bytes < PERIOD_BYTES { bytes } else { 0 });
+    let advance = |period: &Cell<usize>| {
+        let bytes = period.get().saturating_add(added_bytes);
+        period.set(if bytes < PERIOD_BYTES { bytes } else { 0 });
         bytes >= PERIOD_BYTES
-    });
+    };
+    let has_period_ended = match is_byte_buffer(layout) {
+        true => BYTE_BUFFER_PERIOD.with(advance),
+        false => OTHER_PERIOD.with(advance),
+    };
 
-    has_period_ended && !is_admitted(added_bytes) && is_refusable && !IS_INFALLIBLE.get()
+    has_period_ended && !is_in_table() && is_refused_by_policy(layout, added_bytes)
 }
 
 #[cold]
-fn is_admitted(added_bytes: usize) -> bool {
+fn is_refused_by_policy(layout: Layout, added_bytes: usize) -> bool {
+    // Consult the policy even if the allocation cannot be refused, because it may make the thread wait.
     let is_overrun = allocated_in_step().saturating_add(added_bytes) > OVERRUN_BYTES;
-    !is_overrun || is_in_table() || POLICY.get().is_none_or(|policy| (policy.admit)(added_bytes))
+    if !is_overrun || POLICY.get().is_none_or(|policy| (policy.admit)(added_bytes)) {
+        UNADMITTED_BYTES.set(0);
+        return false;
+    }
+
+    let unadmitted_bytes = UNADMITTED_BYTES.get().saturating_add(added_bytes.max(PERIOD_BYTES));
+    UNADMITTED_BYTES.set(unadmitted_bytes);
+
+    let is_large = layout.size().max(added_bytes) >= LARGE_BYTES;
+    let is_refusable = is_byte_buffer(layout) || is_large && unadmitted_bytes > GRACE_BYTES;
+    is_refusable && !IS_INFALLIBLE.get()
 }
 
-/// Returns whether the layout is that of a string or of a large buffer. Code that allocates a variable size
-/// is prepared to unwind, because the size can overflow. Code that allocates a node need not be: a
-/// `BTreeMap` would be corrupted in the middle of a split.
 #[inline]
-fn is_refusable(layout: Layout) -> bool {
-    layout.align() == 1 || layout.size() >= LARGE_BYTES
+fn is_byte_buffer(layout: Layout) -> bool {
+    layout.align() == 1
 }
 
+/// Also called if the system is out of memory, so the allocation can be of any kind.
 fn on_allocation_error(layout: Layout) {
-    if let Some(policy) = POLICY.get().filter(|_| is_refusable(layout) && !IS_INFALLIBLE.get()) {
+    let may_unwind = is_byte_buffer(layout) || layout.size() >= LARGE_BYTES;
+    if let Some(policy) = POLICY.get().filter(|_| may_unwind && !IS_INFALLIBLE.get()) {
         (policy.abort)();
     }
 

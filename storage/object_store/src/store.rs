@@ -21,7 +21,9 @@ const LISTING_BYTES_MAX: usize = 1 << 30;
 /// The Tokio runtime for bucket requests. It is separate from the server's runtime, so that
 /// transfers do not compete with client connections.
 static RUNTIME: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
-    Builder::new_multi_thread().worker_threads(1).thread_name("bucket").enable_all().build()
+    quire_allocator::infallible(|| {
+        Builder::new_multi_thread().worker_threads(1).thread_name("bucket").enable_all().build()
+    })
 });
 
 /// Opens `s3://bucket/prefix`, `file:///directory` or a directory path, without accessing it. If

@@ -279,6 +279,7 @@ fn admit(
         let limit = limit.saturating_sub(operation.started.elapsed());
         server.limit(operation, limit);
     }
+    server.inject_refused_allocation(operation);
     operation.check()?;
     Ok(concerns)
 }

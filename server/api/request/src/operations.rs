@@ -86,6 +86,8 @@ pub struct Operation {
     is_executed: AtomicBool,
     /// Set when the operation leaves the registry.
     is_finished: AtomicBool,
+    /// How many more of the allocator's checks succeed. Only a fail point limits them.
+    allocation_checks_left: AtomicU64,
     /// Set when the pool has no thread for the current computation, until that computation ends.
     is_refused_thread: AtomicBool,
     pub deferral: Deferral,
@@ -156,6 +158,7 @@ impl Operation {
             survives_step_down: AtomicBool::new(false),
             is_executed: AtomicBool::new(false),
             is_finished: AtomicBool::new(false),
+            allocation_checks_left: AtomicU64::new(u64::MAX),
             is_refused_thread: AtomicBool::new(false),
             deferral: Deferral::default(),
             pool,
@@ -374,8 +377,7 @@ impl Supervisor for Operation {
     }
 
     fn may_allocate(&self, bytes: usize) -> bool {
-        self.is_memory_exempt()
-            || self.memory.as_ref().is_none_or(|budget| budget.has_room(self, bytes))
+        self.is_memory_exempt() || self.has_room(bytes)
     }
 
     fn on_refused_allocation(&self) -> CommandError {

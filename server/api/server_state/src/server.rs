@@ -398,6 +398,15 @@ impl Server {
         operation.limit_to(if over { Duration::ZERO } else { limit });
     }
 
+    /// Applies the `quireRefuseAllocation` fail point to a new operation.
+    pub fn inject_refused_allocation(&self, operation: &Operation) {
+        let point = &self.failpoints().quire_refuse_allocation;
+        let app_name = || operation.client.app_name();
+        if let Some(fault) = point.enter_if(|fault| fault.clients.includes(app_name())) {
+            operation.refuse_allocations_after(fault.after_checks);
+        }
+    }
+
     /// Expires idle cursors and sessions.
     pub fn expire_idle(&self) {
         self.groups.replicated().history.set_window(self.parameters.snapshot_window_seconds());

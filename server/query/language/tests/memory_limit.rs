@@ -137,10 +137,11 @@ fn allocator_aborts_code_that_never_checks() {
     // Each of these would allocate about 400 MB.
     let name = "x".repeat(1000);
     let counts = || 0..400_000_u64;
-    let hoarders: [(&str, &dyn Fn()); 7] = [
+    let hoarders: [(&str, &dyn Fn()); 8] = [
         ("clones", &|| drop(black_box(vec![name.clone(); 400_000]))),
         ("one string", &|| drop(black_box(String::from_iter(counts().map(|_| name.as_str()))))),
         ("one buffer", &|| drop(black_box(vec![0_u8; 400 << 20]))),
+        ("vectors", &|| drop(black_box(vec![vec![1_u64; 12_500]; 4000]))),
         ("queue", &|| drop(black_box(VecDeque::from_iter(counts().map(|n| [n; 125]))))),
         ("hash table", &|| drop(black_box(HashSet::<_>::from_iter(counts().map(|n| [n; 125]))))),
         ("formatting", &|| drop(black_box(Vec::from_iter(counts().map(|n| format!("{name}{n}")))))),
@@ -156,7 +157,11 @@ fn allocator_aborts_code_that_never_checks() {
         let error = run_limited(&account, || catch_abort(hoard)).expect_err(kind);
 
         assert_eq!(error.message(), "refused", "{kind}");
-        assert!(account.peak_bytes() < LAST_RESORT + (1 << 20), "{kind}: {}", account.peak_bytes());
+        assert!(
+            account.peak_bytes() < LAST_RESORT + (17 << 20),
+            "{kind}: {}",
+            account.peak_bytes()
+        );
         assert_eq!(account.bytes(), 0, "{kind}");
     }
 }
@@ -177,8 +182,10 @@ fn allocator_spares_nodes_and_protected_code() {
             let _held = black_box(vec![0_u8; 2 * LAST_RESORT]);
             drop(shield);
 
+            // A shared table grows once, and a tree without end.
+            black_box(vec![0_u64; 100_000]);
             let mut tree = BTreeMap::new();
-            (0..100_000).for_each(|n| _ = tree.insert(n, n));
+            (0..300_000).for_each(|n| _ = tree.insert(n, [n; 8]));
             black_box(tree);
         })
     });

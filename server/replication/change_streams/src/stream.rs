@@ -270,13 +270,14 @@ impl ChangeStream {
             let images = EventImages::of(change, &self.options, snapshot)?;
             let is_plain = images.none_requested() && self.options.uses_default_format();
             let event = if is_plain { plain() } else { change.document(&self.options, &images) };
+            let event = match &self.catch_up {
+                Some(position) => {
+                    position.mark_event(event.as_raw(), &change.token_at(change.event_position))
+                }
+                None => event,
+            };
             if self.should_emit(change, event.as_raw())? {
-                events.push(match &self.catch_up {
-                    Some(position) => {
-                        position.mark_event(event.as_raw(), &change.token_at(change.event_position))
-                    }
-                    None => event,
-                });
+                events.push(event);
             }
             last = Some(change.event_position);
         }
@@ -289,21 +290,18 @@ impl ChangeStream {
         Ok(last)
     }
 
-    /// Handles an event whose `updateDescription` was too large to build. It is skipped if the pipeline would discard
-    /// it anyway, and is an error if the pipeline needs that field.
+    /// Returns whether to pass an event to the pipeline. An event that lacks an oversized `updateDescription` which
+    /// the pipeline needs is skipped if the pipeline would discard it anyway, and is an error otherwise.
     fn should_emit(&self, change: &LoggedChange<'_>, event: RawDoc<'_>) -> Result<bool> {
         let field = update_description::FIELD;
         let is_described =
             matches!(change.kind, ChangeKind::Update { .. }) && !self.options.raw_differences;
-        if !is_described || event.get(field).is_some() {
+        if !is_described || event.get(field).is_some() || !self.pipeline.needs_field(field) {
             return Ok(true);
         }
 
         if self.pipeline.discards_regardless_of(field, event)? {
             return Ok(false);
-        }
-        if !self.pipeline.needs_field(field) {
-            return Ok(true);
         }
         Err(CommandError::new(
             Code::BSONObjectTooLarge,

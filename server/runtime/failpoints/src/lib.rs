@@ -24,6 +24,7 @@ pub use definitions::quire_client_bytes::{ClientBytes, ClientMessage};
 pub use definitions::quire_disk::{Disk, DiskFault, DiskTarget};
 pub use definitions::quire_election::Election;
 pub use definitions::quire_peer_traffic::{PeerFault, PeerMessage, PeerTraffic};
+pub use definitions::quire_refuse_allocation::RefuseAllocation;
 pub use definitions::quire_task::{TaskAction, TaskFault};
 pub use direction::TrafficDirection;
 pub use mode::FailPointMode;

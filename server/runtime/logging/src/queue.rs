@@ -116,8 +116,8 @@ impl LineQueue {
 
 impl State {
     fn accept(&mut self, entry: QueuedLine) {
-        self.accepted = self.accepted.saturating_add(1);
         self.entries.push(entry);
+        self.accepted = self.accepted.saturating_add(1);
     }
 }
 

@@ -151,8 +151,8 @@ impl MemoryBudget {
         self.consumers.enforce(&self.process, growing);
     }
 
-    /// Returns whether `consumer` can allocate `bytes` more without exceeding the limit of the process, or that of
-    /// all operations by itself. Runs inside the allocator, so it neither allocates nor takes a lock.
+    /// Returns whether `consumer` can allocate `bytes` more. The process must stay within its limit, and the consumer
+    /// alone within the limit for all operations. Runs inside the allocator, so it neither allocates nor takes a lock.
     pub fn has_room(&self, consumer: &dyn MemoryConsumer, bytes: usize) -> bool {
         let Some(used_bytes) = consumer.memory_bytes() else { return true };
         let needed_bytes = used_bytes.saturating_add(bytes);
@@ -160,7 +160,7 @@ impl MemoryBudget {
             return false;
         }
 
-        // The last measurement may lack all of the consumer's memory. Repeat it only if that matters.
+        // The last measurement may not yet include the consumer's memory. Repeat it only if that matters.
         if !self.process.has_room(needed_bytes) {
             self.process.measure(|_| false);
         }

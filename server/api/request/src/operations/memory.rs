@@ -60,7 +60,8 @@ impl Operation {
             return false;
         }
 
-        self.registration.call_once(|| budget.consumers.register(self.this.clone()));
+        self.registration
+            .call_once(|| unattributed(|| budget.consumers.register(self.this.clone())));
         true
     }
 
@@ -85,6 +86,21 @@ impl Operation {
         // The allocator must not make this thread wait while it holds the budget's lock.
         unattributed(|| budget.enforce(Some(self)));
         self.check()
+    }
+
+    /// Makes the allocator abort the operation after this many of its checks, to test the unwinding.
+    pub fn refuse_allocations_after(&self, checks: u64) {
+        self.allocation_checks_left.store(checks, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_room(&self, bytes: usize) -> bool {
+        let count_down = |left: u64| left.checked_sub(1);
+        let checks_left = &self.allocation_checks_left;
+        if checks_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_err() {
+            return false;
+        }
+
+        self.memory.as_ref().is_none_or(|budget| budget.has_room(self, bytes))
     }
 
     /// Removes a finished operation from the total, so that the next one does not spill because of it.

@@ -87,7 +87,7 @@ pub(super) enum PlanTarget<'i> {
 
 /// The `_id` key of point lookups and of a clustered collection, described as an index.
 pub(super) static ROWS: LazyLock<IndexDescription> = LazyLock::new(|| IndexDescription {
-    spec: Arc::new(IndexSpec::on_id()),
+    spec: Arc::new(quire_allocator::infallible(IndexSpec::on_id)),
     multikey: 0,
     partial: None,
 });
