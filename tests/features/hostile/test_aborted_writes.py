@@ -55,7 +55,8 @@ def attempts(cluster: ReplicaSet, run: Callable[[Database], object]) -> Iterator
             except BulkWriteError as error:
                 assert [failure["code"] for failure in error.details["writeErrors"]] == [OVERLOADED]
             except OperationFailure as error:
-                assert error.code == OVERLOADED, error
+                assert error.code == OVERLOADED or error.has_error_label("TransientTransactionError"), error
+                assert "memory limit" in str(error)
             else:
                 assert checks > 0, "the request was never aborted"
                 return
