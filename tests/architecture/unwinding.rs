@@ -18,6 +18,7 @@ const REVIEWED: &[(&str, &str)] = &[
     ("server/runtime/tasks/src/essential.rs", "outside any operation"),
     ("server/runtime/tasks/src/loops.rs", "outside any operation"),
     ("server/search/service/src/service/jobs.rs", "outside any operation"),
+    ("storage/geometry/src/lib.rs", "resumes aborts"),
 ];
 
 fn has_unprotected_boundary(source: &str) -> bool {

@@ -12,6 +12,7 @@
 mod budget;
 mod cell_filter;
 mod cells;
+mod edge_density;
 mod geojson;
 mod location;
 mod near;
@@ -32,7 +33,7 @@ pub use point::FlatPoint;
 pub use predicate::{GeoPredicate, GeoRelation};
 pub use sphere::SphereShape;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// An invalid geometry. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,7 +49,12 @@ impl GeometryError {
 type Result<T> = std::result::Result<T, GeometryError>;
 
 /// Runs an S2 computation, returning `None` if it panics. A shape that trips an S2 assertion is
-/// then rejected or unmatched instead of crashing the server.
+/// then rejected or unmatched instead of crashing the server. The abort of an operation, which
+/// unwinds without a message, passes through.
 fn catch_panic<T>(compute: impl FnOnce() -> T) -> Option<T> {
-    quire_allocator::infallible(|| catch_unwind(AssertUnwindSafe(compute)).ok())
+    match catch_unwind(AssertUnwindSafe(compute)) {
+        Ok(result) => Some(result),
+        Err(payload) if payload.is::<&str>() || payload.is::<String>() => None,
+        Err(abort) => resume_unwind(abort),
+    }
 }

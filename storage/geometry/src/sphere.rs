@@ -3,7 +3,7 @@
 mod covering;
 mod relation;
 
-use crate::budget::FEW_EDGES;
+use crate::edge_density::FEW_EDGES;
 use crate::point::out_of_bounds;
 use crate::{FlatPoint, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
