@@ -49,6 +49,11 @@ impl AnalyzerPattern {
         if source.len() > PATTERN_BYTES_MAX {
             return Err(format!("is longer than {PATTERN_BYTES_MAX} bytes"));
         }
+        // With the flag `(?i)`, each wide character class takes milliseconds to compile.
+        if source.contains("(?") {
+            quire_bson::call_long_step_hook();
+        }
+
         let source = from_java(source);
         let limit = Some(COMPILED_BYTES_MAX);
         let too_large = || "is too complex".to_owned();

@@ -5,9 +5,11 @@
 //! run in an engine with a backtracking limit. Long searches can be interrupted.
 
 mod backtracking;
+mod compile_cost;
 mod linear;
 mod translate;
 
+use crate::limits::abort::on_long_step;
 use crate::limits::interruption::checkpoint;
 use backtracking::Backtracking;
 use linear::Linear;
@@ -52,6 +54,13 @@ impl RegexPattern {
             return Err(invalid("regular expression is too large"));
         }
         let translated = translate(source, flags).map_err(|why| invalid(&why))?;
+        if translated.cost.is_excessive() {
+            return Err(invalid("regular expression is too large"));
+        }
+        if translated.cost.is_long() {
+            on_long_step();
+        }
+
         let engine = if translated.backtracking {
             backtracking(&translated.text)?
         } else {

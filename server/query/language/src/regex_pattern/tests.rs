@@ -199,3 +199,19 @@ fn only_an_unbounded_lookahead_is_limited_by_the_text_length() {
     assert!(matches("(?=a{1,1000})a").unwrap());
     assert!(matches("(?=[ab]*a[ab]{1000}c)a").is_err());
 }
+
+#[test]
+fn patterns_that_compile_slowly_are_rejected() {
+    let compiles = |piece: &str, count: usize, options: &str| {
+        RegexPattern::new(&piece.repeat(count), options).is_ok()
+    };
+
+    for wide in [r"[\x{100}-\x{10FFFF}]", r"\p{Any}", r"[\S.]", r"[.-\P{Cc}]", "[.[:^alpha:]]"] {
+        assert!(compiles(wide, 2, "i"), "{wide}");
+        assert!(compiles(wide, 50, ""), "{wide}");
+        assert!(!compiles(wide, 50, "i"), "{wide}");
+    }
+    for common in [r"[\s\S]", r"[\w.-]", r"[\p{L} ]", r"[^a-z]", r"[a-z\x{A0}-\x{D7FF}]"] {
+        assert!(compiles(common, 50, "i"), "{common}");
+    }
+}

@@ -5,6 +5,7 @@
 //! is a literal; and `\Q...\E` quotes. The translation preserves whether a pattern matches, but not
 //! always where the match ends. It is a single pass without recursion.
 
+use super::compile_cost::CompileCost;
 use std::fmt::Write;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +21,7 @@ pub(super) struct PatternFlags {
 pub(super) struct TranslatedPattern {
     pub(super) text: String,
     pub(super) backtracking: bool,
+    pub(super) cost: CompileCost,
 }
 
 pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
@@ -76,6 +78,7 @@ struct Translator {
     backtracking: bool,
     for_backtracking: bool,
     unicode_classes: bool,
+    cost: CompileCost,
 }
 
 enum Member {
@@ -95,6 +98,7 @@ impl Translator {
             backtracking: false,
             for_backtracking,
             unicode_classes: false,
+            cost: CompileCost::of_length(source.len()),
         }
     }
 
@@ -116,7 +120,7 @@ impl Translator {
                 self.one(c)?;
             }
         }
-        Ok(TranslatedPattern { text: self.out, backtracking: self.backtracking })
+        Ok(TranslatedPattern { text: self.out, backtracking: self.backtracking, cost: self.cost })
     }
 
     fn one(&mut self, c: char) -> Result<(), String> {
@@ -360,7 +364,10 @@ impl Translator {
             'R' => {
                 let _ = write!(self.out, r"(?:\r\n|[{VERTICAL}])");
             }
-            'X' => self.out.push_str(r"(?:\P{M}\p{M}*)"),
+            'X' => {
+                self.cost.add_property("M", self.flags.ignore_case);
+                self.out.push_str(r"(?:\P{M}\p{M}*)");
+            }
             'k' => {
                 let end = match self.next() {
                     Some(('<', _)) => '>',
@@ -427,6 +434,7 @@ impl Translator {
         };
         match c {
             'd' | 'w' | 's' | 'D' | 'W' | 'S' if self.unicode_classes => {
+                self.cost.add_property("L", self.flags.ignore_case);
                 Ok(Member::Set(format!("\\{c}")))
             }
             'd' | 'D' => set(DIGIT, c == 'D'),
@@ -487,6 +495,7 @@ impl Translator {
         let (name, inverted) = name.strip_prefix('^').map_or((&*name, false), |n| (n, true));
         let name = if name == "L&" { "LC" } else { name };
         let letter = if (letter == 'P') == inverted { 'p' } else { 'P' };
+        self.cost.add_property(name, self.flags.ignore_case);
         Ok(Member::Set(format!("\\{letter}{{{name}}}")))
     }
 
@@ -496,43 +505,60 @@ impl Translator {
             self.at += 1;
             self.out.push('^');
         }
-        let mut first = true;
+
+        let mut has_character = false;
+        let mut has_complement = false;
         loop {
-            if self.peek() == Some(']') && !first {
-                self.at += 1;
-                self.out.push(']');
-                return Ok(());
-            }
-            first = false;
             match self.member()? {
-                Member::Set(set) => self.out.push_str(&set),
-                Member::Char(low) => self.range_from(low)?,
+                Member::Set(set) => {
+                    has_complement |= is_complement(&set);
+                    self.out.push_str(&set);
+                }
+                Member::Char(low) => {
+                    has_character = true;
+                    has_complement |= self.range_from(low)?;
+                }
+            }
+            if self.take_if("]") {
+                break;
             }
         }
+        self.out.push(']');
+
+        // The engine folds each set by itself, and then again the whole class if that has other members.
+        if has_character && has_complement && self.flags.ignore_case {
+            self.cost.add_folded_range('\0', char::MAX);
+        }
+        Ok(())
     }
 
-    fn range_from(&mut self, low: char) -> Result<(), String> {
+    /// Translates a character, or the range that starts with it. Returns whether a complemented set follows its hyphen.
+    fn range_from(&mut self, low: char) -> Result<bool, String> {
         self.literal(low);
         let after = self.chars.get(self.at + 1);
         let closes = after.is_none_or(|(c, quoted)| *c == ']' && !quoted);
         if self.peek() != Some('-') || closes {
-            return Ok(());
+            return Ok(false);
         }
         self.at += 1;
         match self.member()? {
             Member::Char(high) if high < low => {
-                return Err("range out of order in character class".to_owned());
+                Err("range out of order in character class".to_owned())
             }
             Member::Char(high) => {
+                if self.flags.ignore_case {
+                    self.cost.add_folded_range(low, high);
+                }
                 self.out.push('-');
                 self.literal(high);
+                Ok(false)
             }
             Member::Set(set) => {
                 self.literal('-');
                 self.out.push_str(&set);
+                Ok(is_complement(&set))
             }
         }
-        Ok(())
     }
 
     fn member(&mut self) -> Result<Member, String> {
@@ -563,6 +589,11 @@ impl Translator {
         self.at += length + 3;
         Some(Member::Set(format!("[:{name}:]")))
     }
+}
+
+/// Returns whether a translated set is a complement, which can span nearly all code points.
+fn is_complement(set: &str) -> bool {
+    ["[^", "[:^", r"\P", r"\D", r"\S", r"\W"].iter().any(|start| set.starts_with(start))
 }
 
 fn push_literal(out: &mut String, c: char) {
