@@ -425,3 +425,17 @@ fn event_of_an_invalid_command_is_small_and_has_no_password() {
     let recorded = audited(&rig)[0].1.to_string();
     assert!(recorded.len() < 100_000 && !recorded.contains("secret"));
 }
+
+#[test]
+fn failed_index_build_is_audited_as_aborted() {
+    let rig = Rig::with_audit_log(None);
+    rig.ok("db", doc! {"insert": "c", "documents": [{"x": 1}, {"x": 1}]});
+    audited(&rig);
+
+    let spec = doc! {"key": {"x": 1}, "name": "x_1", "unique": true};
+    let (code, _) = rig.rejected("db", doc! {"createIndexes": "c", "indexes": [spec]});
+
+    let [(kind, param, result)] = audited(&rig).try_into().unwrap();
+    assert_eq!((kind.as_str(), result), ("createIndex", code));
+    assert_eq!(param.get_str("indexBuildState").unwrap(), "IndexBuildAborted");
+}

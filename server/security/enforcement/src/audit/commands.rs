@@ -214,7 +214,7 @@ impl BeforeCommand {
         let has_proposed = context.operation.wrote() || !proposed.is_empty();
         let may_have_changed = error.is_none() || may_be_pending || has_proposed;
         if records_failure || may_have_changed {
-            let changes = self.changes(context, &proposed, may_be_pending).into_iter();
+            let changes = self.changes(context, &proposed, ending).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
             let events = changes.map(|event| AuditEvent { result: outcome(event.result), ..event });
             security.audit_all(Some(context.client), events);
@@ -225,8 +225,9 @@ impl BeforeCommand {
         &self,
         context: &AuditContext<'_>,
         proposed: &ProposedChanges,
-        may_be_pending: bool,
+        ending: Ending<'_>,
     ) -> Vec<AuditEvent> {
+        let may_be_pending = ending.may_be_pending;
         let body = context.request.body();
         let database = context.request.database();
         let ns = &context.namespace();
@@ -256,7 +257,7 @@ impl BeforeCommand {
             Audit::CreateIndexes => {
                 let mut events = created(context, proposed);
                 let specs = proposed.indexes.iter().map(DocBuf::as_raw);
-                events.extend(specs.map(|spec| created_index(ns, spec, context)));
+                events.extend(specs.map(|spec| created_index(ns, spec, context, ending)));
                 events
             }
             Audit::DropCollection => {
@@ -441,12 +442,22 @@ fn with(mut param: Document, context: &AuditContext<'_>, fields: &[&str]) -> Doc
     param
 }
 
-fn created_index(ns: &str, spec: RawDoc<'_>, context: &AuditContext<'_>) -> AuditEvent {
+fn created_index(
+    ns: &str,
+    spec: RawDoc<'_>,
+    context: &AuditContext<'_>,
+    ending: Ending<'_>,
+) -> AuditEvent {
+    let state = match ending.error {
+        None => "IndexBuildSucceeded",
+        Some(_) if ending.may_be_pending => "IndexBuildStarted",
+        Some(_) => "IndexBuildAborted",
+    };
     let param = doc! {
         "ns": ns,
         "indexName": spec.get("name").map(|name| context.copy(name)),
         "indexSpec": context.copy(RawValue::Document(spec)),
-        "indexBuildState": "IndexBuildSucceeded",
+        "indexBuildState": state,
     };
     AuditEvent { kind: "createIndex", param, result: 0 }
 }
