@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import selectors
 import socket
 import time
 from collections.abc import Iterator
@@ -39,10 +40,11 @@ def expecting_stalls() -> Iterator[ExitStack]:
             servers.close()
 
 
-def send(server: Server, held: ExitStack, command: Document, connections: int) -> None:
+def send(server: Server, held: ExitStack, command: Document, connections: int) -> list[socket.socket]:
     sockets = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(connections)]
     for connection in sockets:
         connection.sendall(encode(command))
+    return sockets
 
 
 def is_suspended(client: Client) -> bool:
@@ -89,6 +91,30 @@ def test_other_database_is_served_during_stalls(after_millis: int) -> None:
 
         # The operations that had not stalled yet were cancelled.
         eventually(lambda: len(spinning(client)) < 3 * max(os.cpu_count(), 2), "the other operations to end")
+
+
+def test_steps_below_the_stall_threshold_leave_a_worker_free() -> None:
+    with ExitStack() as held:
+        server = held.enter_context(Server(*TEST_COMMANDS))
+        client = held.enter_context(server.client(socketTimeoutMS=120_000))
+        client.bystander.items.insert_one({})
+
+        workers = max(os.cpu_count(), 2)
+        replies = held.enter_context(selectors.DefaultSelector())
+        for connection in send(server, held, {"quireDefect": "spin", "forMillis": 300}, 40 * workers):
+            replies.register(connection, selectors.EVENT_READ)
+
+        def finished_steps() -> int:
+            return len(replies.select(timeout=0))
+
+        eventually(lambda: finished_steps() > 2 * workers, "the first steps to end")
+
+        # Count the steps instead of measuring time. If they occupied all workers, each write would wait for several.
+        writes = 20
+        before = finished_steps()
+        for _ in range(writes):
+            client.bystander.items.insert_one({})
+        assert finished_steps() - before < writes * workers // 2
 
 
 @pytest.mark.tier2

@@ -12,10 +12,13 @@
 //!
 //! A step is charged before its worker starts the next one: when it ends, or when it hands the worker to another
 //! thread. Otherwise a burst of long computations would all start before the first of them was charged.
+//!
+//! Waiting for one step is too long if code that lacks a checkpoint makes it last most of a second, because a write
+//! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
 
 use crate::compute_threads::cpu_count;
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
-use quire_memory::{FairSemaphore, PermitDuration, Tenant};
+use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_request::client::{Client, HANG_UP_POLL};
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -40,6 +43,10 @@ const DEBT_FACTOR: u32 = 4;
 const CONGESTED_DEBT: Duration = Duration::from_millis(50);
 const DEBT_MAX: Duration = Duration::from_secs(1);
 
+/// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
+const BLOCKING_STEP: Duration = Duration::from_millis(100);
+const BLOCKING_PERIOD: Duration = Duration::from_secs(5);
+
 /// Tenants that share a slot are congested together, and then take turns.
 const SLOTS: usize = 256;
 
@@ -49,9 +56,13 @@ pub static WORKERS: LazyLock<WorkerAdmission> = LazyLock::new(|| WorkerAdmission
 pub struct WorkerAdmission {
     workers: usize,
     turns: FairSemaphore,
+    /// The workers that blocking tenants may occupy.
+    blocking_turns: FairSemaphore,
     created: Instant,
     /// When each debt will have drained, in microseconds since `created`.
     drained_at: [AtomicU64; SLOTS],
+    /// When each tenant stops being blocking, in the same unit.
+    blocking_until: [AtomicU64; SLOTS],
 }
 
 /// A simultaneous reading of the monotonic clock and the thread's CPU clock.
@@ -75,10 +86,14 @@ struct Step {
     admitted: Option<Tenant>,
     /// The CPU time that has already been added to a debt.
     charged: Duration,
+    has_left_worker: bool,
 }
 
 thread_local! {
     static STEP: Cell<Option<Step>> = const { Cell::new(None) };
+
+    /// The turn of a blocking tenant, which lasts until its step ends or leaves the worker.
+    static BLOCKING_TURN: Cell<Option<FairPermit>> = const { Cell::new(None) };
 
     /// A reading from shortly before this thread's current step. Reusing it saves a system call for most steps.
     static LAST_READING: Cell<Option<ClockReading>> = const { Cell::new(None) };
@@ -99,6 +114,8 @@ fn cpu_time_since(started: Instant) -> Duration {
 /// Runs `work` while another thread takes over this thread's worker.
 pub(crate) fn hand_off_worker<T>(work: impl FnOnce() -> T) -> T {
     WORKERS.charge_step();
+    STEP.set(STEP.get().map(|step| Step { has_left_worker: true, ..step }));
+    BLOCKING_TURN.set(None);
     block_in_place(work)
 }
 
@@ -139,19 +156,58 @@ fn queue_of(client: &Client) -> Tenant {
     }
 }
 
+fn all_but_one(workers: usize) -> usize {
+    workers.saturating_sub(1).max(1)
+}
+
+/// Waits for a permit, unless the client leaves.
+async fn wait_in(queue: &FairSemaphore, client: &Client) -> Result<FairPermit, Abandoned> {
+    let mut queued = queue.acquire(queue_of(client));
+    let permit = loop {
+        match timeout(HANG_UP_POLL, &mut queued).await {
+            Ok(permit) => break permit,
+            Err(_) if client.try_continue() => {}
+            Err(_) => return Err(Abandoned),
+        }
+    };
+
+    // The worker polls its sockets and runs its other tasks first.
+    yield_now().await;
+    Ok(permit)
+}
+
+/// Ends the turn of a blocking tenant on drop, also if its step panics.
+struct BlockingTurn;
+
+impl BlockingTurn {
+    fn begin(permit: FairPermit) -> BlockingTurn {
+        BLOCKING_TURN.set(Some(permit));
+        BlockingTurn
+    }
+}
+
+impl Drop for BlockingTurn {
+    fn drop(&mut self) {
+        BLOCKING_TURN.set(None);
+    }
+}
+
 impl WorkerAdmission {
     fn new(workers: usize) -> WorkerAdmission {
         WorkerAdmission {
             workers,
             turns: FairSemaphore::new(workers, PermitDuration::TimeSlice),
+            blocking_turns: FairSemaphore::new(all_but_one(workers), PermitDuration::TimeSlice),
             created: Instant::now(),
             drained_at: [const { AtomicU64::new(0) }; SLOTS],
+            blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
 
     /// Adds `count` turns, in place of those that have been granted to tasks on stalled workers.
     pub(crate) fn set_spare_turns(&self, count: usize) {
         self.turns.resize(self.workers + count);
+        self.blocking_turns.resize(all_but_one(self.workers) + count);
     }
 
     /// Runs a connection's task. Each step is admitted for the client's tenant, and charged to it.
@@ -168,9 +224,10 @@ impl WorkerAdmission {
             if turn.is_none() && pause != PauseReason::SharedQueue && self.is_congested(tenant) {
                 turn = Some(Box::pin(self.wait_for_turn(client)));
             }
-            if let Some(waiting) = &mut turn {
-                ready!(waiting.as_mut().poll(cx))?;
-            }
+            let _blocking_turn = match &mut turn {
+                Some(waiting) => ready!(waiting.as_mut().poll(cx))?.map(BlockingTurn::begin),
+                None => None,
+            };
             let admitted = turn.take().map(|_| tenant);
 
             let mut outcome = Poll::Pending;
@@ -201,24 +258,18 @@ impl WorkerAdmission {
         STEP.get().is_some_and(|step| step.admitted != Some(tenant)) && self.is_congested(tenant)
     }
 
-    /// The permit ends before the step, which may wait for the disk or leave the worker.
-    async fn wait_for_turn(&self, client: &Client) -> Result<(), Abandoned> {
-        let mut queued = self.turns.acquire(queue_of(client));
-        let permit = loop {
-            match timeout(HANG_UP_POLL, &mut queued).await {
-                Ok(permit) => break permit,
-                Err(_) if client.try_continue() => {}
-                Err(_) => return Err(Abandoned),
-            }
+    /// An ordinary turn ends before the step, which may wait for the disk or leave the worker. Returns the further
+    /// permit that a blocking tenant holds during its step.
+    async fn wait_for_turn(&self, client: &Client) -> Result<Option<FairPermit>, Abandoned> {
+        drop(wait_in(&self.turns, client).await?);
+        let blocking_turn = match self.is_blocking(client.last_tenant()) {
+            true => Some(wait_in(&self.blocking_turns, client).await?),
+            false => None,
         };
-
-        // The worker polls its sockets and runs its other tasks first.
-        yield_now().await;
-        drop(permit);
 
         // No other worker can steal the task that was woken last. That must not be the next in turn, in case this step stalls.
         tokio::spawn(async {});
-        Ok(())
+        Ok(blocking_turn)
     }
 
     /// Runs `step`, and adds to the debt of the client's tenant if it is long.
@@ -226,7 +277,13 @@ impl WorkerAdmission {
         let started = Instant::now();
         refresh_reading(started);
         let tenant = client.last_tenant();
-        STEP.set(Some(Step { started, tenant, admitted, charged: Duration::ZERO }));
+        STEP.set(Some(Step {
+            started,
+            tenant,
+            admitted,
+            charged: Duration::ZERO,
+            has_left_worker: false,
+        }));
         step();
 
         attribute_step(client.last_tenant());
@@ -254,15 +311,32 @@ impl WorkerAdmission {
         let drained_at = self.created.elapsed() + debt;
         self.slot(step.tenant).store(drained_at.as_micros() as u64, Ordering::Relaxed);
         STEP.set(Some(Step { charged: cpu_time, ..step }));
+
+        if cpu_time >= BLOCKING_STEP && !step.has_left_worker {
+            let until = self.created.elapsed() + BLOCKING_PERIOD;
+            self.blocking_until[step.tenant.slot(SLOTS)]
+                .store(until.as_micros() as u64, Ordering::Relaxed);
+        }
     }
 
     fn is_congested(&self, tenant: Tenant) -> bool {
-        self.debt(tenant) >= CONGESTED_DEBT
+        self.debt(tenant) >= CONGESTED_DEBT || self.is_blocking(tenant)
+    }
+
+    fn is_blocking(&self, tenant: Tenant) -> bool {
+        !self.time_until(&self.blocking_until[tenant.slot(SLOTS)]).is_zero()
     }
 
     fn debt(&self, tenant: Tenant) -> Duration {
-        Duration::from_micros(self.slot(tenant).load(Ordering::Relaxed))
-            .saturating_sub(self.created.elapsed())
+        self.time_until(self.slot(tenant))
+    }
+
+    fn time_until(&self, deadline: &AtomicU64) -> Duration {
+        match deadline.load(Ordering::Relaxed) {
+            // Avoid reading the clock for most tenants.
+            0 => Duration::ZERO,
+            micros => Duration::from_micros(micros).saturating_sub(self.created.elapsed()),
+        }
     }
 
     fn slot(&self, tenant: Tenant) -> &AtomicU64 {
@@ -273,8 +347,8 @@ impl WorkerAdmission {
 #[cfg(test)]
 mod tests {
     use super::{
-        CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WORKERS, WorkerAdmission,
-        exclude_from_step, hand_off_worker, queue_of,
+        BLOCKING_STEP, CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WORKERS,
+        WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
@@ -329,6 +403,36 @@ mod tests {
         admission.measure(&client, None, || compute(DEBT_MAX / 4));
         assert!(admission.is_congested(HOSTILE));
         assert!(!admission.is_congested(OTHER));
+    }
+
+    #[test]
+    fn only_computing_on_a_worker_makes_a_tenant_blocking() {
+        let admission = WorkerAdmission::new(2);
+        let client = Client::new(1, None);
+        admission.measure(&client, None, || compute(BLOCKING_STEP / 10));
+        admission.measure(&client, None, || hand_off_worker(|| compute(2 * BLOCKING_STEP)));
+        assert!(!admission.is_blocking(HOSTILE));
+
+        admission.measure(&client, None, || compute(2 * BLOCKING_STEP));
+        assert!(admission.is_blocking(HOSTILE));
+        assert!(!admission.is_blocking(OTHER));
+    }
+
+    #[test]
+    fn blocking_tenant_holds_one_of_two_workers_until_it_leaves() {
+        let admission = WorkerAdmission::new(2);
+        admission.blocking_until[HOSTILE.slot(super::SLOTS)].store(u64::MAX, Ordering::Relaxed);
+        let free_turns = || admission.blocking_turns.available();
+        let task = pin!(async {
+            assert_eq!(free_turns(), 0);
+            hand_off_worker(|| assert_eq!(free_turns(), 1));
+            yield_now().await;
+            assert_eq!(free_turns(), 0);
+        });
+
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_time().build().unwrap();
+        runtime.block_on(admission.run(&Client::new(1, None), task)).unwrap();
+        assert_eq!(free_turns(), 1);
     }
 
     #[test]

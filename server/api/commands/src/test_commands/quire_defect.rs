@@ -6,13 +6,14 @@
 use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_errors::{CommandError, Result};
+use quire_execution::thread_cpu_time;
 use quire_query::interruption::checkpoint;
 use quire_request::command::{Audit, DataUse};
 use quire_request::reply::Reply;
 use quire_server_state::{Command, Context, Handler};
 use std::future::pending;
 use std::hint::black_box;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Less than an operation may allocate between two checks of the memory limit.
 const BUFFER_BYTES: usize = 512 << 10;
@@ -58,9 +59,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|_| {}))
 }
 
-fn spin(duration: Duration, check: fn() -> Result<()>) -> Result<()> {
-    let started = Instant::now();
-    while started.elapsed() < duration {
+fn spin(cpu_time: Duration, check: fn() -> Result<()>) -> Result<()> {
+    let started = thread_cpu_time();
+    while thread_cpu_time() - started < cpu_time {
         check()?;
         black_box((0..100_000_u64).map(black_box).sum::<u64>());
     }
