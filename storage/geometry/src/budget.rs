@@ -4,10 +4,10 @@
 //! estimated from the input first. The estimates are deterministic: they decide whether a document
 //! can be indexed.
 
-use crate::edge_density::EdgeDensity;
 use crate::{FlatPoint, GeometryError, Result};
 use quire_bson::call_long_step_hook;
 use std::cell::Cell;
+use std::collections::{BTreeSet, HashMap};
 
 /// The default budget: a few seconds of CPU time, enough to validate a polygon with 7,000 square
 /// holes.
@@ -22,11 +22,8 @@ const COVERING_COMPARISONS: usize = 16_384;
 /// The cost of testing two nearby polygon edges for a crossing, in comparisons.
 const CROSSING_COMPARISONS: usize = 4;
 
-/// The cost of listing an edge in one more cell of a shape index. The default budget allows about 100 MB of them.
-const INDEX_ENTRY_COMPARISONS: usize = 16;
-
-/// Nearby edge pairs cost this many times less in a line, which needs no self-intersection test.
-const LINE_DISCOUNT: usize = 32;
+/// Up to this many edges, quadratic work is negligible.
+pub(crate) const FEW_EDGES: usize = 256;
 
 /// About ten milliseconds of work.
 const LONG_STEP_COMPARISONS: usize = 1 << 19;
@@ -56,37 +53,30 @@ impl GeometryBudget {
         self.remaining.get()
     }
 
+    /// A line is processed in short pieces, so its cost is linear whatever its shape.
     pub(crate) fn charge_line(&self, line: &[FlatPoint]) -> Result<()> {
-        self.charge(line.len().saturating_mul(VERTEX_COMPARISONS), "too many vertices")?;
-
-        let density = EdgeDensity::of(&[line]);
-        self.charge_overlaps(&density, density.nearby_pairs() / LINE_DISCOUNT)
+        self.charge(line.len().saturating_mul(VERTEX_COMPARISONS), "too many vertices")
     }
 
     pub(crate) fn charge_polygon(&self, rings: &[Vec<FlatPoint>]) -> Result<()> {
         let vertices: usize = rings.iter().map(Vec::len).sum();
         self.charge(rings.len().saturating_sub(1).saturating_mul(vertices), "too many holes")?;
         self.charge(vertices.saturating_mul(VERTEX_COMPARISONS), "too many vertices")?;
-
-        let density = EdgeDensity::of(rings);
-        self.charge_overlaps(&density, density.nearby_pairs().saturating_mul(CROSSING_COMPARISONS))
-    }
-
-    fn charge_overlaps(&self, density: &EdgeDensity, pair_comparisons: usize) -> Result<()> {
-        const EXCESS: &str = "too many overlapping edges";
-        self.charge(pair_comparisons, EXCESS)?;
-        self.charge(density.index_entries().saturating_mul(INDEX_ENTRY_COMPARISONS), EXCESS)
+        self.charge(
+            nearby_edge_pairs(rings).saturating_mul(CROSSING_COMPARISONS),
+            "too many overlapping edges",
+        )
     }
 
     pub(crate) fn charge_coverings(&self, parts: usize) -> Result<()> {
         self.charge(parts.saturating_mul(COVERING_COMPARISONS), "too many parts")
     }
 
-    fn charge(&self, comparisons: usize, excess: &str) -> Result<()> {
+    fn charge(&self, comparisons: usize, excess: &'static str) -> Result<()> {
         let before = self.remaining();
         self.remaining.set(before.saturating_sub(comparisons));
         if comparisons > before {
-            return Err(GeometryError::new(format!("the shape has {excess}")));
+            return Err(GeometryError::TooComplex(excess));
         }
 
         if self.initial - self.remaining() >= LONG_STEP_COMPARISONS {
@@ -102,6 +92,52 @@ impl GeometryBudget {
     }
 }
 
+/// Estimates, in linear time, how many pairs of edges share a cell of an S2 shape index.
+///
+/// It uses several 3D grids with different cube sizes. Each edge is counted in the cubes around it,
+/// in the grid whose cube size matches the edge's length. Each vertex then looks up the count for
+/// its own cube in every grid.
+fn nearby_edge_pairs(rings: &[Vec<FlatPoint>]) -> usize {
+    let points = || rings.iter().flatten();
+    if points().count() <= FEW_EDGES {
+        return 0;
+    }
+    let cube =
+        |level: u32, coordinate: f64| (coordinate * f64::from(1_u32 << level)).floor() as i32;
+    let (mut edges, mut levels) = (HashMap::<(u32, [i32; 3]), u32>::new(), BTreeSet::new());
+    for edge in rings.iter().flat_map(|ring| ring.windows(2)) {
+        let (a, b) = (unit_vector(edge[0]), unit_vector(edge[1]));
+        let length = (0..3).map(|axis| (a[axis] - b[axis]).abs()).fold(0.0, f64::max);
+        if length == 0.0 {
+            continue;
+        }
+        let level = ((1.0 / length) as u32).clamp(1, 1 << 30).ilog2();
+        levels.insert(level);
+        // Widen the bounding box: the edge is curved, and a nearby vertex may lie in an adjacent
+        // grid cube.
+        let (low, high) = (|n: usize| a[n].min(b[n]), |n: usize| a[n].max(b[n]));
+        let span = |n| cube(level, low(n) - length / 4.0)..=cube(level, high(n) + length / 4.0);
+        for x in span(0) {
+            for y in span(1) {
+                for z in span(2) {
+                    *edges.entry((level, [x, y, z])).or_insert(0) += 1;
+                }
+            }
+        }
+    }
+    let nearby = |point: &FlatPoint| -> usize {
+        let vertex = unit_vector(*point);
+        let count = |level: &u32| edges.get(&(*level, vertex.map(|at| cube(*level, at))));
+        levels.iter().filter_map(count).map(|count| *count as usize).sum()
+    };
+    points().map(nearby).fold(0, usize::saturating_add)
+}
+
+fn unit_vector(degrees: FlatPoint) -> [f64; 3] {
+    let point = s2rst::s2::LatLng::from_degrees(degrees.y, degrees.x).to_point().0;
+    [point.x, point.y, point.z]
+}
+
 #[cfg(test)]
 mod tests {
     use super::GeometryBudget;
@@ -114,39 +150,5 @@ mod tests {
         let comb = ring(|n| FlatPoint { x: n / 1e5, y: n % 2.0 * 10.0 });
         assert!(GeometryBudget::default().charge_polygon(&circle).is_ok());
         assert!(GeometryBudget::default().charge_polygon(&comb).is_err());
-    }
-
-    #[test]
-    fn long_edges_beside_short_ones_are_rejected() {
-        let point = |y: f64| FlatPoint { x: 10.123, y };
-        let long = || (0..10_000).map(|n| point(20.0 + f64::from(n % 2)));
-        let evenly_spaced = (0..50_000).map(|n| point(20.0 + f64::from(n) / 5e4));
-        let clustered =
-            (0..6_000).map(|n| point(20.0 + f64::from(n / 12) / 500.0 + f64::from(n % 12) * 1e-7));
-
-        let accepts = |line: Vec<FlatPoint>| GeometryBudget::default().charge_line(&line).is_ok();
-        assert!(accepts(long().collect()));
-        assert!(accepts(evenly_spaced.clone().collect()));
-        assert!(!accepts(long().chain(evenly_spaced).collect()));
-        assert!(!accepts(long().chain(clustered).collect()));
-    }
-
-    #[test]
-    fn noisy_tracks_are_accepted() {
-        let noise =
-            |n: u32, seed: f64| (f64::from(n) * seed).sin().mul_add(1e4, 1e4).fract() * 5e-5;
-        let track = |count: u32, radius: f64| {
-            let point = |n| {
-                let angle = f64::from(n) / 20.0;
-                let x = 8.0 + radius * angle.cos() + noise(n, 1.7);
-                FlatPoint { x, y: 47.0 + radius * angle.sin() + noise(n, 2.3) }
-            };
-            Vec::from_iter((0..count).map(point))
-        };
-
-        // A parked vehicle, and 800 laps of a stadium.
-        for line in [track(50_000, 0.0), track(100_000, 6e-4)] {
-            GeometryBudget::default().charge_line(&line).unwrap();
-        }
     }
 }

@@ -12,7 +12,6 @@
 mod budget;
 mod cell_filter;
 mod cells;
-mod edge_density;
 mod geojson;
 mod location;
 mod near;
@@ -35,14 +34,19 @@ pub use sphere::SphereShape;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// An invalid geometry. The message is returned to the client.
+/// A geometry that cannot be used. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct GeometryError(String);
+pub enum GeometryError {
+    #[error("{0}")]
+    Invalid(String),
+    /// The shape exceeds its [`GeometryBudget`], so its validity is unknown.
+    #[error("the shape has {0}")]
+    TooComplex(&'static str),
+}
 
 impl GeometryError {
     fn new(message: impl Into<String>) -> GeometryError {
-        GeometryError(message.into())
+        GeometryError::Invalid(message.into())
     }
 }
 

@@ -11,12 +11,17 @@ pub enum Location {
 }
 
 impl Location {
-    /// Parses a geometry, or returns `None`. Rejects scalars early, because queries also call this
-    /// for each coordinate.
-    pub(crate) fn find(value: RawValue<'_>) -> Option<Location> {
-        matches!(value, RawValue::Array(_) | RawValue::Document(_))
-            .then(|| Location::parse(value).ok())
-            .flatten()
+    /// Parses a stored value. Returns `None` if it is not a valid geometry, and fails if it is too complex to tell.
+    pub(crate) fn find(value: RawValue<'_>) -> Result<Option<Location>> {
+        // Avoid building an error, because queries also call this for each coordinate.
+        if !matches!(value, RawValue::Array(_) | RawValue::Document(_)) {
+            return Ok(None);
+        }
+
+        match Location::parse(value) {
+            Err(GeometryError::Invalid(_)) => Ok(None),
+            parsed => parsed.map(Some),
+        }
     }
 
     /// Parses a document value as a legacy coordinate pair or GeoJSON.

@@ -115,7 +115,8 @@ impl NearQuery {
     /// Returns the distance to the geometry in `value`, ignoring the distance limits, or `None` if
     /// it is not a usable geometry.
     pub fn distance(&self, value: RawValue<'_>) -> Option<f64> {
-        let location = Location::find(value)?;
+        // A shape that is too complex cannot be in the index that `$near` requires.
+        let location = Location::find(value).ok()??;
         Some(match self.on_sphere {
             None => self.center.distance(location.on_plane()?),
             Some(center) => {

@@ -50,10 +50,14 @@ impl GeoPredicate {
     }
 
     /// Returns whether `value` is a geometry that satisfies the predicate. If `is_stopped` returns
-    /// true, evaluation ends early with an unspecified result.
-    pub fn matches(&self, value: RawValue<'_>, is_stopped: &mut dyn FnMut() -> bool) -> bool {
-        let Some(location) = Location::find(value) else { return false };
-        match &self.region {
+    /// true, evaluation ends early with an unspecified result. Fails if the geometry is too complex.
+    pub fn matches(
+        &self,
+        value: RawValue<'_>,
+        is_stopped: &mut dyn FnMut() -> bool,
+    ) -> Result<bool> {
+        let Some(location) = Location::find(value)? else { return Ok(false) };
+        Ok(match &self.region {
             QueryRegion::Plane(area) => {
                 location.on_plane().is_some_and(|point| area.contains(point))
             }
@@ -65,7 +69,7 @@ impl GeoPredicate {
                 (Ok(shape), GeoRelation::Intersects) => region.intersects(&shape, is_stopped),
                 (Err(_), _) => false,
             },
-        }
+        })
     }
 
     /// Returns the `2dsphere` index ranges that cover the query shape, or `None` for planar shapes.

@@ -1,4 +1,4 @@
-use crate::{CellRange, GeoPredicate, GeoRelation, Location, NearQuery};
+use crate::{CellRange, GeoPredicate, GeoRelation, GeometryError, Location, NearQuery};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
 
@@ -106,7 +106,7 @@ fn strict_winding_selects_left_side() {
             area.insert("crs", doc! { "type": "name", "properties": { "name": name } });
         }
         let predicate = predicate(GeoRelation::Intersects, &doc! { "$geometry": area });
-        with(&geometry, |geometry| predicate.matches(geometry, &mut || false))
+        with(&geometry, |geometry| predicate.matches(geometry, &mut || false).unwrap())
     };
     let strict = Some("urn:x-mongodb:crs:strictwinding:EPSG:4326");
     assert!(found(None, point(0.0, 0.0)) && !found(None, point(50.0, 50.0)));
@@ -120,8 +120,9 @@ fn within_requires_full_containment() {
     let circle = Bson::Array(vec![Bson::Array(vec![0.into(), 0.into()]), 0.2.into()]);
     for operand in [doc! { "$geometry": area }, doc! { "$centerSphere": circle }] {
         let within = predicate(GeoRelation::Within, &operand);
-        let holds =
-            |geometry: Bson| with(&geometry, |geometry| within.matches(geometry, &mut || false));
+        let holds = |geometry: Bson| {
+            with(&geometry, |geometry| within.matches(geometry, &mut || false).unwrap())
+        };
         assert!(holds(point(5.0, 5.0)) && !holds(point(15.0, 15.0)), "{operand}");
         assert!(holds(line(5.0)) && !holds(line(20.0)), "{operand}");
         assert!(holds(square(1.0, 1.0, 2.0)) && !holds(square(9.0, 9.0, 5.0)), "{operand}");
@@ -233,7 +234,7 @@ fn cell_filter_matches_circle_containment() {
     for step in 0..4000_i32 {
         let (x, y) = (f64::from(step % 80) / 40.0, f64::from(step / 80) / 40.0);
         let geometry = point(9.0 + x, 49.3 + y);
-        let holds = with(&geometry, |geometry| circle.matches(geometry, &mut || false));
+        let holds = with(&geometry, |geometry| circle.matches(geometry, &mut || false).unwrap());
         let [cell] = cells(&geometry)[..] else { panic!("a point has one cell") };
         assert_eq!(check.may_match(cell), holds, "{geometry}");
         found += i32::from(holds);
@@ -269,7 +270,7 @@ proptest! {
         for predicate in query {
             let ranges = predicate.cells().unwrap();
             for geometry in &geometries {
-                if with(geometry, |geometry| predicate.matches(geometry, &mut || false)) {
+                if with(geometry, |geometry| predicate.matches(geometry, &mut || false).unwrap()) {
                     prop_assert!(has(&ranges, geometry), "{:?} misses {}", predicate, geometry);
                     let check = predicate.cell_filter();
                     let passes = |cell: &i64| check.is_none_or(|check| check.may_match(*cell));
@@ -307,4 +308,50 @@ fn multi_part_evaluation_is_interruptible() {
     };
     let _ = with(&points(2.0), |geometry| meets.matches(geometry, &mut is_stopped));
     assert_eq!(query, 151);
+}
+
+#[test]
+fn too_complex_geometry_is_an_error_and_an_invalid_one_does_not_match() {
+    let within = predicate(GeoRelation::Within, &doc! { "$geometry": square(0.0, 0.0, 50.0) });
+    let matches = |ring: &[(f64, f64)]| {
+        let polygon = geojson("Polygon", Bson::Array(vec![pairs(ring)]));
+        with(&polygon, |polygon| within.matches(polygon, &mut || false))
+    };
+
+    let teeth = (0..50_000).map(|n| (f64::from(n) / 1e5, f64::from(n % 2) * 10.0));
+    let comb = Vec::from_iter(teeth.chain([(1.0, -1.0), (0.0, 0.0)]));
+    assert_eq!(matches(&comb), Err(GeometryError::TooComplex("too many overlapping edges")));
+    assert_eq!(matches(&[(0.0, 0.0), (1.0, 0.0), (0.0, 0.0)]), Ok(false));
+}
+
+/// The oracle is the same track, as a separate line for each edge.
+#[test]
+fn long_line_matches_like_its_edges() {
+    const POINTS: u32 = 771;
+    let area = doc! { "$geometry": square(0.0, 0.0, 1.0) };
+    let spiral = |n: u32, center: f64| {
+        let (angle, radius) = (f64::from(n) / 7.0, f64::from(n + 1) / 1000.0);
+        (center + radius * angle.cos(), radius * angle.sin())
+    };
+
+    // One vertex leaves the area, or enters it.
+    for (center, detour) in [(0.0, (3.0, 0.1)), (3.0, (0.2, 0.1))] {
+        for detour_at in [0, 1, 255, 256, 257, 512, 768, POINTS - 1, POINTS] {
+            let vertex = |n| if n == detour_at { detour } else { spiral(n, center) };
+            let track = Vec::from_iter((0..POINTS).map(vertex));
+            let line = geojson("LineString", pairs(&track));
+            let edges =
+                geojson("MultiLineString", Bson::Array(track.windows(2).map(pairs).collect()));
+
+            for relation in [GeoRelation::Within, GeoRelation::Intersects] {
+                let query = predicate(relation, &area);
+                let matches = |shape| with(shape, |shape| query.matches(shape, &mut || false));
+                assert_eq!(matches(&line), matches(&edges), "{relation:?}, detour at {detour_at}");
+            }
+            for (x, y) in [track[0], track[256], track[770], vertex(detour_at.min(POINTS - 1))] {
+                let query = predicate(GeoRelation::Intersects, &doc! { "$geometry": point(x, y) });
+                assert!(has(&query.cells().unwrap(), &line), "the covering misses {x}, {y}");
+            }
+        }
+    }
 }

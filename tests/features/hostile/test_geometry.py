@@ -1,4 +1,4 @@
-"""Shapes for which the S2 library needs quadratic memory."""
+"""Lines for which one S2 shape index, or one list of crossings, needs quadratic memory."""
 
 from __future__ import annotations
 
@@ -6,38 +6,42 @@ import math
 from collections.abc import Iterator
 
 import pytest
-from observers import LIMIT, OVERLOADED, TOLERATED_MIB, memory_mib
+from observers import LIMIT, TOLERATED_MIB, memory_mib
+from operands import Document
 from pymongo.collection import Collection
-from pymongo.errors import OperationFailure
+from pymongo.errors import ExecutionTimeout, OperationFailure
 
 from harness.server import Server
 
-CANNOT_EXTRACT_GEO_KEYS = 16755
 BORDER = [[0, 0], [30, 0], [30, 30], [0, 30], [0, 0]]
 
 
 @pytest.fixture
 def shapes() -> Iterator[Collection]:
-    # S2 has no checkpoints, so only the allocator can stop it.
+    # Computing a document's index keys cannot be interrupted.
     with Server(*LIMIT, "--setParameter", "quireCpuStallMillis=60000") as server, server.client(retryReads=False) as client:
         yield client.hostile.shapes
         assert memory_mib(server) <= TOLERATED_MIB
 
 
+def within(*rings: list[list[float]]) -> Document:
+    return {"shape": {"$geoWithin": {"$geometry": {"type": "Polygon", "coordinates": list(rings)}}}}
+
+
 @pytest.mark.tier2
-def test_line_with_a_huge_shape_index_is_rejected(shapes: Collection) -> None:
+def test_line_with_long_edges_beside_short_ones_is_indexed_and_found(shapes: Collection) -> None:
     long_edges = [[10.123, 20 + number % 2] for number in range(20_000)]
     short_edges = [[10.123, 20 + number / 200_000] for number in range(200_000)]
     shapes.insert_one({"shape": {"type": "LineString", "coordinates": long_edges + short_edges}})
+    assert shapes.count_documents(within(BORDER)) == 1
 
-    with pytest.raises(OperationFailure) as failure:
-        shapes.create_index([("shape", "2dsphere")])
-    assert failure.value.code == CANNOT_EXTRACT_GEO_KEYS
+    index = shapes.create_index([("shape", "2dsphere")])
+    assert shapes.count_documents(within(BORDER), hint=index) == 1
 
 
 @pytest.mark.tier2
-def test_crossings_of_two_shapes_obey_the_memory_limit(shapes: Collection) -> None:
-    holes = 200
+def test_line_with_millions_of_crossings_obeys_the_time_limit(shapes: Collection) -> None:
+    holes = 100
     center = [10, 10]
 
     def around_center(position: float, radius: float = 1) -> list[float]:
@@ -46,8 +50,16 @@ def test_crossings_of_two_shapes_obey_the_memory_limit(shapes: Collection) -> No
 
     # All holes touch in one point, through which the line passes again and again.
     rings = [[center, around_center(number), around_center(number + 0.5), center] for number in range(holes)]
-    shapes.insert_one({"shape": {"type": "LineString", "coordinates": [center, around_center(0.75, 0.5)] * 42_000}})
+    shapes.insert_one({"shape": {"type": "LineString", "coordinates": [center, around_center(0.75, 0.5)] * 150_000}})
 
-    with pytest.raises(OperationFailure) as failure:
-        shapes.find_one({"shape": {"$geoWithin": {"$geometry": {"type": "Polygon", "coordinates": [BORDER, *rings]}}}})
-    assert failure.value.code == OVERLOADED
+    with pytest.raises(ExecutionTimeout):
+        shapes.count_documents(within(BORDER, *rings), maxTimeMS=1000)
+
+
+def test_query_fails_instead_of_skipping_a_too_complex_polygon(shapes: Collection) -> None:
+    teeth = [[1 + number / 100_000, 5 + number % 2 * 10] for number in range(50_000)]
+    shapes.insert_one({"shape": {"type": "Polygon", "coordinates": [[*teeth, [2, 1], teeth[0]]]}})
+
+    with pytest.raises(OperationFailure, match="too many overlapping edges"):
+        shapes.delete_many({"$nor": [within(BORDER)]})
+    assert shapes.count_documents({}) == 1

@@ -4,15 +4,14 @@
 //! intersects a query cell is indexed under that cell, a descendant or an ancestor, so a query
 //! scans each cell's range plus its ancestors.
 
-use super::{SpherePart, SpherePoint, SphereShape};
+use super::{SpherePart, SpherePoint, SphereShape, pieces_of, shape_index_of};
 use crate::cells::merge_ranges;
 use crate::{CellRange, FlatBounds, FlatPoint, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
 use s2rst::s2::polyline::Polyline;
 use s2rst::s2::region_coverer::RegionCoverer;
-use s2rst::s2::shape_index::ShapeIndex;
 use s2rst::s2::shape_index_region::ShapeIndexRegion;
-use s2rst::s2::{Cap, CellId, Level, Region};
+use s2rst::s2::{Cap, CellId, CellUnion, Level, Region};
 use std::collections::BTreeSet;
 
 /// Maximum number of S2 cells that cover each part of an indexed shape. Each cell is one index
@@ -103,10 +102,9 @@ impl SphereShape {
         for part in &self.parts {
             match part {
                 SpherePart::Point(point) => cells.extend([CellId::from_point(&point.at)]),
-                // Index the edges first: a long line has too many to test against every cell.
                 SpherePart::Line(line) => {
-                    let edges = catch_panic(|| edges_of(line)).ok_or_else(no_covering)?;
-                    cells.extend(cover(&ShapeIndexRegion::new(&edges))?);
+                    let covering = catch_panic(|| line_covering(line, &coverer));
+                    cells.extend(covering.ok_or_else(no_covering)?.cell_ids());
                 }
                 SpherePart::Polygon(polygon) => {
                     cells.extend(cover(&ShapeIndexRegion::new(polygon.shape_index()))?);
@@ -125,11 +123,16 @@ fn no_covering() -> GeometryError {
     GeometryError::new("failed to compute the S2 cells that cover the geometry")
 }
 
-fn edges_of(line: &Polyline) -> ShapeIndex {
-    let mut edges = ShapeIndex::new();
-    edges.add(Box::new(line.clone()));
-    edges.build();
-    edges
+/// Covers each piece of a line, and then the union of these coverings.
+fn line_covering(line: &Polyline, coverer: &RegionCoverer) -> CellUnion {
+    let mut cells = Vec::new();
+    for piece in pieces_of(line) {
+        let edges = shape_index_of(piece);
+        cells.extend(coverer.covering(&ShapeIndexRegion::new(&edges)).cell_ids());
+    }
+
+    let union = CellUnion::from_cell_ids(cells);
+    if pieces_of(line).len() == 1 { union } else { coverer.covering(&union) }
 }
 
 /// Replaces cells by their ancestors until the covering is within the size limit.

@@ -1,13 +1,12 @@
 //! Containment, intersection and distance between spherical shapes.
 
-use super::{SpherePart, SpherePoint, SphereShape};
+use super::{SpherePart, SpherePoint, SphereShape, pieces_of, shape_index_of};
 use crate::catch_panic;
 use s2rst::s2::boolean_operation::{Options, PolygonModel, S2BooleanOperation};
 use s2rst::s2::edge_crosser::EdgeCrosser;
 use s2rst::s2::edge_crossings::Crossing;
 use s2rst::s2::lax_polygon::LaxPolygon;
 use s2rst::s2::polyline::Polyline;
-use s2rst::s2::shape_index::ShapeIndex;
 use s2rst::s2::shape_index_region::ShapeIndexRegion;
 use s2rst::s2::{Cap, Cell, Polygon, Region};
 
@@ -19,7 +18,7 @@ impl SphereShape {
         is_stopped: &mut dyn FnMut() -> bool,
     ) -> bool {
         let has = |inner: &SpherePart| {
-            self.parts.iter().any(|outer| is_stopped() || outer.contains(inner))
+            self.parts.iter().any(|outer| is_stopped() || outer.contains(inner, is_stopped))
         };
         other.parts.iter().all(has)
     }
@@ -43,7 +42,7 @@ impl SphereShape {
 }
 
 impl SpherePart {
-    fn contains(&self, inner: &SpherePart) -> bool {
+    fn contains(&self, inner: &SpherePart, is_stopped: &mut dyn FnMut() -> bool) -> bool {
         match (self, inner) {
             (SpherePart::Cap(cap), SpherePart::Point(point)) => cap.contains_point(&point.at),
             (SpherePart::Cap(cap), inner) => is_in_cap(*cap, inner),
@@ -57,9 +56,7 @@ impl SpherePart {
             }
             (SpherePart::Polygon(polygon), SpherePart::Line(line)) => {
                 may_intersect(polygon, line)
-                    && with_line(polygon, line, |polygon, line, options| {
-                        S2BooleanOperation::contains(polygon, line, options)
-                    })
+                    && catch_panic(|| contains_line(polygon, line, is_stopped)).unwrap_or(false)
             }
             (SpherePart::Polygon(_), SpherePart::Cap(_))
             | (SpherePart::Point(_) | SpherePart::Line(_), _) => false,
@@ -80,9 +77,7 @@ impl SpherePart {
             (SpherePart::Polygon(polygon), SpherePart::Line(line))
             | (SpherePart::Line(line), SpherePart::Polygon(polygon)) => {
                 may_intersect(polygon, line)
-                    && with_line(polygon, line, |polygon, line, options| {
-                        S2BooleanOperation::intersects(polygon, line, options)
-                    })
+                    && catch_panic(|| intersects_line(polygon, line, is_stopped)).unwrap_or(false)
             }
             (SpherePart::Cap(_), _) | (_, SpherePart::Cap(_)) => false,
         }
@@ -158,17 +153,30 @@ fn may_intersect(polygon: &Polygon, line: &Polyline) -> bool {
     polygon.rect_bound().intersects(line.rect_bound())
 }
 
-fn with_line(
+fn contains_line(polygon: &Polygon, line: &Polyline, is_stopped: &mut dyn FnMut() -> bool) -> bool {
+    let mut area = shape_index_of(LaxPolygon::from_polygon_ref(polygon));
+    pieces_of(line).all(|piece| {
+        !is_stopped()
+            && S2BooleanOperation::contains(&mut area, &mut shape_index_of(piece), with_boundary())
+    })
+}
+
+fn intersects_line(
     polygon: &Polygon,
     line: &Polyline,
-    operation: impl FnOnce(&mut ShapeIndex, &mut ShapeIndex, Options) -> bool,
+    is_stopped: &mut dyn FnMut() -> bool,
 ) -> bool {
-    let answer = catch_panic(|| {
-        let (mut area, mut polyline) = (ShapeIndex::new(), ShapeIndex::new());
-        area.add(Box::new(LaxPolygon::from_polygon_ref(polygon)));
-        polyline.add(Box::new(line.clone()));
-        let options = Options { polygon_model: PolygonModel::Closed, ..Options::default() };
-        operation(&mut area, &mut polyline, options)
-    });
-    answer.unwrap_or(false)
+    let mut area = shape_index_of(LaxPolygon::from_polygon_ref(polygon));
+    pieces_of(line).filter(|piece| may_intersect(polygon, piece)).any(|piece| {
+        is_stopped()
+            || S2BooleanOperation::intersects(
+                &mut area,
+                &mut shape_index_of(piece),
+                with_boundary(),
+            )
+    })
+}
+
+fn with_boundary() -> Options {
+    Options { polygon_model: PolygonModel::Closed, ..Options::default() }
 }

@@ -28,7 +28,8 @@ impl GeoCondition {
             status = checkpoint();
             status.is_err()
         });
-        status.map(|()| matches)
+        status?;
+        matches.map_err(|error| stored_geometry_error(&error))
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -87,6 +88,13 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
     let query = GeoPredicate::parse(relation, spec).map_err(|error| geometry_error(&error))?;
     let operand = Operand::from(operator.element);
     Ok(GeoCondition { query: Arc::new(query), relation, operand })
+}
+
+/// Returns the error of a query that cannot evaluate a document's geometry.
+pub fn stored_geometry_error(error: &GeometryError) -> CommandError {
+    CommandError::bad_value(format!(
+        "cannot evaluate a geospatial condition on a stored document: {error}; simplify that shape"
+    ))
 }
 
 pub(crate) fn geometry_error(error: &GeometryError) -> CommandError {

@@ -5,6 +5,7 @@ use quire_analysis::options::{OptionValue, Options};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::Result;
 use quire_geometry::{GeoPredicate, GeoRelation, GeometryError};
+use quire_query::filter::stored_geometry_error;
 use quire_query::interruption::checkpoint;
 
 /// The mean radius, which Lucene uses.
@@ -110,18 +111,22 @@ impl GeoQuery {
             })
         };
         let matches = match self {
-            GeoQuery::Box(..) | GeoQuery::Circle(..) => false,
+            GeoQuery::Box(..) | GeoQuery::Circle(..) => Ok(false),
             GeoQuery::Polygon(it) | GeoQuery::Related(it) => test(it, shape),
-            GeoQuery::Disjoint(it) => !test(it, shape),
+            GeoQuery::Disjoint(it) => test(it, shape).map(|intersects| !intersects),
             GeoQuery::Contains(inner) => {
                 let relation = if as_point(inner.as_raw()).is_some() {
                     GeoRelation::Intersects
                 } else {
                     GeoRelation::Within
                 };
-                predicate(relation, shape).is_ok_and(|it| test(&it, inner.as_raw()))
+                match predicate(relation, shape) {
+                    Err(GeometryError::Invalid(_)) => Ok(false),
+                    outer => outer.and_then(|outer| test(&outer, inner.as_raw())),
+                }
             }
         };
-        status.map(|()| matches)
+        status?;
+        matches.map_err(|error| stored_geometry_error(&error))
     }
 }
