@@ -23,6 +23,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-keys", "quire-records"]),
     ("storage", &["quire-time-series"]),
     ("storage", &["quire-documents"]),
+    ("server", &["quire-regex-cost"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-failpoints"]),
     ("server", &["quire-thread-clock", "quire-privileges"]),

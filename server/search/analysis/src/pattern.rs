@@ -2,6 +2,7 @@
 
 use crate::budget::{AnalysisBudget, LimitReached, TOKEN_WORK};
 use crate::stream::{Limits, TERM_BYTES_MAX, TokenFlow};
+use quire_regex_cost::CompileBudget;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::meta::{self, Regex};
 use regex_automata::util::captures::Captures;
@@ -11,6 +12,8 @@ use std::sync::OnceLock;
 
 const PATTERN_BYTES_MAX: usize = 1024;
 const COMPILED_BYTES_MAX: usize = 256 << 10;
+/// Enough to case-fold all of Unicode once. An index can have a thousand patterns.
+const COMPILE_COST_MAX: usize = 1_500_000;
 const GROUPS_MAX: usize = 32;
 /// Limits bytes scanned times automaton states, which is the worst-case cost of matching.
 const WORK_MAX: usize = 1 << 28;
@@ -49,14 +52,13 @@ impl AnalyzerPattern {
         if source.len() > PATTERN_BYTES_MAX {
             return Err(format!("is longer than {PATTERN_BYTES_MAX} bytes"));
         }
-        // With the flag `(?i)`, each wide character class takes milliseconds to compile.
-        if source.contains("(?") {
-            quire_bson::call_long_step_hook();
-        }
+        quire_bson::call_checkpoint_hook();
 
         let source = from_java(source);
-        let limit = Some(COMPILED_BYTES_MAX);
         let too_large = || "is too complex".to_owned();
+        CompileBudget::new(COMPILE_COST_MAX).charge(&source, false).map_err(|_| too_large())?;
+
+        let limit = Some(COMPILED_BYTES_MAX);
         let regex = Regex::builder()
             .configure(Regex::config().nfa_size_limit(limit))
             .build(&source)

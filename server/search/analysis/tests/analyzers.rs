@@ -130,6 +130,17 @@ fn expansion_is_bounded() {
 }
 
 #[test]
+fn pattern_that_compiles_slowly_is_rejected() {
+    let parse_pattern = |pattern: &str| {
+        parse(&json!({"name": "a", "tokenizer": {"type": "regexSplit", "pattern": pattern}}))
+    };
+    for pattern in [r"(?i)[\S.]+", r"(?i)\p{L}+[^\p{L}\d]", r"\p{Any}\p{Any}"] {
+        assert!(parse_pattern(pattern).is_ok(), "{pattern}");
+    }
+    assert!(parse_pattern(r"(?i)\p{Any}\p{Any}").is_err());
+}
+
+#[test]
 fn quadratic_pattern_stops_early() {
     let tokenizer = json!({"type": "regexCaptureGroup", "pattern": ".*b|a", "group": 0});
     let analyzer = parse(&json!({"name": "a", "tokenizer": tokenizer})).unwrap();

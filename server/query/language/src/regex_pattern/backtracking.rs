@@ -3,15 +3,23 @@
 //! In long texts each start position has its own step limit. A search can be interrupted whenever the
 //! engine accesses the text, but not within a part of the pattern that it delegates to an automaton.
 
+use super::syntax_tree::{self, EmptyRun, expanded_length, has_unbounded_repetition};
 use super::{Captured, PROGRAM_BYTES_MAX, check_group_table, limit_exceeded};
 use crate::limits::abort::{checkpoint_or_abort, interruptible};
 use crate::limits::interruption::checkpoint;
 use fancy_regex::{Captures, Expr, Input, Regex, RegexBuilder, RegexInput};
 use quire_errors::Result;
+use quire_regex_cost::{CompileBudget, TooExpensive};
+use std::error::Error;
 use std::ops::Range;
 
 /// Backtracking limit per start position, or for the whole of a short text.
-const STEPS_MAX: usize = 1_000_000;
+const BACKTRACKS_MAX: usize = 1_000_000;
+
+/// The most steps without a check for interruption, about half a second. Searching this many saved positions takes
+/// as long as a step.
+const UNCHECKED_STEPS_MAX: usize = 30_000_000;
+const SAVED_POSITIONS_PER_STEP: usize = 32;
 
 /// Texts up to this length are searched with one step limit.
 const SHORT_BYTES_MAX: usize = 1024;
@@ -40,7 +48,15 @@ pub(super) struct Backtracking {
 
 impl Backtracking {
     /// Compiles a backtracking pattern. Compilation cannot be interrupted, so its size is limited.
-    pub(super) fn new(text: &str) -> Result<Backtracking, Box<fancy_regex::Error>> {
+    pub(super) fn new(
+        text: &str,
+        mut budget: CompileBudget,
+    ) -> Result<Backtracking, Box<dyn Error>> {
+        budget.charge_length(text)?;
+        let tree = Expr::parse_tree(text)?.expr;
+        syntax_tree::check(&tree, &mut budget)?;
+        let backtracks = backtrack_limit(&tree).ok_or(TooExpensive)?;
+
         let automata = 1 + text.matches(['(', '|']).count() + text.matches("\\").count() / 2;
         let automaton_bytes_max = match may_expand(text) {
             true => (AUTOMATA_BYTES_MAX / automata).clamp(AUTOMATON_BYTES_MIN, PROGRAM_BYTES_MAX),
@@ -48,11 +64,9 @@ impl Backtracking {
         };
 
         let mut builder = RegexBuilder::new(text);
-        builder.backtrack_limit(STEPS_MAX).delegate_size_limit(automaton_bytes_max);
-        let regex = builder.build()?;
-        let tree = Expr::parse_tree(text)?.expr;
+        builder.backtrack_limit(backtracks).delegate_size_limit(automaton_bytes_max);
         Ok(Backtracking {
-            regex,
+            regex: builder.build()?,
             expanded_length: expanded_length(&tree),
             has_unbounded_repetition: has_unbounded_repetition(&tree),
         })
@@ -104,20 +118,13 @@ impl Backtracking {
     }
 }
 
-/// Returns the number of characters and classes in a pattern, with counted repetitions written out.
-fn expanded_length(expression: &Expr) -> usize {
-    let length =
-        expression.children_iter().map(expanded_length).fold(0, usize::saturating_add).max(1);
-    match *expression {
-        Expr::Repeat { lo, hi: usize::MAX, .. } => length.saturating_mul(lo.max(1)),
-        Expr::Repeat { hi, .. } => length.saturating_mul(hi),
-        _ => length,
-    }
-}
-
-fn has_unbounded_repetition(expression: &Expr) -> bool {
-    matches!(expression, Expr::Repeat { hi: usize::MAX, .. })
-        || expression.children_iter().any(has_unbounded_repetition)
+/// Returns how often one attempt may backtrack, or `None` if not even once. Each time can be followed by steps that
+/// do not access the text, and so cannot be interrupted.
+fn backtrack_limit(tree: &Expr) -> Option<usize> {
+    // A step that saves a position searches those that the earlier steps have saved.
+    let steps = EmptyRun::of(tree).steps.max(1);
+    let cost = steps.saturating_mul(1 + steps / SAVED_POSITIONS_PER_STEP);
+    Some(BACKTRACKS_MAX.min(UNCHECKED_STEPS_MAX / cost)).filter(|limit| *limit > 0)
 }
 
 /// A text that checks for interruption whenever the engine reads it.

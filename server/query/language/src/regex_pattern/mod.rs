@@ -5,21 +5,23 @@
 //! run in an engine with a backtracking limit. Long searches can be interrupted.
 
 mod backtracking;
-mod compile_cost;
 mod linear;
+mod syntax_tree;
 mod translate;
 
-use crate::limits::abort::on_long_step;
 use crate::limits::interruption::checkpoint;
 use backtracking::Backtracking;
 use linear::Linear;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
+use quire_regex_cost::CompileBudget;
 use std::sync::Arc;
 use translate::{PatternFlags, translate};
 
 /// Maximum pattern length, as in PCRE.
 const PATTERN_BYTES_MAX: usize = 32_764;
+/// Maximum cost of compiling a pattern: about a third of a second.
+const COMPILE_COST_MAX: usize = 25_000_000;
 /// Maximum size of a compiled pattern.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of states times capture groups. Each entry takes 32 bytes.
@@ -54,23 +56,19 @@ impl RegexPattern {
             return Err(invalid("regular expression is too large"));
         }
         let translated = translate(source, flags).map_err(|why| invalid(&why))?;
-        if translated.cost.is_excessive() {
-            return Err(invalid("regular expression is too large"));
-        }
-        if translated.cost.is_long() {
-            on_long_step();
-        }
 
+        let mut budget = CompileBudget::new(COMPILE_COST_MAX);
         let engine = if translated.backtracking {
-            backtracking(&translated.text)?
+            backtracking(&translated.text, budget)?
         } else {
+            budget.charge(&translated.text, false).map_err(|error| invalid(&error.to_string()))?;
             match Linear::new(&translated.text) {
                 Ok(engine) => Engine::Linear(Arc::new(engine)),
                 Err(error) if error.size_limit().is_some() => {
                     return Err(invalid("regular expression is too large"));
                 }
                 // The pattern may use syntax that only the backtracking engine supports.
-                Err(_) => backtracking(&translated.text)?,
+                Err(_) => backtracking(&translated.text, budget)?,
             }
         };
         Ok(RegexPattern { source: source.into(), options: options.into(), engine })
@@ -138,8 +136,8 @@ fn limit_exceeded() -> CommandError {
     )
 }
 
-fn backtracking(text: &str) -> Result<Engine> {
-    match Backtracking::new(text) {
+fn backtracking(text: &str, budget: CompileBudget) -> Result<Engine> {
+    match Backtracking::new(text, budget) {
         Ok(engine) => Ok(Engine::Backtracking(Arc::new(engine))),
         Err(error) => Err(invalid(&error.to_string())),
     }

@@ -39,6 +39,11 @@ fn patterns_follow_pcre_semantics() {
         (r"[a-]", "", "-", true),
         (r"[\]-]", "", "]", true),
         (r"[[:digit:]x]", "", "7", true),
+        (r"^[x[:digit:]a-c\s]+$", "i", "7X B", true),
+        (r"^a[\W_]+b$", "i", "A_-B", true),
+        (r"^[^\W_]$", "i", "_", false),
+        (r"^[^\W_]$", "i", "Q", true),
+        (r"^[a-\d]+$", "", "a-1", true),
         (r"\Qa.b\E+", "", "a.bb", true),
         (r"\Qa.b\E", "", "axb", false),
         (r"\x41\x{42}\103", "", "ABC", true),
@@ -72,6 +77,9 @@ fn backtracking_constructs_are_supported() {
         (r"(?>a+)b", "aab", true),
         (r"(?<c>.)\k<c>", "xx", true),
         (r"(?P<c>.)(?P=c)", "xy", false),
+        (r"(?'größe_1'.)\k{größe_1}", "xx", true),
+        (r"^(a)?(?(1)b|c)$", "ab", true),
+        (r"^(a)?(?(1)b|c)$", "b", false),
     ] {
         assert_eq!(found(source, "", text), expected, "/{source}/ on {text:?}");
     }
@@ -82,6 +90,23 @@ fn catastrophic_backtracking_hits_limit() {
     let pattern = RegexPattern::new(r"^(a|a|aa)+(?!x)\1$", "").unwrap();
     let error = pattern.is_match(&("a".repeat(60) + "b")).unwrap_err();
     assert_eq!(error.code().number(), 51156);
+}
+
+#[test]
+fn steps_that_never_read_the_text_are_limited() {
+    let choices = "(?:(?>)|(?>)){18}";
+    for steps in ["(?>){1000}".to_owned(), "(?>)".repeat(5000), "(?:(?>){2})".repeat(500)] {
+        let pattern = RegexPattern::new(&format!("{choices}{steps}(?!)"), "").unwrap();
+        assert_eq!(pattern.is_match("").unwrap_err().code().number(), 51156);
+    }
+}
+
+#[test]
+fn large_ordinary_pattern_keeps_its_backtracking_limit() {
+    let words = Vec::from_iter((0..500).map(|number| format!(r"w{number}(?!s)")));
+    let source = format!(r"(?:{})\b{}", words.join("|"), r"(?:\s*,\d+)".repeat(50));
+    let text = format!("{} w499{}", "w".repeat(800), ",1".repeat(50));
+    assert!(found(&source, "", &text));
 }
 
 #[test]
@@ -101,6 +126,20 @@ fn invalid_patterns_are_rejected() {
         "(?<=a+)b",
         "(?<!a(bc*))b",
         "(?<=a{2,})b",
+        r"(?'a>x\g<a>?)(?P<b')(?=)",
+        r"(?<a>x)\k{a>y\k<a}",
+        r"(?<a>x)\g{a>y\k<a}",
+        r"(?<a>x)(?P=a>y\k<a)",
+        r"(?<1a>x)",
+        "(?(1))",
+        r"(a)(?:(\2?b)c)+",
+        "(a)(?(2)b|c)",
+        "(?:(?:(?>){65535}){65535}){65535}",
+        "(?=a)(?:aa){9999999999999999999}",
+        "(?=a)(?:(?:aa){9999999999999999999,1}){0}",
+        r"(a{65535})(\1{65535})(\2{65535})(\3{65535})(\4{65535})",
+        r"(x(?(?#)1)?)",
+        r"(x)(x(?(?#)+1)?)(y)",
     ] {
         let error = RegexPattern::new(source, "")
             .err()
@@ -206,12 +245,20 @@ fn patterns_that_compile_slowly_are_rejected() {
         RegexPattern::new(&piece.repeat(count), options).is_ok()
     };
 
-    for wide in [r"[\x{100}-\x{10FFFF}]", r"\p{Any}", r"[\S.]", r"[.-\P{Cc}]", "[.[:^alpha:]]"] {
+    for wide in [r"[\x{100}-\x{10FFFF}]", r"\p{Any}", r"[.-\P{Any}]", r"[\d\0-\x{10FFFF}]"] {
         assert!(compiles(wide, 2, "i"), "{wide}");
         assert!(compiles(wide, 50, ""), "{wide}");
         assert!(!compiles(wide, 50, "i"), "{wide}");
+
+        let lookahead = format!("(?={wide})");
+        assert!(compiles(&lookahead, 2, "i"), "{wide}");
+        assert!(!compiles(&lookahead, 50, "i"), "{wide}");
     }
-    for common in [r"[\s\S]", r"[\w.-]", r"[\p{L} ]", r"[^a-z]", r"[a-z\x{A0}-\x{D7FF}]"] {
+    assert!(!compiles(&format!("(*UCP){}", r"[\S]".repeat(50)), 1, "i"));
+
+    for common in
+        [r"[\s\S]", r"[\w.-]", r"[\p{L} ]", r"[\W_]", r"[^\S.]", r"[^a-z]", r"[a-z\x{A0}-\x{D7FF}]"]
+    {
         assert!(compiles(common, 50, "i"), "{common}");
     }
 }

@@ -5,7 +5,6 @@
 //! is a literal; and `\Q...\E` quotes. The translation preserves whether a pattern matches, but not
 //! always where the match ends. It is a single pass without recursion.
 
-use super::compile_cost::CompileCost;
 use std::fmt::Write;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,7 +20,6 @@ pub(super) struct PatternFlags {
 pub(super) struct TranslatedPattern {
     pub(super) text: String,
     pub(super) backtracking: bool,
-    pub(super) cost: CompileCost,
 }
 
 pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
@@ -78,12 +76,18 @@ struct Translator {
     backtracking: bool,
     for_backtracking: bool,
     unicode_classes: bool,
-    cost: CompileCost,
 }
 
 enum Member {
     Char(char),
     Set(String),
+}
+
+/// The translated contents of a character class.
+#[derive(Default)]
+struct ClassMembers {
+    sets: String,
+    characters: String,
 }
 
 impl Translator {
@@ -98,7 +102,6 @@ impl Translator {
             backtracking: false,
             for_backtracking,
             unicode_classes: false,
-            cost: CompileCost::of_length(source.len()),
         }
     }
 
@@ -120,7 +123,7 @@ impl Translator {
                 self.one(c)?;
             }
         }
-        Ok(TranslatedPattern { text: self.out, backtracking: self.backtracking, cost: self.cost })
+        Ok(TranslatedPattern { text: self.out, backtracking: self.backtracking })
     }
 
     fn one(&mut self, c: char) -> Result<(), String> {
@@ -256,8 +259,7 @@ impl Translator {
             self.out.push_str("(?:");
         } else if self.take_if("P=") {
             let name = self.until(')')?;
-            self.named_reference(&name);
-            return Ok(());
+            return self.named_reference(&name);
         } else if self.take_if("P<") || self.take_if("<") {
             self.named_group('>')?;
         } else if self.take_if("'") {
@@ -285,6 +287,7 @@ impl Translator {
 
     fn named_group(&mut self, end: char) -> Result<(), String> {
         let name = self.until(end)?;
+        check_group_name(&name)?;
         self.captures += 1;
         let _ = write!(self.out, "(?P<{name}>");
         Ok(())
@@ -334,9 +337,11 @@ impl Translator {
         }
     }
 
-    fn named_reference(&mut self, name: &str) {
+    fn named_reference(&mut self, name: &str) -> Result<(), String> {
+        check_group_name(name)?;
         self.backtracking = true;
         let _ = write!(self.out, "\\k<{name}>");
+        Ok(())
     }
 
     fn reference(&mut self, number: usize) {
@@ -364,10 +369,7 @@ impl Translator {
             'R' => {
                 let _ = write!(self.out, r"(?:\r\n|[{VERTICAL}])");
             }
-            'X' => {
-                self.cost.add_property("M", self.flags.ignore_case);
-                self.out.push_str(r"(?:\P{M}\p{M}*)");
-            }
+            'X' => self.out.push_str(r"(?:\P{M}\p{M}*)"),
             'k' => {
                 let end = match self.next() {
                     Some(('<', _)) => '>',
@@ -376,7 +378,7 @@ impl Translator {
                     _ => return Err("\\k is not followed by a name".to_owned()),
                 };
                 let name = self.until(end)?;
-                self.named_reference(&name);
+                self.named_reference(&name)?;
             }
             'g' => self.general_reference()?,
             '1'..='9' => self.numbered(c)?,
@@ -422,7 +424,7 @@ impl Translator {
                 let absolute = (self.captures + 1).checked_sub(back).filter(|n| *n > 0 && back > 0);
                 self.reference(absolute.ok_or("reference to non-existent subpattern")?);
             }
-            Err(_) => self.named_reference(&text),
+            Err(_) => self.named_reference(&text)?,
         }
         Ok(())
     }
@@ -434,7 +436,6 @@ impl Translator {
         };
         match c {
             'd' | 'w' | 's' | 'D' | 'W' | 'S' if self.unicode_classes => {
-                self.cost.add_property("L", self.flags.ignore_case);
                 Ok(Member::Set(format!("\\{c}")))
             }
             'd' | 'D' => set(DIGIT, c == 'D'),
@@ -495,7 +496,6 @@ impl Translator {
         let (name, inverted) = name.strip_prefix('^').map_or((&*name, false), |n| (n, true));
         let name = if name == "L&" { "LC" } else { name };
         let letter = if (letter == 'P') == inverted { 'p' } else { 'P' };
-        self.cost.add_property(name, self.flags.ignore_case);
         Ok(Member::Set(format!("\\{letter}{{{name}}}")))
     }
 
@@ -506,59 +506,51 @@ impl Translator {
             self.out.push('^');
         }
 
-        let mut has_character = false;
-        let mut has_complement = false;
+        let mut members = ClassMembers::default();
         loop {
             match self.member()? {
-                Member::Set(set) => {
-                    has_complement |= is_complement(&set);
-                    self.out.push_str(&set);
-                }
-                Member::Char(low) => {
-                    has_character = true;
-                    has_complement |= self.range_from(low)?;
-                }
+                Member::Set(set) => members.sets.push_str(&set),
+                Member::Char(low) => self.range_from(low, &mut members)?,
             }
             if self.take_if("]") {
                 break;
             }
         }
-        self.out.push(']');
 
-        // The engine folds each set by itself, and then again the whole class if that has other members.
-        if has_character && has_complement && self.flags.ignore_case {
-            self.cost.add_folded_range('\0', char::MAX);
-        }
+        // The engine case-folds each nested class once, before it negates it. A character beside a set would make
+        // it fold their union too, which takes 10 ms for `[\W_]`.
+        let ClassMembers { sets, characters } = members;
+        let _ = match sets.is_empty() || characters.is_empty() {
+            true => write!(self.out, "{sets}{characters}]"),
+            false => write!(self.out, "{sets}[{characters}]]"),
+        };
         Ok(())
     }
 
-    /// Translates a character, or the range that starts with it. Returns whether a complemented set follows its hyphen.
-    fn range_from(&mut self, low: char) -> Result<bool, String> {
-        self.literal(low);
+    /// Translates a character of a class, or the range that starts with it.
+    fn range_from(&mut self, low: char, members: &mut ClassMembers) -> Result<(), String> {
+        push_literal(&mut members.characters, low);
         let after = self.chars.get(self.at + 1);
         let closes = after.is_none_or(|(c, quoted)| *c == ']' && !quoted);
         if self.peek() != Some('-') || closes {
-            return Ok(false);
+            return Ok(());
         }
+
         self.at += 1;
         match self.member()? {
             Member::Char(high) if high < low => {
-                Err("range out of order in character class".to_owned())
+                return Err("range out of order in character class".to_owned());
             }
             Member::Char(high) => {
-                if self.flags.ignore_case {
-                    self.cost.add_folded_range(low, high);
-                }
-                self.out.push('-');
-                self.literal(high);
-                Ok(false)
+                members.characters.push('-');
+                push_literal(&mut members.characters, high);
             }
             Member::Set(set) => {
-                self.literal('-');
-                self.out.push_str(&set);
-                Ok(is_complement(&set))
+                push_literal(&mut members.characters, '-');
+                members.sets.push_str(&set);
             }
         }
+        Ok(())
     }
 
     fn member(&mut self) -> Result<Member, String> {
@@ -591,9 +583,13 @@ impl Translator {
     }
 }
 
-/// Returns whether a translated set is a complement, which can span nearly all code points.
-fn is_complement(set: &str) -> bool {
-    ["[^", "[:^", r"\P", r"\D", r"\S", r"\W"].iter().any(|start| set.starts_with(start))
+/// Rejects a name that PCRE rejects. It is copied into the translation, so it must not contain any syntax.
+fn check_group_name(name: &str) -> Result<(), String> {
+    let is_word = name.chars().all(|c| c.is_alphanumeric() || c == '_');
+    match is_word && name.starts_with(|first: char| !first.is_ascii_digit()) {
+        true => Ok(()),
+        false => Err("syntax error in subpattern name".to_owned()),
+    }
 }
 
 fn push_literal(out: &mut String, c: char) {
