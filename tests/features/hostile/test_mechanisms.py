@@ -975,6 +975,19 @@ def test_profiler_filter_is_interrupted_and_blocks_nobody(client: Client) -> Non
         Bystander(client.other).work()
 
 
+@pytest.mark.parametrize("ending", ["commitTransaction", "abortTransaction"])
+def test_profiler_filter_obeys_the_memory_limit_after_a_transaction(client: Client, ending: str) -> None:
+    large_array = {"$range": [0, {"$add": ["$millis", 1_000_000]}]}
+    client.admin.command("profile", 1, filter={"$expr": {"$cond": [f"$command.{ending}", large_array, False]}})
+
+    with client.start_session() as session, fail_point(client, "quireRefuseAllocation", "alwaysOn"):
+        session.start_transaction()
+        client.hostile.items.insert_one({}, session=session)
+        client.admin.command(ending, session=session)
+    assert isolation(client)["operationsCancelled"] == 1
+    assert client.hostile.items.count_documents({}) == (ending == "commitTransaction")
+
+
 def test_queries_that_time_out_are_profiled(client: Client) -> None:
     clauses = [{f"field{number}": number} for number in range(500)]
     query = {"$or": [*clauses, {"$expr": endless_loop("$length")}]}

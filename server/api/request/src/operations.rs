@@ -84,6 +84,8 @@ pub struct Operation {
     survives_step_down: AtomicBool,
     /// Set once local execution has finished; the operation may still wait for replication.
     is_executed: AtomicBool,
+    /// Set when the command has ended, and the operation only reports it.
+    is_reporting: AtomicBool,
     /// Set when the operation leaves the registry.
     is_finished: AtomicBool,
     /// How many more of the allocator's checks succeed. Only a fail point limits them.
@@ -157,6 +159,7 @@ impl Operation {
             wrote: AtomicBool::new(false),
             survives_step_down: AtomicBool::new(false),
             is_executed: AtomicBool::new(false),
+            is_reporting: AtomicBool::new(false),
             is_finished: AtomicBool::new(false),
             allocation_checks_left: AtomicU64::new(u64::MAX),
             is_refused_thread: AtomicBool::new(false),

@@ -47,9 +47,10 @@ impl Operation {
         self.stats.catalog.lock().upgrade()
     }
 
-    /// Returns whether the operation is a commit or an abort, which frees a transaction's memory.
+    /// Returns whether the operation is a commit or an abort, which frees a transaction's memory. Its report is
+    /// not exempt, because that evaluates the profiler's filter.
     pub(super) fn is_memory_exempt(&self) -> bool {
-        self.command.admission == Admission::Ahead
+        self.command.admission == Admission::Ahead && !self.is_reporting.load(Ordering::Relaxed)
     }
 
     /// Makes the operation a candidate for cancellation if it has measurable memory and is not exempt. Returns

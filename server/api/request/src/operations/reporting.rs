@@ -10,6 +10,7 @@ use quire_query::interruption::Supervisor;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// How long a report ignores interruptions, so that operations that timed out are reported too.
@@ -21,6 +22,7 @@ const GRACE_BYTES: usize = 2 << 20;
 impl Operation {
     /// Runs `report` after the command's handler. Fails if the memory limit aborts it.
     pub async fn supervise_report(self: &Arc<Self>, report: BoxedFuture<'_, ()>) -> Result<()> {
+        self.is_reporting.store(true, Ordering::Relaxed);
         let supervisor = ReportSupervisor {
             operation: self.clone(),
             started: Instant::now(),
