@@ -71,14 +71,12 @@ impl ScriptThreads {
             let _ = answer.send(runtime.block_on(for_client(&client, work)));
         };
         let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
-        thread.spawn(run).map_err(|error| {
-            CommandError::internal(format!("failed to start a script thread: {error}"))
-        })?;
-        let response = answered
-            .await
-            .map_err(|_| CommandError::internal("the script thread exited without a result"))?;
+        let response = match thread.spawn(run) {
+            Ok(_) => answered.await.map_err(|_| "the script thread exited without a result".into()),
+            Err(error) => Err(format!("failed to start a script thread: {error}")),
+        };
         watch.finished = true;
-        Ok(response)
+        response.map_err(CommandError::internal)
     }
 }
 
