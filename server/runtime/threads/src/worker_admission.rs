@@ -48,7 +48,7 @@ const BLOCKING_STEP: Duration = Duration::from_millis(100);
 const BLOCKING_PERIOD: Duration = Duration::from_secs(5);
 
 /// Tenants that share a slot are congested together, and then take turns.
-const SLOTS: usize = 256;
+const SLOTS: usize = 4096;
 
 /// Admission to the workers that serve clients.
 pub static WORKERS: LazyLock<WorkerAdmission> = LazyLock::new(|| WorkerAdmission::new(cpu_count()));
@@ -408,12 +408,12 @@ mod tests {
     #[test]
     fn only_computing_on_a_worker_makes_a_tenant_blocking() {
         let admission = WorkerAdmission::new(2);
-        let client = Client::new(1, None);
-        admission.measure(&client, None, || compute(BLOCKING_STEP / 10));
-        admission.measure(&client, None, || hand_off_worker(|| compute(2 * BLOCKING_STEP)));
+        let run_step = |step: fn()| admission.measure(&Client::new(1, None), None, step);
+        run_step(|| compute(BLOCKING_STEP / 10));
+        run_step(|| hand_off_worker(|| compute(2 * BLOCKING_STEP)));
         assert!(!admission.is_blocking(HOSTILE));
 
-        admission.measure(&client, None, || compute(2 * BLOCKING_STEP));
+        run_step(|| compute(2 * BLOCKING_STEP));
         assert!(admission.is_blocking(HOSTILE));
         assert!(!admission.is_blocking(OTHER));
     }
