@@ -149,7 +149,8 @@ def test_reads_overtake_short_requests(attack: Callable[[Server, Client, ExitSta
 @pytest.mark.parametrize("database", [{"$db": "hostile"}, {}], ids=["executed", "rejected"])
 def test_closed_connections_with_pipelined_messages_are_limited(database: Document) -> None:
     message = op_compressed(op_msg({"ping": 1, "comment": [[None] * 10] * 1000} | database, MORE_TO_COME))
-    with Server(*LIMIT, "--maxConns", "1550") as server, server.client() as client:
+    # All messages must fit into memory: a connection that waits for it notices the disconnect only afterwards.
+    with Server("--memoryLimitGB", "4", "--maxConns", "1550") as server, server.client() as client:
         restrict_to_one_cpu(server)
         send_and_close(server, spare_connections(client), message * 20)
 
