@@ -56,7 +56,12 @@ impl GeoPredicate {
         value: RawValue<'_>,
         is_stopped: &mut dyn FnMut() -> bool,
     ) -> Result<bool> {
-        let Some(location) = Location::find(value)? else { return Ok(false) };
+        let location = match Location::find(value) {
+            // Only points can match on the plane, and a point is never too complex.
+            Err(_) if matches!(self.region, QueryRegion::Plane(_)) => None,
+            found => found?,
+        };
+        let Some(location) = location else { return Ok(false) };
         Ok(match &self.region {
             QueryRegion::Plane(area) => {
                 location.on_plane().is_some_and(|point| area.contains(point))

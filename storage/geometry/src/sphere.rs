@@ -1,6 +1,7 @@
 //! Spherical shapes: validates geometries and converts them to S2 types.
 
 mod covering;
+mod edge_position;
 mod relation;
 
 use crate::budget::FEW_EDGES;
@@ -9,8 +10,6 @@ use crate::{FlatPoint, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
 use s2rst::s2::crossing_edge_query::CrossingType;
 use s2rst::s2::polyline::Polyline;
-use s2rst::s2::shape::Shape;
-use s2rst::s2::shape_index::ShapeIndex;
 use s2rst::s2::shape_util::{find_self_intersection, visit_crossing_edge_pairs};
 use s2rst::s2::{Cap, LatLng, Loop, Point, Polygon};
 use std::ops::ControlFlow;
@@ -137,23 +136,6 @@ impl SpherePart {
         }
         checked(loops).map(|polygon| SpherePart::Polygon(Box::new(polygon)))
     }
-}
-
-/// Splits a line into consecutive pieces of few edges. One shape index of a whole line can take quadratic time
-/// and memory, because it lists a long edge in every cell that nearby short edges have divided.
-fn pieces_of(line: &Polyline) -> impl ExactSizeIterator<Item = Polyline> {
-    let edges = line.num_vertices().saturating_sub(1);
-    (0..edges).step_by(FEW_EDGES).map(move |first| {
-        let vertices = first..=edges.min(first + FEW_EDGES);
-        Polyline::new(vertices.map(|number| line.vertex(number)).collect())
-    })
-}
-
-fn shape_index_of(shape: impl Shape + 'static) -> ShapeIndex {
-    let mut index = ShapeIndex::new();
-    index.add(Box::new(shape));
-    index.build();
-    index
 }
 
 /// Converts points to S2 vertices, dropping consecutive duplicates.

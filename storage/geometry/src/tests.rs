@@ -1,6 +1,7 @@
 use crate::{CellRange, GeoPredicate, GeoRelation, GeometryError, Location, NearQuery};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
+use std::collections::BTreeSet;
 
 fn with<T>(value: &Bson, use_value: impl FnOnce(RawValue<'_>) -> T) -> T {
     let holder = DocBuf::from(&doc! { "": value.clone() });
@@ -336,7 +337,7 @@ fn long_line_matches_like_its_edges() {
 
     // One vertex leaves the area, or enters it.
     for (center, detour) in [(0.0, (3.0, 0.1)), (3.0, (0.2, 0.1))] {
-        for detour_at in [0, 1, 255, 256, 257, 512, 768, POINTS - 1, POINTS] {
+        for detour_at in [0, 1, 63, 64, 65, 256, 768, POINTS - 1, POINTS] {
             let vertex = |n| if n == detour_at { detour } else { spiral(n, center) };
             let track = Vec::from_iter((0..POINTS).map(vertex));
             let line = geojson("LineString", pairs(&track));
@@ -353,5 +354,71 @@ fn long_line_matches_like_its_edges() {
                 assert!(has(&query.cells().unwrap(), &line), "the covering misses {x}, {y}");
             }
         }
+    }
+}
+
+/// Returns the boundary of the cells `from..to` of a small grid, with a vertex at each grid point.
+fn grid_ring(from: (u8, u8), to: (u8, u8)) -> Bson {
+    let bottom = (from.0..to.0).map(|x| (x, from.1));
+    let right = (from.1..to.1).map(|y| (to.0, y));
+    let top = (from.0 + 1..=to.0).rev().map(|x| (x, to.1));
+    let left = (from.1..=to.1).rev().map(|y| (from.0, y));
+    let degrees = |(x, y)| (8.0 + f64::from(x) / 100.0, 47.0 + f64::from(y) / 100.0);
+    pairs(&Vec::from_iter(bottom.chain(right).chain(top).chain(left).map(degrees)))
+}
+
+/// Generates a rectangle of grid cells, perhaps with a hole, and the set of those cells.
+fn grid_polygon() -> impl Strategy<Value = (Bson, BTreeSet<(u8, u8)>)> {
+    let cells = |from: (u8, u8), to: (u8, u8)| {
+        BTreeSet::from_iter((from.0..to.0).flat_map(|x| (from.1..to.1).map(move |y| (x, y))))
+    };
+    (0..4_u8, 0..4_u8, 1..12_u8, 1..12_u8, 1..4_u8).prop_map(move |(x, y, width, height, wall)| {
+        let (from, to) = ((x, y), (x + width, y + height));
+        let mut rings = vec![grid_ring(from, to)];
+        let mut area = cells(from, to);
+        if width.min(height) > 2 * wall {
+            let (hole_from, hole_to) = ((x + wall, y + wall), (to.0 - wall, to.1 - wall));
+            rings.push(grid_ring(hole_from, hole_to));
+            area = &area - &cells(hole_from, hole_to);
+        }
+        (geojson("Polygon", Bson::Array(rings)), area)
+    })
+}
+
+fn is_related(relation: GeoRelation, stored: &Bson, query: &Bson) -> bool {
+    let query = predicate(relation, &doc! { "$geometry": query.clone() });
+    with(stored, |stored| query.matches(stored, &mut || false).unwrap())
+}
+
+proptest! {
+    #[test]
+    fn polygons_with_common_edges_relate_like_their_cells(
+        (stored, stored_cells) in grid_polygon(),
+        (query, query_cells) in grid_polygon(),
+    ) {
+        prop_assert_eq!(is_related(GeoRelation::Within, &stored, &query), stored_cells.is_subset(&query_cells));
+        prop_assert_eq!(is_related(GeoRelation::Intersects, &stored, &query), !stored_cells.is_disjoint(&query_cells));
+        prop_assert!(is_related(GeoRelation::Within, &stored, &stored));
+    }
+
+    #[test]
+    fn small_box_around_a_vertex_meets_the_shape_and_leaves_it(
+        radii in prop::collection::vec(0.005..0.01_f64, 12..200),
+        chosen in any::<prop::sample::Index>(),
+    ) {
+        let vertex = |(number, radius): (usize, &f64)| {
+            let angle = std::f64::consts::TAU * number as f64 / radii.len() as f64;
+            (8.5 + radius * angle.cos(), 47.3 + radius * angle.sin())
+        };
+        let mut ring = Vec::from_iter(radii.iter().enumerate().map(vertex));
+        ring.push(ring[0]);
+        let star = geojson("Polygon", Bson::Array(vec![pairs(&ring)]));
+        let (x, y) = *chosen.get(&ring);
+        let small = square(x, y, 1e-4);
+
+        prop_assert!(is_related(GeoRelation::Intersects, &geojson("LineString", pairs(&ring)), &small));
+        prop_assert!(is_related(GeoRelation::Intersects, &star, &small));
+        prop_assert!(is_related(GeoRelation::Within, &geojson("LineString", pairs(&ring)), &star));
+        prop_assert!(!is_related(GeoRelation::Within, &small, &star));
     }
 }

@@ -4,12 +4,13 @@
 //! intersects a query cell is indexed under that cell, a descendant or an ancestor, so a query
 //! scans each cell's range plus its ancestors.
 
-use super::{SpherePart, SpherePoint, SphereShape, pieces_of, shape_index_of};
+use super::{SpherePart, SpherePoint, SphereShape};
 use crate::cells::merge_ranges;
 use crate::{CellRange, FlatBounds, FlatPoint, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
 use s2rst::s2::polyline::Polyline;
 use s2rst::s2::region_coverer::RegionCoverer;
+use s2rst::s2::shape_index::ShapeIndex;
 use s2rst::s2::shape_index_region::ShapeIndexRegion;
 use s2rst::s2::{Cap, CellId, CellUnion, Level, Region};
 use std::collections::BTreeSet;
@@ -17,6 +18,10 @@ use std::collections::BTreeSet;
 /// Maximum number of S2 cells that cover each part of an indexed shape. Each cell is one index
 /// entry.
 const INDEXED_CELLS: usize = 24;
+
+/// A line is covered in pieces of this many edges. A shape index can take quadratic time and memory, because it lists
+/// a long edge in every cell that nearby short edges have divided. Changing this number changes stored index keys.
+const PIECE_EDGES: usize = 64;
 
 /// Maximum covering size per part of a query shape. Each cell yields several index ranges.
 const SEARCHED_CELLS: usize = 20;
@@ -125,14 +130,20 @@ fn no_covering() -> GeometryError {
 
 /// Covers each piece of a line, and then the union of these coverings.
 fn line_covering(line: &Polyline, coverer: &RegionCoverer) -> CellUnion {
+    let edges = line.num_vertices().saturating_sub(1);
     let mut cells = Vec::new();
-    for piece in pieces_of(line) {
-        let edges = shape_index_of(piece);
-        cells.extend(coverer.covering(&ShapeIndexRegion::new(&edges)).cell_ids());
+    for first in (0..edges).step_by(PIECE_EDGES) {
+        let vertices = first..=edges.min(first + PIECE_EDGES);
+        let piece = Polyline::new(vertices.map(|number| line.vertex(number)).collect());
+
+        let mut index = ShapeIndex::new();
+        index.add(Box::new(piece));
+        index.build();
+        cells.extend(coverer.covering(&ShapeIndexRegion::new(&index)).cell_ids());
     }
 
     let union = CellUnion::from_cell_ids(cells);
-    if pieces_of(line).len() == 1 { union } else { coverer.covering(&union) }
+    if edges <= PIECE_EDGES { union } else { coverer.covering(&union) }
 }
 
 /// Replaces cells by their ancestors until the covering is within the size limit.

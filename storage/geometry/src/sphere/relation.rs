@@ -1,11 +1,10 @@
 //! Containment, intersection and distance between spherical shapes.
 
-use super::{SpherePart, SpherePoint, SphereShape, pieces_of, shape_index_of};
+use super::edge_position::{contains_line, contains_polygon, intersects_line, intersects_polygon};
+use super::{SpherePart, SpherePoint, SphereShape};
 use crate::catch_panic;
-use s2rst::s2::boolean_operation::{Options, PolygonModel, S2BooleanOperation};
 use s2rst::s2::edge_crosser::EdgeCrosser;
 use s2rst::s2::edge_crossings::Crossing;
-use s2rst::s2::lax_polygon::LaxPolygon;
 use s2rst::s2::polyline::Polyline;
 use s2rst::s2::shape_index_region::ShapeIndexRegion;
 use s2rst::s2::{Cap, Cell, Polygon, Region};
@@ -52,7 +51,8 @@ impl SpherePart {
                 polygon.contains_point(&point.at) || self.meets(*point)
             }
             (SpherePart::Polygon(outer), SpherePart::Polygon(inner)) => {
-                catch_panic(|| outer.contains_polygon(inner)).unwrap_or(false)
+                may_intersect(outer, &**inner)
+                    && catch_panic(|| contains_polygon(outer, inner, is_stopped)).unwrap_or(false)
             }
             (SpherePart::Polygon(polygon), SpherePart::Line(line)) => {
                 may_intersect(polygon, line)
@@ -72,7 +72,8 @@ impl SpherePart {
                 catch_panic(|| lines_intersect(one, another, is_stopped)).unwrap_or(false)
             }
             (SpherePart::Polygon(one), SpherePart::Polygon(another)) => {
-                catch_panic(|| one.intersects_polygon(another)).unwrap_or(false)
+                may_intersect(one, &**another)
+                    && catch_panic(|| intersects_polygon(one, another, is_stopped)).unwrap_or(false)
             }
             (SpherePart::Polygon(polygon), SpherePart::Line(line))
             | (SpherePart::Line(line), SpherePart::Polygon(polygon)) => {
@@ -147,36 +148,7 @@ fn is_in_cap(cap: Cap, inner: &SpherePart) -> bool {
     nearest.is_some_and(|nearest| nearest >= beyond.angle_radius())
 }
 
-/// Returns false if the bounding rectangles of the polygon and the line are disjoint, as a fast
-/// rejection test.
-fn may_intersect(polygon: &Polygon, line: &Polyline) -> bool {
-    polygon.rect_bound().intersects(line.rect_bound())
-}
-
-fn contains_line(polygon: &Polygon, line: &Polyline, is_stopped: &mut dyn FnMut() -> bool) -> bool {
-    let mut area = shape_index_of(LaxPolygon::from_polygon_ref(polygon));
-    pieces_of(line).all(|piece| {
-        !is_stopped()
-            && S2BooleanOperation::contains(&mut area, &mut shape_index_of(piece), with_boundary())
-    })
-}
-
-fn intersects_line(
-    polygon: &Polygon,
-    line: &Polyline,
-    is_stopped: &mut dyn FnMut() -> bool,
-) -> bool {
-    let mut area = shape_index_of(LaxPolygon::from_polygon_ref(polygon));
-    pieces_of(line).filter(|piece| may_intersect(polygon, piece)).any(|piece| {
-        is_stopped()
-            || S2BooleanOperation::intersects(
-                &mut area,
-                &mut shape_index_of(piece),
-                with_boundary(),
-            )
-    })
-}
-
-fn with_boundary() -> Options {
-    Options { polygon_model: PolygonModel::Closed, ..Options::default() }
+/// Returns false if the bounding rectangles are disjoint, as a fast rejection test.
+fn may_intersect(polygon: &Polygon, other: &impl Region) -> bool {
+    polygon.rect_bound().intersects(other.rect_bound())
 }
