@@ -93,6 +93,18 @@ def test_other_database_is_served_during_stalls(after_millis: int) -> None:
         eventually(lambda: len(spinning(client)) < 3 * max(os.cpu_count(), 2), "the other operations to end")
 
 
+def test_suspended_admin_database_runs_only_commands_without_a_filter() -> None:
+    with expecting_stalls() as held:
+        server = held.enter_context(Server(*FLAGS))
+        send(server, held, ENDLESS | {"$db": "admin"}, CONNECTIONS)
+        server.wait_for_log(SUSPENDED, timeout=120)
+
+        client = held.enter_context(server.client(retryReads=False, socketTimeoutMS=120_000))
+        assert client.admin.command("serverStatus")["isolation"]["cpuStalls"] >= 2
+        for command in ["listDatabases", "currentOp"]:
+            assert client.admin.command(command, check=False).get("code") == OVERLOADED, command
+
+
 def test_steps_below_the_stall_threshold_leave_a_worker_free() -> None:
     with ExitStack() as held:
         server = held.enter_context(Server(*TEST_COMMANDS))

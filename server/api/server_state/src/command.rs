@@ -95,6 +95,11 @@ impl Command {
         self
     }
 
+    pub const fn evaluating_filter(mut self) -> Command {
+        self.properties.evaluates_filter = true;
+        self
+    }
+
     pub const fn for_tests(mut self) -> Command {
         self.properties.audience = Audience::Tests;
         self

@@ -28,6 +28,7 @@ pub const COMMAND: Command = Command::new(
     Handler::Sync(run),
 )
 .in_admin()
+.evaluating_filter()
 .in_api(Api::V1);
 
 /// Only `authorizedDatabases: false` requires the `listDatabases` privilege. Users without the

@@ -22,7 +22,8 @@ pub const COMMAND: Command = Command::new(
     Handler::Sync(run),
 )
 .with_aliases(&["currentop"])
-.in_admin();
+.in_admin()
+.evaluating_filter();
 
 /// The option that lists only the caller's own operations, which requires no privilege.
 const OWN: &str = "$ownOps";

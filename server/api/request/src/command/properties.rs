@@ -65,6 +65,9 @@ pub struct CommandProperties {
     /// Whether the command frees the memory of definitions. No eviction can do that, so it runs even
     /// while its database is suspended.
     pub drops_definitions: bool,
+    /// Whether a command in `admin` evaluates a client's filter. That can stall a thread, so the command is refused
+    /// while `admin` is suspended for stalls.
+    pub evaluates_filter: bool,
     pub audience: Audience,
     /// If set, the command exists only when the emulated MongoDB version has this behaviour.
     pub required_behaviour: Option<Behaviour>,
@@ -99,6 +102,7 @@ impl CommandProperties {
             api: Api::NONE,
             admission: Admission::Ordinary,
             drops_definitions: false,
+            evaluates_filter: false,
             audience: Audience::Public,
             required_behaviour: None,
             in_transactions: false,

@@ -55,8 +55,10 @@ fn may_run_without_memory(operation: &Operation) -> bool {
 
 /// Any command can stall, so the tenants of ordinary users have no exemption for operator commands.
 fn may_run_during_stalls(operation: &Operation) -> bool {
+    let is_from_operator =
+        is_operator_command(operation) && operation.tenant == Tenant::of_database("admin");
     operation.command.admission != Admission::Ordinary
-        || (is_operator_command(operation) && operation.tenant == Tenant::of_database("admin"))
+        || (is_from_operator && !operation.command.evaluates_filter)
 }
 
 /// Returns whether an operator may need the command to end a suspension, like `killOp`.
