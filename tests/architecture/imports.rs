@@ -23,7 +23,7 @@ const ORDER: &[(&str, &[&str])] = &[
     ("storage", &["quire-keys", "quire-records"]),
     ("storage", &["quire-time-series"]),
     ("storage", &["quire-documents"]),
-    ("server", &["quire-regex-cost"]),
+    ("server", &["quire-pcre", "quire-regex-cost"]),
     ("server", &["quire-analysis", "quire-vectors"]),
     ("server", &["quire-memory", "quire-failpoints"]),
     ("server", &["quire-thread-clock", "quire-privileges"]),
@@ -122,6 +122,7 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("protobuf", &["quire-consensus"]),
     ("slog", &["quire-consensus"]),
     ("rquickjs", &["quire-javascript"]),
+    ("pcre2-sys", &["quire-pcre"]),
     ("icu_collator", &["quire-collation"]),
     ("icu_locale_core", &["quire-collation"]),
     ("tantivy", &["quire-inverted-index"]),
@@ -277,7 +278,7 @@ fn heavy_dependencies_stay_in_allowed_crates() {
 
 #[test]
 fn every_crate_inherits_workspace_lints() {
-    let with_unsafe_code = ["quire-allocator", "quire-file-hook"];
+    let with_unsafe_code = ["quire-allocator", "quire-file-hook", "quire-pcre"];
     for package in packages().into_iter().filter(|it| !with_unsafe_code.contains(&it.name.as_str()))
     {
         let manifests = crate::sources::files("toml");

@@ -15,6 +15,8 @@ const REVIEWED: &[(&str, &str)] = &[
     ("server/operations/tiering/src/membership.rs", "outside any operation"),
     ("server/query/language/src/limits/abort.rs", "catches aborts"),
     ("server/query/language/src/limits/background_job.rs", "encloses `catch_abort`"),
+    ("server/query/pcre/src/allocation.rs", "returns null instead of unwinding"),
+    ("server/query/pcre/src/lib.rs", "resumes aborts"),
     ("server/runtime/tasks/src/essential.rs", "outside any operation"),
     ("server/runtime/tasks/src/loops.rs", "outside any operation"),
     ("server/search/service/src/service/jobs.rs", "outside any operation"),

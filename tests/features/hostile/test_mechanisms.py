@@ -233,6 +233,10 @@ def test_concurrent_expressions_share_one_limit(client: Client) -> None:
         pytest.param("a", 400_000, {"$regexFind": {"input": "$text", "regex": "(?:(?=(a*))a)*"}}, id="repeated lookahead"),
         pytest.param("a", 9_000_000, {"$regexFind": {"input": "$text", "regex": "(?=(a*))" * 300}}, id="many lookaheads"),
         pytest.param("a", 1000, {"$regexFind": {"input": "$text", "regex": "(a?)" * 3000}}, id="many groups"),
+        pytest.param("a", 2, {"$regexFind": {"input": "$text", "regex": "(?:(?>)|(?>)){20}(?:(?>)){1000}(?!)"}}, id="empty steps"),
+        pytest.param("a", 21_000, {"$regexFind": {"input": "$text", "regex": "^.*(?:(?>)|(?>)){5}(?<=a{22000})"}}, id="long lookbehind"),
+        pytest.param("a", 9_000_000, {"$regexFind": {"input": "$text", "regex": "^(?:(?!x)(.))*$"}}, id="deep backtracking"),
+        pytest.param("a", 100, {"$regexFind": {"input": "$text", "regex": "(?:(a)(?1)?|(?R))+b"}}, id="recursion"),
     ],
 )
 def test_text_libraries_obey_the_limits(client: Client, unit: str, count: int, expression: object) -> None:

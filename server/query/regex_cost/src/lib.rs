@@ -27,40 +27,28 @@ const ALL_CODE_POINTS: usize = char::MAX as usize + 1;
 const WORD_CODE_POINTS: usize = 160_000;
 const ASCII_CODE_POINTS: usize = 128;
 
-/// A pattern has exceeded its [`CompileBudget`].
-#[derive(Debug, thiserror::Error)]
-#[error("regular expression is too large")]
+/// A pattern would take too long to compile.
+#[derive(Debug)]
 pub struct TooExpensive;
 
 type Result<T> = std::result::Result<T, TooExpensive>;
 
-/// The allowed cost of one pattern, which may be compiled in several parts.
-#[derive(Debug)]
-pub struct CompileBudget {
+/// Fails if compiling `pattern`, which is in the syntax of the `regex` crate, would cost more than `limit`. Announces a
+/// long step if the cost is high. An invalid pattern costs only its length, because the library rejects it early.
+pub fn check_compile_cost(pattern: &str, limit: usize) -> Result<()> {
+    let mut budget = CompileBudget { limit, spent: 0 };
+    budget.spend(pattern.len().saturating_mul(BYTE_COST))?;
+
+    let Ok(tree) = Parser::new().parse(pattern) else { return Ok(()) };
+    Estimator { budget, pattern, ignore_case: false }.visit(&tree)
+}
+
+struct CompileBudget {
     limit: usize,
     spent: usize,
 }
 
 impl CompileBudget {
-    /// `limit` is a number of folded code points.
-    pub fn new(limit: usize) -> CompileBudget {
-        CompileBudget { limit, spent: 0 }
-    }
-
-    /// Charges the cost of compiling `pattern`, which is in the syntax of the `regex` crate. Announces a long
-    /// step if the total is high. An invalid pattern costs only its length, because the library rejects it early.
-    pub fn charge(&mut self, pattern: &str, ignore_case: bool) -> Result<()> {
-        self.charge_length(pattern)?;
-
-        let Ok(tree) = Parser::new().parse(pattern) else { return Ok(()) };
-        Estimator { budget: self, pattern, ignore_case }.visit(&tree)
-    }
-
-    /// Charges only the cost that is proportional to the length of `pattern`, which may be in any syntax.
-    pub fn charge_length(&mut self, pattern: &str) -> Result<()> {
-        self.spend(pattern.len().saturating_mul(BYTE_COST))
-    }
-
     fn spend(&mut self, cost: usize) -> Result<()> {
         let was_short = self.spent <= LONG_COST;
         self.spent = self.spent.saturating_add(cost);
@@ -105,7 +93,7 @@ impl ClassSize {
 
 /// Follows the library's translation of a syntax tree. The parser limits the depth of the recursion.
 struct Estimator<'a> {
-    budget: &'a mut CompileBudget,
+    budget: CompileBudget,
     pattern: &'a str,
     /// Stays set after the scope of its flag, which can only raise the estimate.
     ignore_case: bool,
@@ -214,10 +202,10 @@ impl Estimator<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ALL_CODE_POINTS, CompileBudget};
+    use super::{ALL_CODE_POINTS, check_compile_cost};
 
     fn folds_most_code_points(pattern: &str) -> bool {
-        CompileBudget::new(ALL_CODE_POINTS / 2).charge(pattern, false).is_err()
+        check_compile_cost(pattern, ALL_CODE_POINTS / 2).is_err()
     }
 
     #[test]
@@ -246,12 +234,5 @@ mod tests {
         for class in [r"[^a-z]", r"\P{Greek}", r"\S", r"[[a][^a]]", r"[[:^alpha:]]", r"[\p{L} ]"] {
             assert!(!folds_most_code_points(&format!("(?i){class}")), "{class}");
         }
-    }
-
-    #[test]
-    fn parts_of_a_pattern_share_the_budget() {
-        let mut budget = CompileBudget::new(3 * ALL_CODE_POINTS);
-        let accepted = (0..5).filter(|_| budget.charge(r"\p{Any}", true).is_ok());
-        assert_eq!(accepted.count(), 2);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::budget::{AnalysisBudget, LimitReached, TOKEN_WORK};
 use crate::stream::{Limits, TERM_BYTES_MAX, TokenFlow};
-use quire_regex_cost::CompileBudget;
+use quire_regex_cost::check_compile_cost;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::meta::{self, Regex};
 use regex_automata::util::captures::Captures;
@@ -12,8 +12,8 @@ use std::sync::OnceLock;
 
 const PATTERN_BYTES_MAX: usize = 1024;
 const COMPILED_BYTES_MAX: usize = 256 << 10;
-/// Enough to case-fold all of Unicode once. An index can have a thousand patterns.
-const COMPILE_COST_MAX: usize = 1_500_000;
+/// Enough to case-fold all of Unicode four times.
+const COMPILE_COST_MAX: usize = 5_000_000;
 const GROUPS_MAX: usize = 32;
 /// Limits bytes scanned times automaton states, which is the worst-case cost of matching.
 const WORK_MAX: usize = 1 << 28;
@@ -56,7 +56,7 @@ impl AnalyzerPattern {
 
         let source = from_java(source);
         let too_large = || "is too complex".to_owned();
-        CompileBudget::new(COMPILE_COST_MAX).charge(&source, false).map_err(|_| too_large())?;
+        check_compile_cost(&source, COMPILE_COST_MAX).map_err(|_| too_large())?;
 
         let limit = Some(COMPILED_BYTES_MAX);
         let regex = Regex::builder()

@@ -134,10 +134,10 @@ fn pattern_that_compiles_slowly_is_rejected() {
     let parse_pattern = |pattern: &str| {
         parse(&json!({"name": "a", "tokenizer": {"type": "regexSplit", "pattern": pattern}}))
     };
-    for pattern in [r"(?i)[\S.]+", r"(?i)\p{L}+[^\p{L}\d]", r"\p{Any}\p{Any}"] {
+    for pattern in [r"(?i)[\S.]+@[\S.]+", r"(?i)\p{L}+[^\p{L}\d]", &r"\p{Any}".repeat(5)] {
         assert!(parse_pattern(pattern).is_ok(), "{pattern}");
     }
-    assert!(parse_pattern(r"(?i)\p{Any}\p{Any}").is_err());
+    assert!(parse_pattern(&r"(?i)\p{Any}".repeat(5)).is_err());
 }
 
 #[test]

@@ -1,12 +1,11 @@
 //! Compiled regular expressions for filters and expressions.
 //!
-//! A PCRE pattern is translated and compiled once, when the query is parsed. Patterns that need no
-//! backtracking run in linear time; the rest (look-around, back-references, possessive repetition)
-//! run in an engine with a backtracking limit. Long searches can be interrupted.
+//! A pattern is compiled once, when the query is parsed. If it needs no backtracking, it is translated for
+//! an engine that runs in linear time. PCRE2 runs all others, such as those with lookaround or backreferences,
+//! and reports the errors of invalid ones. Long searches can be interrupted in both engines.
 
 mod backtracking;
 mod linear;
-mod syntax_tree;
 mod translate;
 
 use crate::limits::interruption::checkpoint;
@@ -14,14 +13,15 @@ use backtracking::Backtracking;
 use linear::Linear;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
-use quire_regex_cost::CompileBudget;
+use quire_pcre::PatternFlags;
+use quire_regex_cost::check_compile_cost;
 use std::sync::Arc;
-use translate::{PatternFlags, translate};
+use translate::translate;
 
 /// Maximum pattern length, as in PCRE.
 const PATTERN_BYTES_MAX: usize = 32_764;
-/// Maximum cost of compiling a pattern: about a third of a second.
-const COMPILE_COST_MAX: usize = 25_000_000;
+/// Maximum cost of compiling a pattern for the linear engine: about 50 ms.
+const COMPILE_COST_MAX: usize = 5_000_000;
 /// Maximum size of a compiled pattern.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of states times capture groups. Each entry takes 32 bytes.
@@ -55,21 +55,10 @@ impl RegexPattern {
         if source.len() > PATTERN_BYTES_MAX {
             return Err(invalid("regular expression is too large"));
         }
-        let translated = translate(source, flags).map_err(|why| invalid(&why))?;
 
-        let mut budget = CompileBudget::new(COMPILE_COST_MAX);
-        let engine = if translated.backtracking {
-            backtracking(&translated.text, budget)?
-        } else {
-            budget.charge(&translated.text, false).map_err(|error| invalid(&error.to_string()))?;
-            match Linear::new(&translated.text) {
-                Ok(engine) => Engine::Linear(Arc::new(engine)),
-                Err(error) if error.size_limit().is_some() => {
-                    return Err(invalid("regular expression is too large"));
-                }
-                // The pattern may use syntax that only the backtracking engine supports.
-                Err(_) => backtracking(&translated.text, budget)?,
-            }
+        let engine = match linear(source, flags) {
+            Some(engine) => Engine::Linear(Arc::new(engine)),
+            None => Engine::Backtracking(Arc::new(Backtracking::new(source, flags)?)),
         };
         Ok(RegexPattern { source: source.into(), options: options.into(), engine })
     }
@@ -97,7 +86,7 @@ impl RegexPattern {
         checkpoint()?;
         match &self.engine {
             Engine::Linear(regex) => regex.is_match(text),
-            Engine::Backtracking(regex) => regex.is_match(text),
+            Engine::Backtracking(regex) => Ok(regex.captures_at(text, 0)?.is_some()),
         }
     }
 
@@ -136,17 +125,15 @@ fn limit_exceeded() -> CommandError {
     )
 }
 
-fn backtracking(text: &str, budget: CompileBudget) -> Result<Engine> {
-    match Backtracking::new(text, budget) {
-        Ok(engine) => Ok(Engine::Backtracking(Arc::new(engine))),
-        Err(error) => Err(invalid(&error.to_string())),
-    }
+/// Compiles a pattern for the linear engine, unless it needs backtracking, is too large or is invalid.
+fn linear(source: &str, flags: PatternFlags) -> Option<Linear> {
+    let translated = translate(source, flags)?;
+    check_compile_cost(&translated, COMPILE_COST_MAX).ok()?;
+    Linear::new(&translated).ok()
 }
 
 fn invalid(why: &str) -> CommandError {
-    // The engines' messages span several lines, so join them into one.
-    let why = why.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>();
-    CommandError::location(51091, format!("Regular expression is invalid: {}", why.join(" ")))
+    CommandError::location(51091, format!("Regular expression is invalid: {why}"))
 }
 
 fn flags(options: &str) -> Result<PatternFlags> {

@@ -1,6 +1,6 @@
 //! Tests of PCRE compatibility and regex resource limits.
 
-use super::RegexPattern;
+use super::{Engine, RegexPattern};
 
 fn found(source: &str, options: &str, text: &str) -> bool {
     let pattern = RegexPattern::new(source, options).unwrap_or_else(|e| panic!("{source}: {e:?}"));
@@ -80,6 +80,15 @@ fn backtracking_constructs_are_supported() {
         (r"(?'größe_1'.)\k{größe_1}", "xx", true),
         (r"^(a)?(?(1)b|c)$", "ab", true),
         (r"^(a)?(?(1)b|c)$", "b", false),
+        (r"^(?<n>a)(?(n)b|c)$", "ab", true),
+        (r"^(?!0)\d+\.?\d+$", "5", false),
+        (r"^(?!x)((?i)a)b$", "aB", false),
+        (r"(?<!x)\bcaf\b", "café", true),
+        (r"^(a|b\1)+$", "aba", true),
+        (r"^(\((?1)*\))$", "(()(()))", true),
+        (r"^(\((?1)*\))$", "(()(())", false),
+        (r"a(*SKIP)(*FAIL)|b", "a", false),
+        (r"^\X$", "🇨🇭", true),
     ] {
         assert_eq!(found(source, "", text), expected, "/{source}/ on {text:?}");
     }
@@ -93,16 +102,7 @@ fn catastrophic_backtracking_hits_limit() {
 }
 
 #[test]
-fn steps_that_never_read_the_text_are_limited() {
-    let choices = "(?:(?>)|(?>)){18}";
-    for steps in ["(?>){1000}".to_owned(), "(?>)".repeat(5000), "(?:(?>){2})".repeat(500)] {
-        let pattern = RegexPattern::new(&format!("{choices}{steps}(?!)"), "").unwrap();
-        assert_eq!(pattern.is_match("").unwrap_err().code().number(), 51156);
-    }
-}
-
-#[test]
-fn large_ordinary_pattern_keeps_its_backtracking_limit() {
+fn large_pattern_with_lookahead_matches() {
     let words = Vec::from_iter((0..500).map(|number| format!(r"w{number}(?!s)")));
     let source = format!(r"(?:{})\b{}", words.join("|"), r"(?:\s*,\d+)".repeat(50));
     let text = format!("{} w499{}", "w".repeat(800), ",1".repeat(50));
@@ -121,8 +121,6 @@ fn invalid_patterns_are_rejected() {
         "[z-a]",
         "(?<n",
         r"\y",
-        "(?R)",
-        "(*FAIL)",
         "(?<=a+)b",
         "(?<!a(bc*))b",
         "(?<=a{2,})b",
@@ -132,12 +130,10 @@ fn invalid_patterns_are_rejected() {
         r"(?<a>x)(?P=a>y\k<a)",
         r"(?<1a>x)",
         "(?(1))",
-        r"(a)(?:(\2?b)c)+",
         "(a)(?(2)b|c)",
         "(?:(?:(?>){65535}){65535}){65535}",
         "(?=a)(?:aa){9999999999999999999}",
         "(?=a)(?:(?:aa){9999999999999999999,1}){0}",
-        r"(a{65535})(\1{65535})(\2{65535})(\3{65535})(\4{65535})",
         r"(x(?(?#)1)?)",
         r"(x)(x(?(?#)+1)?)(y)",
     ] {
@@ -232,33 +228,29 @@ fn search_resumes_from_offset() {
 }
 
 #[test]
-fn only_an_unbounded_lookahead_is_limited_by_the_text_length() {
-    let text = "a".repeat(600_000);
-    let matches = |source| RegexPattern::new(source, "").unwrap().is_match(&text);
-    assert!(matches("(?=a{1,1000})a").unwrap());
-    assert!(matches("(?=[ab]*a[ab]{1000}c)a").is_err());
+fn items_that_would_take_long_are_limited_by_the_text_length() {
+    let properties = format!("(?=.)[{}]*", r"\p{Greek}".repeat(2000));
+    for (source, piece) in [(properties.as_str(), "ä"), (r"\X*", "🇨🇭")] {
+        let pattern = RegexPattern::new(source, "").unwrap();
+        assert!(pattern.is_match(&piece.repeat(1000)).unwrap());
+        assert_eq!(pattern.is_match(&piece.repeat(500_000)).unwrap_err().code().number(), 51156);
+    }
 }
 
 #[test]
-fn patterns_that_compile_slowly_are_rejected() {
-    let compiles = |piece: &str, count: usize, options: &str| {
-        RegexPattern::new(&piece.repeat(count), options).is_ok()
+fn patterns_that_compile_slowly_leave_the_linear_engine() {
+    let is_linear = |source: &str, options: &str| {
+        matches!(RegexPattern::new(source, options).unwrap().engine, Engine::Linear(_))
     };
 
-    for wide in [r"[\x{100}-\x{10FFFF}]", r"\p{Any}", r"[.-\P{Any}]", r"[\d\0-\x{10FFFF}]"] {
-        assert!(compiles(wide, 2, "i"), "{wide}");
-        assert!(compiles(wide, 50, ""), "{wide}");
-        assert!(!compiles(wide, 50, "i"), "{wide}");
-
-        let lookahead = format!("(?={wide})");
-        assert!(compiles(&lookahead, 2, "i"), "{wide}");
-        assert!(!compiles(&lookahead, 50, "i"), "{wide}");
+    for wide in [r"[\x{100}-\x{10FFFF}]", r"\p{Any}", r"[.\P{Any}]", r"[\d\0-\x{10FFFF}]"] {
+        assert!(is_linear(&wide.repeat(2), "i"), "{wide}");
+        assert!(is_linear(&wide.repeat(50), ""), "{wide}");
+        assert!(!is_linear(&wide.repeat(50), "i"), "{wide}");
     }
-    assert!(!compiles(&format!("(*UCP){}", r"[\S]".repeat(50)), 1, "i"));
+    assert!(!is_linear(&format!("(*UCP){}", r"[\S]".repeat(50)), "i"));
 
-    for common in
-        [r"[\s\S]", r"[\w.-]", r"[\p{L} ]", r"[\W_]", r"[^\S.]", r"[^a-z]", r"[a-z\x{A0}-\x{D7FF}]"]
-    {
-        assert!(compiles(common, 50, "i"), "{common}");
+    for common in [r"[\s\S]", r"[\w.-]", r"[\W_]", r"[^\S.]", r"[^a-z]", r"[a-z\x{A0}-\x{D7FF}]"] {
+        assert!(is_linear(&common.repeat(50), "i"), "{common}");
     }
 }

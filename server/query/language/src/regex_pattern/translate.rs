@@ -1,32 +1,16 @@
-//! Translates PCRE syntax to that of the two regex engines.
+//! Translates PCRE syntax to that of the linear regex engine.
 //!
 //! Handles the differences: `$` also matches before a final newline; `\w`, `\d`, `\s` and `\b` are
 //! ASCII-only; extended mode does not apply inside character classes; an unmatched brace or bracket
 //! is a literal; and `\Q...\E` quotes. The translation preserves whether a pattern matches, but not
 //! always where the match ends. It is a single pass without recursion.
 
+use quire_pcre::PatternFlags;
 use std::fmt::Write;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct PatternFlags {
-    pub(super) ignore_case: bool,
-    pub(super) multi_line: bool,
-    pub(super) dot_all: bool,
-    pub(super) extended: bool,
-    /// True inside a lookbehind, whose length must be bounded.
-    pub(super) bounded: bool,
-}
-
-pub(super) struct TranslatedPattern {
-    pub(super) text: String,
-    pub(super) backtracking: bool,
-}
-
-pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
-    let first = Translator::new(source, flags, false).run()?;
-    // The backtracking engine does not support ASCII word boundaries, so it needs its own
-    // translation.
-    if first.backtracking { Translator::new(source, flags, true).run() } else { Ok(first) }
+/// Returns `None` if the pattern is invalid, or has a construct that the linear engine lacks.
+pub(super) fn translate(source: &str, flags: PatternFlags) -> Option<String> {
+    Translator::new(source, flags).run()
 }
 
 /// Returns the literal prefix of every match, if the pattern is anchored at the start.
@@ -72,9 +56,6 @@ struct Translator {
     flags: PatternFlags,
     /// The flags to restore when each open group closes.
     groups: Vec<PatternFlags>,
-    captures: usize,
-    backtracking: bool,
-    for_backtracking: bool,
     unicode_classes: bool,
 }
 
@@ -91,21 +72,18 @@ struct ClassMembers {
 }
 
 impl Translator {
-    fn new(source: &str, flags: PatternFlags, for_backtracking: bool) -> Translator {
+    fn new(source: &str, flags: PatternFlags) -> Translator {
         Translator {
             chars: unquote(source),
             at: 0,
             out: String::with_capacity(source.len() + 8),
             flags,
             groups: Vec::new(),
-            captures: 0,
-            backtracking: false,
-            for_backtracking,
             unicode_classes: false,
         }
     }
 
-    fn run(mut self) -> Result<TranslatedPattern, String> {
+    fn run(mut self) -> Option<String> {
         if self.flags.ignore_case {
             self.out.push_str("(?i)");
         }
@@ -123,33 +101,24 @@ impl Translator {
                 self.one(c)?;
             }
         }
-        Ok(TranslatedPattern { text: self.out, backtracking: self.backtracking })
+        Some(self.out)
     }
 
-    fn one(&mut self, c: char) -> Result<(), String> {
+    fn one(&mut self, c: char) -> Option<()> {
         match c {
             '\\' => self.escape()?,
             '[' => self.class()?,
             '(' => self.open()?,
             ')' => {
-                self.flags = self.groups.pop().ok_or("unmatched closing parenthesis")?;
+                self.flags = self.groups.pop()?;
                 self.out.push(')');
             }
             '^' if self.flags.multi_line => self.out.push_str("(?m:^)"),
             '$' if self.flags.multi_line => self.out.push_str("(?m:$)"),
             '$' => self.out.push_str(TEXT_END),
-            '?' => self.quantifier("?"),
-            '*' | '+' => {
-                self.reject_unbounded()?;
-                self.quantifier(c.encode_utf8(&mut [0; 4]));
-            }
+            '?' | '*' | '+' => self.quantifier(c.encode_utf8(&mut [0; 4]))?,
             '{' => match self.counted() {
-                Some(count) => {
-                    if count.ends_with(",}") {
-                        self.reject_unbounded()?;
-                    }
-                    self.quantifier(&count);
-                }
+                Some(count) => self.quantifier(&count)?,
                 None => self.literal('{'),
             },
             '^' | '.' | '|' => self.out.push(c),
@@ -157,7 +126,7 @@ impl Translator {
             '#' if self.flags.extended => while self.next().is_some_and(|(c, _)| c != '\n') {},
             c => self.literal(c),
         }
-        Ok(())
+        Some(())
     }
 
     fn next(&mut self) -> Option<Char> {
@@ -181,13 +150,12 @@ impl Translator {
     }
 
     /// Consumes text through the given delimiter, and returns it without the delimiter.
-    fn until(&mut self, end: char) -> Result<String, String> {
+    fn until(&mut self, end: char) -> Option<String> {
         let mut text = String::new();
         loop {
-            match self.next() {
-                Some((c, _)) if c == end => return Ok(text),
-                Some((c, _)) => text.push(c),
-                None => return Err(format!("missing {end}")),
+            match self.next()? {
+                (c, _) if c == end => return Some(text),
+                (c, _) => text.push(c),
             }
         }
     }
@@ -196,27 +164,17 @@ impl Translator {
         push_literal(&mut self.out, c);
     }
 
-    fn reject_unbounded(&self) -> Result<(), String> {
-        match self.flags.bounded {
-            true => Err("length of lookbehind assertion is not limited".to_owned()),
-            false => Ok(()),
+    fn quantifier(&mut self, quantifier: &str) -> Option<()> {
+        let is_possessive = self.peek() == Some('+');
+        if is_possessive {
+            return None;
         }
-    }
 
-    fn quantifier(&mut self, quantifier: &str) {
         self.out.push_str(quantifier);
-        match self.peek() {
-            Some('?') => {
-                self.at += 1;
-                self.out.push('?');
-            }
-            Some('+') => {
-                self.at += 1;
-                self.out.push('+');
-                self.backtracking = true;
-            }
-            _ => {}
+        if self.take_if("?") {
+            self.out.push('?');
         }
+        Some(())
     }
 
     /// Parses `{n}`, `{n,}` or `{n,m}` after the opening brace. Returns `None` if the brace is a
@@ -234,74 +192,44 @@ impl Translator {
         Some(format!("{{{body}}}"))
     }
 
-    fn open(&mut self) -> Result<(), String> {
+    fn open(&mut self) -> Option<()> {
         let outside = self.flags;
         if self.take_if("?#") {
             self.until(')')?;
-            return Ok(());
+            return Some(());
         }
-        if self.take_if("*") {
-            return Err("PCRE control verbs such as (*SKIP) are not supported".to_owned());
+        let is_control_verb = self.peek() == Some('*');
+        if is_control_verb {
+            return None;
         }
+
         if !self.take_if("?") {
-            self.captures += 1;
             self.out.push('(');
-        } else if self.take_if("<=") || self.take_if("<!") || self.take_if("=") || self.take_if("!")
-        {
-            self.backtracking = true;
-            let look: String = self.opened_since("(?");
-            self.flags.bounded |= look.contains('<');
-            self.out.push_str(&look);
-        } else if self.take_if(">") {
-            self.backtracking = true;
-            self.out.push_str("(?>");
-        } else if self.take_if("|") || self.take_if(":") {
-            self.out.push_str("(?:");
-        } else if self.take_if("P=") {
-            let name = self.until(')')?;
-            return self.named_reference(&name);
         } else if self.take_if("P<") || self.take_if("<") {
             self.named_group('>')?;
         } else if self.take_if("'") {
             self.named_group('\'')?;
-        } else if self.peek() == Some('(') {
-            self.backtracking = true;
-            self.out.push_str("(?");
         } else {
             return self.inline_flags(outside);
         }
         self.groups.push(outside);
-        Ok(())
+        Some(())
     }
 
-    fn opened_since(&self, start: &str) -> String {
-        let previous = self.at.checked_sub(2).and_then(|at| self.chars.get(at));
-        let last = self.at.checked_sub(1).and_then(|at| self.chars.get(at));
-        let mut text = start.to_owned();
-        if previous.is_some_and(|(c, _)| *c == '<') {
-            text.push('<');
-        }
-        text.extend(last.map(|(c, _)| *c));
-        text
-    }
-
-    fn named_group(&mut self, end: char) -> Result<(), String> {
+    /// The name is copied, so it must not contain any syntax. That also excludes a lookbehind.
+    fn named_group(&mut self, end: char) -> Option<()> {
         let name = self.until(end)?;
-        check_group_name(&name)?;
-        self.captures += 1;
         let _ = write!(self.out, "(?P<{name}>");
-        Ok(())
+        name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_').then_some(())
     }
 
     /// Translates inline flags such as `(?i)`, `(?i-s)` or `(?i:`. The regex engine receives only
     /// `i` and `s`.
-    fn inline_flags(&mut self, outside: PatternFlags) -> Result<(), String> {
+    fn inline_flags(&mut self, outside: PatternFlags) -> Option<()> {
         let mut on = true;
         let mut shown = [String::new(), String::new()];
         loop {
-            let Some((c, _)) = self.next() else {
-                return Err("missing terminating parenthesis".to_owned());
-            };
+            let (c, _) = self.next()?;
             match c {
                 '-' => on = false,
                 'i' | 's' => {
@@ -316,8 +244,6 @@ impl Translator {
                 }
                 'm' => self.flags.multi_line = on,
                 'x' => self.flags.extended = on,
-                // Duplicate names and ungreedy quantifiers do not affect whether a pattern matches.
-                'J' | 'U' => {}
                 ')' | ':' => {
                     let [set, clear] = &shown;
                     let dash = if clear.is_empty() { "" } else { "-" };
@@ -327,128 +253,59 @@ impl Translator {
                     } else if !(set.is_empty() && clear.is_empty()) {
                         let _ = write!(self.out, "(?{set}{dash}{clear})");
                     }
-                    return Ok(());
+                    return Some(());
                 }
-                c if c.is_ascii_digit() || matches!(c, 'R' | '&' | 'P' | '+') => {
-                    return Err("recursion is not supported".to_owned());
-                }
-                _ => return Err("unrecognized character after (? or (?-".to_owned()),
+                _ => return None,
             }
         }
     }
 
-    fn named_reference(&mut self, name: &str) -> Result<(), String> {
-        check_group_name(name)?;
-        self.backtracking = true;
-        let _ = write!(self.out, "\\k<{name}>");
-        Ok(())
-    }
-
-    fn reference(&mut self, number: usize) {
-        self.backtracking = true;
-        // Wrap the reference so that a following digit is not read as part of its number.
-        let _ = write!(self.out, "(?:\\{number})");
-    }
-
-    fn escape(&mut self) -> Result<(), String> {
-        let Some((c, _)) = self.next() else {
-            return Err("\\ at end of pattern".to_owned());
-        };
+    fn escape(&mut self) -> Option<()> {
+        let (c, _) = self.next()?;
         match c {
-            'A' | 'G' => self.out.push_str(r"\A"),
+            'A' => self.out.push_str(r"\A"),
             'z' => self.out.push_str(r"\z"),
             'Z' => self.out.push_str(TEXT_END),
-            'b' | 'B' if self.for_backtracking || self.unicode_classes => {
+            'b' | 'B' if self.unicode_classes => {
                 let _ = write!(self.out, "\\{c}");
             }
             'b' | 'B' => {
                 let _ = write!(self.out, "(?-u:\\{c})");
             }
-            'K' => {}
             'N' => self.out.push_str(r"[^\n]"),
             'R' => {
                 let _ = write!(self.out, r"(?:\r\n|[{VERTICAL}])");
             }
-            'X' => self.out.push_str(r"(?:\P{M}\p{M}*)"),
-            'k' => {
-                let end = match self.next() {
-                    Some(('<', _)) => '>',
-                    Some(('{', _)) => '}',
-                    Some(('\'', _)) => '\'',
-                    _ => return Err("\\k is not followed by a name".to_owned()),
-                };
-                let name = self.until(end)?;
-                self.named_reference(&name)?;
-            }
-            'g' => self.general_reference()?,
-            '1'..='9' => self.numbered(c)?,
+            // A backreference, or an octal escape if there is no such group.
+            '1'..='9' => return None,
             c => match self.escaped_member(c)? {
                 Member::Char(c) => self.literal(c),
                 Member::Set(set) => self.out.push_str(&set),
             },
         }
-        Ok(())
-    }
-
-    /// Translates `\N`: a backreference if N is below 10 or is an existing group's number,
-    /// otherwise an octal escape.
-    fn numbered(&mut self, first: char) -> Result<(), String> {
-        let start = self.at - 1;
-        let mut digits = first.to_string();
-        while let Some(digit) = self.peek().filter(char::is_ascii_digit) {
-            digits.push(digit);
-            self.at += 1;
-        }
-        match digits.parse::<usize>() {
-            Ok(number) if number < 10 || number <= self.captures => self.reference(number),
-            _ => {
-                self.at = start;
-                if let Member::Char(c) = self.code_point(8, 3)? {
-                    self.literal(c);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn general_reference(&mut self) -> Result<(), String> {
-        let text = if self.take_if("{") {
-            self.until('}')?
-        } else {
-            self.next().map(|(c, _)| c.to_string()).unwrap_or_default()
-        };
-        match text.parse::<isize>() {
-            Ok(number) if number > 0 => self.reference(number.unsigned_abs()),
-            Ok(number) => {
-                let back = number.unsigned_abs();
-                let absolute = (self.captures + 1).checked_sub(back).filter(|n| *n > 0 && back > 0);
-                self.reference(absolute.ok_or("reference to non-existent subpattern")?);
-            }
-            Err(_) => self.named_reference(&text)?,
-        }
-        Ok(())
+        Some(())
     }
 
     /// Parses an escape for a character or character set, valid both inside and outside classes.
-    fn escaped_member(&mut self, c: char) -> Result<Member, String> {
+    fn escaped_member(&mut self, c: char) -> Option<Member> {
         let set = |members: &str, negated: bool| {
-            Ok(Member::Set(format!("[{}{members}]", if negated { "^" } else { "" })))
+            Some(Member::Set(format!("[{}{members}]", if negated { "^" } else { "" })))
         };
         match c {
             'd' | 'w' | 's' | 'D' | 'W' | 'S' if self.unicode_classes => {
-                Ok(Member::Set(format!("\\{c}")))
+                Some(Member::Set(format!("\\{c}")))
             }
             'd' | 'D' => set(DIGIT, c == 'D'),
             'w' | 'W' => set(WORD, c == 'W'),
             's' | 'S' => set(SPACE, c == 'S'),
             'h' | 'H' => set(HORIZONTAL, c == 'H'),
             'v' | 'V' => set(VERTICAL, c == 'V'),
-            'n' => Ok(Member::Char('\n')),
-            'r' => Ok(Member::Char('\r')),
-            't' => Ok(Member::Char('\t')),
-            'f' => Ok(Member::Char('\x0C')),
-            'a' => Ok(Member::Char('\x07')),
-            'e' => Ok(Member::Char('\x1B')),
+            'n' => Some(Member::Char('\n')),
+            'r' => Some(Member::Char('\r')),
+            't' => Some(Member::Char('\t')),
+            'f' => Some(Member::Char('\x0C')),
+            'a' => Some(Member::Char('\x07')),
+            'e' => Some(Member::Char('\x1B')),
             'x' => self.code_point(16, 2),
             'o' => self.code_point(8, 0),
             '0'..='7' => {
@@ -457,19 +314,17 @@ impl Translator {
             }
             'c' => {
                 let control = self.next().map(|(c, _)| c.to_ascii_uppercase());
-                let control = control.filter(char::is_ascii).ok_or("\\c at end of pattern")?;
-                Ok(Member::Char(char::from(control as u8 ^ 0x40)))
+                let control = control.filter(char::is_ascii)?;
+                Some(Member::Char(char::from(control as u8 ^ 0x40)))
             }
             'p' | 'P' => self.property(c),
-            c if c.is_ascii_alphanumeric() => {
-                Err(format!("unrecognized character follows \\: {c}"))
-            }
-            c => Ok(Member::Char(c)),
+            c if c.is_ascii_alphanumeric() => None,
+            c => Some(Member::Char(c)),
         }
     }
 
     /// Parses a code point: either digits in braces, or up to `digits_max` digits.
-    fn code_point(&mut self, radix: u32, digits_max: usize) -> Result<Member, String> {
+    fn code_point(&mut self, radix: u32, digits_max: usize) -> Option<Member> {
         let digits = if self.take_if("{") {
             self.until('}')?
         } else {
@@ -484,22 +339,22 @@ impl Translator {
         };
         let digits = if digits.is_empty() { "0" } else { &digits };
         let point = u32::from_str_radix(digits, radix).ok().and_then(char::from_u32);
-        Ok(Member::Char(point.ok_or("character code point value is not allowed")?))
+        point.map(Member::Char)
     }
 
-    fn property(&mut self, letter: char) -> Result<Member, String> {
+    fn property(&mut self, letter: char) -> Option<Member> {
         let name = if self.take_if("{") {
             self.until('}')?
         } else {
-            self.next().map(|(c, _)| c.to_string()).ok_or("malformed \\p or \\P sequence")?
+            self.next().map(|(c, _)| c.to_string())?
         };
         let (name, inverted) = name.strip_prefix('^').map_or((&*name, false), |n| (n, true));
         let name = if name == "L&" { "LC" } else { name };
         let letter = if (letter == 'P') == inverted { 'p' } else { 'P' };
-        Ok(Member::Set(format!("\\{letter}{{{name}}}")))
+        Some(Member::Set(format!("\\{letter}{{{name}}}")))
     }
 
-    fn class(&mut self) -> Result<(), String> {
+    fn class(&mut self) -> Option<()> {
         self.out.push('[');
         if self.peek() == Some('^') {
             self.at += 1;
@@ -524,23 +379,21 @@ impl Translator {
             true => write!(self.out, "{sets}{characters}]"),
             false => write!(self.out, "{sets}[{characters}]]"),
         };
-        Ok(())
+        Some(())
     }
 
     /// Translates a character of a class, or the range that starts with it.
-    fn range_from(&mut self, low: char, members: &mut ClassMembers) -> Result<(), String> {
+    fn range_from(&mut self, low: char, members: &mut ClassMembers) -> Option<()> {
         push_literal(&mut members.characters, low);
         let after = self.chars.get(self.at + 1);
         let closes = after.is_none_or(|(c, quoted)| *c == ']' && !quoted);
         if self.peek() != Some('-') || closes {
-            return Ok(());
+            return Some(());
         }
 
         self.at += 1;
         match self.member()? {
-            Member::Char(high) if high < low => {
-                return Err("range out of order in character class".to_owned());
-            }
+            Member::Char(high) if high < low => return None,
             Member::Char(high) => {
                 members.characters.push('-');
                 push_literal(&mut members.characters, high);
@@ -550,22 +403,21 @@ impl Translator {
                 members.sets.push_str(&set);
             }
         }
-        Ok(())
+        Some(())
     }
 
-    fn member(&mut self) -> Result<Member, String> {
-        let Some((c, quoted)) = self.next() else {
-            return Err("missing terminating ] for character class".to_owned());
-        };
+    fn member(&mut self) -> Option<Member> {
+        let (c, quoted) = self.next()?;
         match c {
-            _ if quoted => Ok(Member::Char(c)),
-            '[' if self.peek() == Some(':') => Ok(self.posix_class().unwrap_or(Member::Char('['))),
-            '\\' => match self.next() {
-                Some(('b', false)) => Ok(Member::Char('\x08')),
-                Some((c, _)) => self.escaped_member(c),
-                None => Err("\\ at end of pattern".to_owned()),
+            _ if quoted => Some(Member::Char(c)),
+            '[' if self.peek() == Some(':') => {
+                Some(self.posix_class().unwrap_or(Member::Char('[')))
+            }
+            '\\' => match self.next()? {
+                ('b', false) => Some(Member::Char('\x08')),
+                (c, _) => self.escaped_member(c),
             },
-            c => Ok(Member::Char(c)),
+            c => Some(Member::Char(c)),
         }
     }
 
@@ -580,15 +432,6 @@ impl Translator {
         }
         self.at += length + 3;
         Some(Member::Set(format!("[:{name}:]")))
-    }
-}
-
-/// Rejects a name that PCRE rejects. It is copied into the translation, so it must not contain any syntax.
-fn check_group_name(name: &str) -> Result<(), String> {
-    let is_word = name.chars().all(|c| c.is_alphanumeric() || c == '_');
-    match is_word && name.starts_with(|first: char| !first.is_ascii_digit()) {
-        true => Ok(()),
-        false => Err("syntax error in subpattern name".to_owned()),
     }
 }
 
