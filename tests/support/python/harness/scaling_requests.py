@@ -332,6 +332,7 @@ EXPLOSIVE: dict[str, tuple[Case, tuple[int | None, ...]]] = {
     "nested expression": hostile(compute(nest(190, lambda inner: {"$abs": inner}, "$a")), None),
     "nested groups": hostile(find({"a": Regex("(" * 15_000 + ")" * 15_000)}), 51091),
     "nested lookaheads": hostile(find({"a": Regex("(?=" * 8000 + ")" * 8000)}), 51091),
+    "literal braces": hostile(find({"a": {"$in": [Regex("{" * 32_000 + f"}}{i}") for i in range(10)]}}), None),
     "nested repetition": hostile(find({"a": Regex("a" + "{1}" * 10_000)}), None, 51091),
     # Size that accumulates
     "doubling $addFields": hostile(repeated({"$set": {"a": "$$ROOT", "b": "$$ROOT"}}), TOO_LARGE, OVERLOADED, stored=MEGABYTE),

@@ -33,6 +33,7 @@ fn patterns_follow_pcre_semantics() {
         (r"^[\w.-]+@[\w-]+\.\w+$", "", "a.b@c-d.org", true),
         (r"a{,2}", "", "a{,2}", true),
         (r"{x}", "", "{x}", true),
+        (r"^a{1,2,3}b{1", "", "a{1,2,3}b{1", true),
         (r"[[]", "", "[", true),
         (r"[]a]+$", "", "]a]", true),
         (r"[a&&b]", "", "&", true),

@@ -181,14 +181,14 @@ impl Translator {
     /// literal.
     fn counted(&mut self) -> Option<String> {
         let rest = self.chars.get(self.at..)?;
-        let length = rest.iter().position(|(c, _)| *c == '}')?;
-        let body: String = rest.get(..length)?.iter().map(|(c, _)| *c).collect();
+        let is_count = |c: &char| c.is_ascii_digit() || *c == ',';
+        let body: String = rest.iter().map(|(c, _)| *c).take_while(is_count).collect();
         let (low, high) = body.split_once(',').unwrap_or((&body, ""));
-        let digits = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
-        if low.is_empty() || !digits(low) || !digits(high) {
+        let (end, _) = rest.get(body.len())?;
+        if *end != '}' || low.is_empty() || high.contains(',') {
             return None;
         }
-        self.at += length + 1;
+        self.at += body.len() + 1;
         Some(format!("{{{body}}}"))
     }
 
