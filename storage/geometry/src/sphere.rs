@@ -14,6 +14,9 @@ use s2rst::s2::shape_util::{find_self_intersection, visit_crossing_edge_pairs};
 use s2rst::s2::{Cap, LatLng, Loop, Point, Polygon};
 use std::ops::ControlFlow;
 
+/// About a tenth of a nanometre.
+const NEGLIGIBLE_DEGREES: f64 = 1e-15;
+
 /// A shape on the sphere. GeoJSON multi-geometries and collections have several parts.
 #[derive(Debug)]
 pub struct SphereShape {
@@ -42,7 +45,11 @@ impl SpherePoint {
         if !degrees.is_on_sphere() {
             return Err(out_of_bounds(degrees));
         }
-        Ok(SpherePoint { degrees, at: LatLng::from_degrees(degrees.y, degrees.x).to_point() })
+
+        // S2's exact arithmetic takes thousands of times longer for coordinates such as 1e-300.
+        let rounded = |angle: f64| if angle.abs() < NEGLIGIBLE_DEGREES { 0.0 } else { angle };
+        let at = LatLng::from_degrees(rounded(degrees.y), rounded(degrees.x)).to_point();
+        Ok(SpherePoint { degrees, at })
     }
 }
 

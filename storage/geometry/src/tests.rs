@@ -422,3 +422,10 @@ proptest! {
         prop_assert!(!is_related(GeoRelation::Within, &small, &star));
     }
 }
+
+#[test]
+fn negligible_coordinates_count_as_zero() {
+    let line = |latitude: f64| geojson("LineString", pairs(&[(1.0, 0.0), (1.0, latitude)]));
+    assert!(is_rejected(&line(1e-300)));
+    assert!(!is_rejected(&line(1e-12)));
+}
