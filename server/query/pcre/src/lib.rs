@@ -74,7 +74,7 @@ impl Pcre {
             let context = sys::pcre2_compile_context_create_8(general.as_ptr());
             let context = Owned::new(context, sys::pcre2_compile_context_free_8)?;
             let code = sys::pcre2_compile_8(
-                pattern.as_ptr(),
+                start_of(pattern),
                 pattern.len(),
                 options,
                 &raw mut error_code,
@@ -112,7 +112,7 @@ impl Pcre {
             let found = Owned::new(found, sys::pcre2_match_data_free_8)?;
             let status = sys::pcre2_match_8(
                 self.0.as_ptr(),
-                text.as_ptr(),
+                start_of(text),
                 text.len(),
                 from,
                 sys::PCRE2_NO_UTF_CHECK,
@@ -141,6 +141,13 @@ impl Pcre {
         captures.resize(groups, None);
         Ok(Some(captures))
     }
+}
+
+/// Returns a real address, also for an empty string. Rust gives that the address 1, from which PCRE2 would
+/// subtract the length of a character.
+fn start_of(text: &str) -> *const u8 {
+    static EMPTY: u8 = 0;
+    if text.is_empty() { &raw const EMPTY } else { text.as_ptr() }
 }
 
 struct Search<'a> {
@@ -196,6 +203,15 @@ mod tests {
     #[test]
     fn empty_pattern_matches_empty_text() {
         assert_eq!(compile("").captures_at("", 0, &mut || true), Ok(Some(vec![Some(0..0)])));
+    }
+
+    #[test]
+    fn empty_string_without_a_buffer_is_not_read() {
+        let empty = String::new();
+        for pattern in ["é*", "(?i)😀?", "é*?$", "(*CRLF)(?m)^$", r"(?<!é)\B\X*"] {
+            let found = compile(pattern).captures_at(&empty, 0, &mut || true);
+            assert_eq!(found, Ok(Some(vec![Some(0..0)])), "{pattern}");
+        }
     }
 
     #[test]

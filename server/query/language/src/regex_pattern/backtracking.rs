@@ -11,28 +11,36 @@ use quire_pcre::{PatternFlags, Pcre};
 /// Limits the length of the text times the tests for each character, which is the worst case of one item.
 const ITEM_STEPS_MAX: usize = 500_000_000;
 
-/// Longer patterns can take milliseconds to compile.
+/// Limits the code points that PCRE2 case-folds while it compiles, to about half a second.
+const FOLDED_CODE_POINTS_MAX: usize = 100_000_000;
+
+/// Longer patterns, or those that fold more code points, can take milliseconds to compile.
 const LONG_PATTERN_BYTES: usize = 1024;
+const LONG_FOLD_CODE_POINTS: usize = 500_000;
 
 /// The first bytes of a regional indicator. The flag of a country is a pair of these characters.
 const REGIONAL_INDICATOR: &[u8] = b"\xF0\x9F\x87";
 
 pub(super) struct Backtracking {
     regex: Pcre,
-    /// An upper bound on the properties and nested classes of one class, which are tested in turn.
+    /// An upper bound on the properties and non-ASCII members of one class, which are tested in turn.
     class_members: usize,
     may_repeat_graphemes: bool,
 }
 
 impl Backtracking {
     pub(super) fn new(source: &str, flags: PatternFlags) -> Result<Backtracking> {
-        if source.len() > LONG_PATTERN_BYTES {
+        let folded = folded_code_points(source, flags);
+        if folded > FOLDED_CODE_POINTS_MAX {
+            return Err(invalid("regular expression is too large"));
+        }
+        if source.len() > LONG_PATTERN_BYTES || folded > LONG_FOLD_CODE_POINTS {
             on_long_step();
         }
 
         Ok(Backtracking {
             regex: Pcre::new(source, flags).map_err(|error| invalid(&error.to_string()))?,
-            class_members: source.matches(['\\', '[']).count(),
+            class_members: source.matches(|c: char| c == '\\' || c == '[' || !c.is_ascii()).count(),
             may_repeat_graphemes: source.contains(r"\X") && source.contains(['*', '+', '{']),
         })
     }
@@ -59,4 +67,19 @@ impl Backtracking {
         };
         self.class_members.max(indicators)
     }
+}
+
+/// Returns an upper bound on the code points in the case-insensitive ranges of a pattern.
+fn folded_code_points(source: &str, flags: PatternFlags) -> usize {
+    let may_ignore_case = flags.ignore_case || (source.contains("(?") && source.contains('i'));
+    if !may_ignore_case {
+        return 0;
+    }
+
+    let has_numeric_escape = [r"\x{", r"\o{", r"\N{"].iter().any(|escape| source.contains(escape));
+    let highest = match has_numeric_escape {
+        true => char::MAX,
+        false => source.chars().fold('\0', char::max),
+    };
+    source.matches('-').count() * highest as usize
 }

@@ -122,6 +122,7 @@ impl Translator {
                 None => self.literal('{'),
             },
             '^' | '.' | '|' => self.out.push(c),
+            c if self.flags.extended && !c.is_ascii() && !c.is_alphanumeric() => return None,
             c if self.flags.extended && c.is_whitespace() => {}
             '#' if self.flags.extended => while self.next().is_some_and(|(c, _)| c != '\n') {},
             c => self.literal(c),
@@ -243,7 +244,7 @@ impl Translator {
                     }
                 }
                 'm' => self.flags.multi_line = on,
-                'x' => self.flags.extended = on,
+                'x' if self.peek() != Some('x') => self.flags.extended = on,
                 ')' | ':' => {
                     let [set, clear] = &shown;
                     let dash = if clear.is_empty() { "" } else { "-" };
@@ -272,10 +273,7 @@ impl Translator {
             'b' | 'B' => {
                 let _ = write!(self.out, "(?-u:\\{c})");
             }
-            'N' => self.out.push_str(r"[^\n]"),
-            'R' => {
-                let _ = write!(self.out, r"(?:\r\n|[{VERTICAL}])");
-            }
+            'N' if self.peek() != Some('{') => self.out.push_str(r"[^\n]"),
             // A backreference, or an octal escape if there is no such group.
             '1'..='9' => return None,
             c => match self.escaped_member(c)? {
@@ -350,6 +348,13 @@ impl Translator {
         };
         let (name, inverted) = name.strip_prefix('^').map_or((&*name, false), |n| (n, true));
         let name = if name == "L&" { "LC" } else { name };
+
+        // For PCRE, a script also includes the characters that it shares with other scripts.
+        let is_category = name.len() <= 2 && name.starts_with(['C', 'L', 'M', 'N', 'P', 'S', 'Z']);
+        if !is_category && name != "Any" {
+            return None;
+        }
+
         let letter = if (letter == 'P') == inverted { 'p' } else { 'P' };
         Some(Member::Set(format!("\\{letter}{{{name}}}")))
     }
@@ -410,9 +415,7 @@ impl Translator {
         let (c, quoted) = self.next()?;
         match c {
             _ if quoted => Some(Member::Char(c)),
-            '[' if self.peek() == Some(':') => {
-                Some(self.posix_class().unwrap_or(Member::Char('[')))
-            }
+            '[' if self.peek() == Some(':') => self.posix_class(),
             '\\' => match self.next()? {
                 ('b', false) => Some(Member::Char('\x08')),
                 (c, _) => self.escaped_member(c),
@@ -427,7 +430,7 @@ impl Translator {
         let length = rest.iter().position(|(c, _)| !(c.is_ascii_lowercase() || *c == '^'))?;
         let name: String = rest.get(..length)?.iter().map(|(c, _)| *c).collect();
         let closes = rest.get(length..length + 2)?.iter().map(|(c, _)| *c).eq([':', ']']);
-        if !closes || name.is_empty() {
+        if !closes || name.is_empty() || self.unicode_classes {
             return None;
         }
         self.at += length + 3;
