@@ -11,7 +11,7 @@ pub enum Location {
 }
 
 impl Location {
-    /// Parses a stored value. Returns `None` if it is not a valid geometry, and fails if it is too complex to tell.
+    /// Parses a stored value. Returns `None` if it is not a valid geometry, and fails if it is too complex to validate.
     pub(crate) fn find(value: RawValue<'_>) -> Result<Option<Location>> {
         // Avoid building an error, because queries also call this for each coordinate.
         if !matches!(value, RawValue::Array(_) | RawValue::Document(_)) {

@@ -6,7 +6,7 @@ use std::alloc::{self, Layout};
 use std::ffi::c_void;
 use std::ptr::{self, NonNull};
 
-/// Each block starts with its layout, because `free` is not told the size. This is also `malloc`'s alignment.
+/// Each block starts with its layout, because `free` does not receive the size. This is also `malloc`'s alignment.
 const HEADER_BYTES: usize = 16;
 const _: () = assert!(size_of::<Layout>() <= HEADER_BYTES);
 
