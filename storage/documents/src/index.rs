@@ -78,7 +78,8 @@ pub enum KeyError {
     /// Indexing fails with code 388 because the document's index entries exceed [`KEY_COST_MAX`].
     #[error(
         "the index entries of one document must not exceed {} MiB across all indexes, or 1/32 of \
-         the memory limit; each entry contains the indexed values and the record id",
+         the memory limit; each entry contains the indexed values and the record id, and the \
+         work for long texts and complex shapes counts too",
         KEY_COST_MAX >> 20
     )]
     TooLarge,

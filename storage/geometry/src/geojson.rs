@@ -1,5 +1,6 @@
 //! Parser for the subset of GeoJSON that MongoDB supports.
 
+use crate::budget::continue_unless_aborted;
 use crate::point::out_of_bounds;
 use crate::sphere::{SpherePart, SphereShape};
 use crate::{FlatPoint, GeometryBudget, GeometryError, Result};
@@ -12,12 +13,15 @@ const STRICT_WINDING: &str = "urn:x-mongodb:crs:strictwinding:EPSG:4326";
 /// Names of the default CRS, in which a polygon's interior is the smaller side of its boundary.
 const DEFAULT_CRS_NAMES: &[&str] = &["urn:ogc:def:crs:OGC:1.3:CRS84", "EPSG:4326"];
 
+/// The cost of reading one element of an array, such as a point.
+const ELEMENT_COST: usize = 16;
+
 /// Parses a query's GeoJSON geometry. In shapes with several points, each point must be an array.
 ///
 /// Stored geometries are exempt: they must stay parseable so that their index entries can be
 /// removed.
 pub(crate) fn query_shape(doc: RawDoc<'_>) -> Result<SphereShape> {
-    let shape = shape(doc, &GeometryBudget::default())?;
+    let shape = shape(doc, &GeometryBudget::for_validation(continue_unless_aborted))?;
     check_points(doc)?;
     Ok(shape)
 }
@@ -45,12 +49,6 @@ fn has_document(coordinates: RawValue<'_>) -> bool {
 }
 
 pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
-    // The budget does not cover reading the coordinates.
-    const LONG_READ_BYTES: usize = 1 << 20;
-    if doc.as_bytes().len() >= LONG_READ_BYTES {
-        budget.announce_long_step();
-    }
-
     let kind = doc.get("type").and_then(RawValue::as_str);
     let Some(kind) = kind else {
         return Err(GeometryError::new("GeoJSON \"type\" must be a string"));
@@ -69,14 +67,12 @@ pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereSh
         "Point" => vec![SpherePart::point(point(coordinates)?)?],
         "LineString" => vec![line(coordinates, budget)?],
         "Polygon" if is_strict => {
-            let rings = rings(coordinates)?;
-            budget.charge_polygon(&rings)?;
-            return SphereShape::strict_polygon(&rings);
+            return SphereShape::strict_polygon(&rings(coordinates, budget)?, budget);
         }
         "Polygon" => vec![polygon(coordinates, budget)?],
-        "MultiPoint" => each(coordinates, |item| SpherePart::point(point(item)?))?,
-        "MultiLineString" => each(coordinates, |item| line(item, budget))?,
-        "MultiPolygon" => each(coordinates, |item| polygon(item, budget))?,
+        "MultiPoint" => each(coordinates, budget, |item| SpherePart::point(point(item)?))?,
+        "MultiLineString" => each(coordinates, budget, |item| line(item, budget))?,
+        "MultiPolygon" => each(coordinates, budget, |item| polygon(item, budget))?,
         _ => return Err(GeometryError::new(format!("unknown GeoJSON type: {kind}"))),
     };
     Ok(SphereShape::of(parts))
@@ -103,6 +99,7 @@ fn collection(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
     };
     let mut parts = Vec::new();
     for element in geometries {
+        budget.charge(ELEMENT_COST)?;
         let RawValue::Document(inner) = element.value() else {
             return Err(GeometryError::new("GeometryCollection geometries must be objects"));
         };
@@ -154,29 +151,26 @@ fn point(value: RawValue<'_>) -> Result<FlatPoint> {
 }
 
 fn line(value: RawValue<'_>, budget: &GeometryBudget) -> Result<SpherePart> {
-    let points = points(value)?;
-    budget.charge_line(&points)?;
-    SpherePart::line(&points)
+    SpherePart::line(&each(value, budget, point)?, budget)
 }
 
 fn polygon(value: RawValue<'_>, budget: &GeometryBudget) -> Result<SpherePart> {
-    let rings = rings(value)?;
-    budget.charge_polygon(&rings)?;
-    SpherePart::polygon(&rings)
+    SpherePart::polygon(&rings(value, budget)?, budget)
 }
 
-fn points(value: RawValue<'_>) -> Result<Vec<FlatPoint>> {
-    each(value, point)
+fn rings(value: RawValue<'_>, budget: &GeometryBudget) -> Result<Vec<Vec<FlatPoint>>> {
+    each(value, budget, |ring| each(ring, budget, point))
 }
 
-fn rings(value: RawValue<'_>) -> Result<Vec<Vec<FlatPoint>>> {
-    each(value, points)
-}
-
-fn each<'a, T>(value: RawValue<'a>, read: impl Fn(RawValue<'a>) -> Result<T>) -> Result<Vec<T>> {
+fn each<'a, T>(
+    value: RawValue<'a>,
+    budget: &GeometryBudget,
+    read: impl Fn(RawValue<'a>) -> Result<T>,
+) -> Result<Vec<T>> {
     match value {
         RawValue::Array(items) if !items.is_empty() => {
-            items.iter().map(|item| read(item.value())).collect()
+            let charge_and_read = |item| budget.charge(ELEMENT_COST).and_then(|()| read(item));
+            items.iter().map(|item| charge_and_read(item.value())).collect()
         }
         RawValue::Array(_) => Err(GeometryError::new("GeoJSON coordinates must not be empty")),
         _ => Err(GeometryError::new("GeoJSON coordinates must be an array")),

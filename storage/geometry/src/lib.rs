@@ -40,8 +40,11 @@ pub enum GeometryError {
     #[error("{0}")]
     Invalid(String),
     /// The shape exceeds its [`GeometryBudget`], so its validity is unknown.
-    #[error("the shape has {0}")]
-    TooComplex(&'static str),
+    #[error("the shape has too many overlapping edges, or too many vertices")]
+    TooComplex,
+    /// The caller's check for interruption has ended the computation.
+    #[error("the geometry computation was interrupted")]
+    Interrupted,
 }
 
 impl GeometryError {
@@ -52,13 +55,14 @@ impl GeometryError {
 
 type Result<T> = std::result::Result<T, GeometryError>;
 
-/// Runs an S2 computation, returning `None` if it panics. A shape that trips an S2 assertion is
-/// then rejected or unmatched instead of crashing the server. The abort of an operation, which
-/// unwinds without a message, passes through.
-fn catch_panic<T>(compute: impl FnOnce() -> T) -> Option<T> {
+/// Runs a computation that calls S2. A shape that trips an S2 assertion causes an error instead of a panic. The abort of
+/// an operation, which unwinds without a message, passes through.
+fn catch_panic<T>(compute: impl FnOnce() -> Result<T>) -> Result<T> {
     match catch_unwind(AssertUnwindSafe(compute)) {
-        Ok(result) => Some(result),
-        Err(payload) if payload.is::<&str>() || payload.is::<String>() => None,
+        Ok(result) => result,
+        Err(payload) if payload.is::<&str>() || payload.is::<String>() => {
+            Err(GeometryError::new("the S2 library cannot process this geometry"))
+        }
         Err(abort) => resume_unwind(abort),
     }
 }

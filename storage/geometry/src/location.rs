@@ -1,5 +1,6 @@
 //! Geospatial values in documents: legacy coordinate pairs and GeoJSON.
 
+use crate::budget::continue_unless_aborted;
 use crate::{FlatPoint, GeometryBudget, GeometryError, Result, SphereShape, geojson};
 use quire_bson::RawValue;
 
@@ -12,13 +13,16 @@ pub enum Location {
 
 impl Location {
     /// Parses a stored value. Returns `None` if it is not a valid geometry, and fails if it is too complex to validate.
-    pub(crate) fn find(value: RawValue<'_>) -> Result<Option<Location>> {
+    pub(crate) fn find(
+        value: RawValue<'_>,
+        may_continue: fn() -> bool,
+    ) -> Result<Option<Location>> {
         // Avoid building an error, because queries also call this for each coordinate.
         if !matches!(value, RawValue::Array(_) | RawValue::Document(_)) {
             return Ok(None);
         }
 
-        match Location::parse(value) {
+        match Location::parse_within(value, &GeometryBudget::for_validation(may_continue)) {
             Err(GeometryError::Invalid(_)) => Ok(None),
             parsed => parsed.map(Some),
         }
@@ -26,14 +30,12 @@ impl Location {
 
     /// Parses a document value as a legacy coordinate pair or GeoJSON.
     pub fn parse(value: RawValue<'_>) -> Result<Location> {
-        Location::parse_within(value, &GeometryBudget::default())
+        Location::parse_within(value, &GeometryBudget::for_validation(continue_unless_aborted))
     }
 
     /// Returns the cells under which a value is stored in a `2dsphere` index.
     pub fn index_cells(value: RawValue<'_>, budget: &GeometryBudget) -> Result<Vec<i64>> {
-        let shape = Location::parse_within(value, budget)?.on_sphere()?;
-        budget.charge_coverings(shape.count_lines_and_polygons())?;
-        shape.cells()
+        Location::parse_within(value, budget)?.on_sphere()?.cells(budget)
     }
 
     fn parse_within(value: RawValue<'_>, budget: &GeometryBudget) -> Result<Location> {

@@ -1,10 +1,12 @@
 //! Distance computation and expanding-ring search for `$near`, `$nearSphere` and `$geoNear`.
 
+use crate::budget::continue_unless_aborted;
 use crate::cell_filter::SphereRing;
 use crate::plane::{FlatArea, FlatBounds, PlaneGrid};
 use crate::sphere::SpherePoint;
 use crate::{
-    CellRange, FlatPoint, GeoCellFilter, GeometryError, Location, Result, SphereShape, geojson,
+    CellRange, FlatPoint, GeoCellFilter, GeometryBudget, GeometryError, Location, Result,
+    SphereShape, geojson,
 };
 use quire_bson::{RawDoc, RawValue};
 
@@ -116,12 +118,13 @@ impl NearQuery {
     /// it is not a usable geometry.
     pub fn distance(&self, value: RawValue<'_>) -> Option<f64> {
         // A shape that is too complex cannot be in the index that `$near` requires.
-        let location = Location::find(value).ok()??;
+        let location = Location::find(value, continue_unless_aborted).ok()??;
         Some(match self.on_sphere {
             None => self.center.distance(location.on_plane()?),
             Some(center) => {
                 let shape = location.on_sphere().ok().filter(|shape| !shape.is_strict())?;
-                let metres = shape.distance(center) * EARTH_RADIUS_METRES;
+                let budget = GeometryBudget::unlimited(continue_unless_aborted);
+                let metres = shape.distance(center, &budget).ok()? * EARTH_RADIUS_METRES;
                 // Convert the distance to radians via metres, to reproduce MongoDB's rounding
                 // exactly.
                 if self.measure == DistanceMeasure::Metres {

@@ -3,7 +3,8 @@
 use crate::cell_filter::SphereRing;
 use crate::plane::{FlatArea, PlaneGrid, center_and_radius};
 use crate::{
-    CellRange, FlatPoint, GeoCellFilter, GeometryError, Location, Result, SphereShape, geojson,
+    CellRange, FlatPoint, GeoCellFilter, GeometryBudget, GeometryError, Location, Result,
+    SphereShape, geojson,
 };
 use quire_bson::{RawDoc, RawValue};
 
@@ -49,32 +50,30 @@ impl GeoPredicate {
         }
     }
 
-    /// Returns whether `value` is a geometry that satisfies the predicate. If `is_stopped` returns
-    /// true, evaluation ends early with an unspecified result. Fails if the geometry is too complex.
-    pub fn matches(
-        &self,
-        value: RawValue<'_>,
-        is_stopped: &mut dyn FnMut() -> bool,
-    ) -> Result<bool> {
-        let location = match Location::find(value) {
+    /// Returns whether `value` is a geometry that satisfies the predicate. Fails if the geometry is too complex, or once
+    /// `may_continue` returns false.
+    pub fn matches(&self, value: RawValue<'_>, may_continue: fn() -> bool) -> Result<bool> {
+        let location = match Location::find(value, may_continue) {
             // Only points can match on the plane, and a point is never too complex.
-            Err(_) if matches!(self.region, QueryRegion::Plane(_)) => None,
+            Err(GeometryError::TooComplex) if matches!(self.region, QueryRegion::Plane(_)) => None,
             found => found?,
         };
         let Some(location) = location else { return Ok(false) };
-        Ok(match &self.region {
+
+        let budget = GeometryBudget::unlimited(may_continue);
+        match &self.region {
             QueryRegion::Plane(area) => {
-                location.on_plane().is_some_and(|point| area.contains(point))
+                Ok(location.on_plane().is_some_and(|point| area.contains(point)))
             }
             QueryRegion::Sphere(region) => match (location.on_sphere(), self.relation) {
-                (Ok(shape), _) if shape.is_strict() => false,
-                (Ok(shape), GeoRelation::Within) => region.contains(&shape, is_stopped),
+                (Ok(shape), _) if shape.is_strict() => Ok(false),
+                (Ok(shape), GeoRelation::Within) => region.contains(&shape, &budget),
                 // MongoDB accepts a circle in `$geoIntersects` but matches nothing.
-                (Ok(_), GeoRelation::Intersects) if region.is_circle() => false,
-                (Ok(shape), GeoRelation::Intersects) => region.intersects(&shape, is_stopped),
-                (Err(_), _) => false,
+                (Ok(_), GeoRelation::Intersects) if region.is_circle() => Ok(false),
+                (Ok(shape), GeoRelation::Intersects) => region.intersects(&shape, &budget),
+                (Err(_), _) => Ok(false),
             },
-        })
+        }
     }
 
     /// Returns the `2dsphere` index ranges that cover the query shape, or `None` for planar shapes.

@@ -1,18 +1,26 @@
-//! Spherical shapes: validates geometries and converts them to S2 types.
+//! Spherical shapes: validates geometries and converts them to S2 points.
+//!
+//! S2 supplies the cells and the exact predicates on a few points. All loops over a shape are in this module, so that
+//! the [`GeometryBudget`] can measure and interrupt them.
 
+mod bounds;
 mod covering;
 mod edge_position;
+mod edge_tree;
+mod polygon;
+mod predicates;
 mod relation;
 
-use crate::budget::FEW_EDGES;
 use crate::point::out_of_bounds;
-use crate::{FlatPoint, GeometryError, Result, catch_panic};
+use crate::{FlatPoint, GeometryBudget, GeometryError, Result, catch_panic};
+use edge_tree::EdgeTree;
+use polygon::{Polygon, Ring};
 use s2rst::s1::Angle;
-use s2rst::s2::crossing_edge_query::CrossingType;
-use s2rst::s2::polyline::Polyline;
-use s2rst::s2::shape_util::{find_self_intersection, visit_crossing_edge_pairs};
-use s2rst::s2::{Cap, LatLng, Loop, Point, Polygon};
-use std::ops::ControlFlow;
+use s2rst::s2::shape::Edge;
+use s2rst::s2::{Cap, LatLng, Point};
+
+/// The cost of converting a vertex, and adding its edge to an [`EdgeTree`].
+const VERTEX_COST: usize = 16;
 
 /// About a tenth of a nanometre.
 const NEGLIGIBLE_DEGREES: f64 = 1e-15;
@@ -27,7 +35,7 @@ pub struct SphereShape {
 #[derive(Debug)]
 pub(crate) enum SpherePart {
     Point(SpherePoint),
-    Line(Polyline),
+    Line(Box<EdgeTree>),
     Polygon(Box<Polygon>),
     /// A spherical cap (`$centerSphere`). Only valid as a query shape.
     Cap(Cap),
@@ -46,7 +54,7 @@ impl SpherePoint {
             return Err(out_of_bounds(degrees));
         }
 
-        // S2's exact arithmetic takes thousands of times longer for coordinates such as 1e-300.
+        // Rounding bounds the size of the integers in S2's exact arithmetic, and thus the cost of a predicate.
         let rounded = |angle: f64| if angle.abs() < NEGLIGIBLE_DEGREES { 0.0 } else { angle };
         let at = LatLng::from_degrees(rounded(degrees.y), rounded(degrees.x)).to_point();
         Ok(SpherePoint { degrees, at })
@@ -70,11 +78,14 @@ impl SphereShape {
 
     /// Creates a big polygon, whose interior is to the left of its ring and may exceed a
     /// hemisphere.
-    pub(crate) fn strict_polygon(rings: &[Vec<FlatPoint>]) -> Result<SphereShape> {
+    pub(crate) fn strict_polygon(
+        rings: &[Vec<FlatPoint>],
+        budget: &GeometryBudget,
+    ) -> Result<SphereShape> {
         let [border] = rings else {
             return Err(GeometryError::new("Only one simple loop is allowed in a big polygon"));
         };
-        let polygon = checked(vec![ring(border)?])?;
+        let polygon = catch_panic(|| Polygon::new(ring(border, budget)?, Vec::new(), budget))?;
         Ok(SphereShape { parts: vec![SpherePart::Polygon(Box::new(polygon))], is_strict: true })
     }
 
@@ -87,10 +98,6 @@ impl SphereShape {
     /// Returns whether the shape includes a polygon or cap, as `$geoWithin` requires.
     pub(crate) fn has_area(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, SpherePart::Polygon(_) | SpherePart::Cap(_)))
-    }
-
-    pub(crate) fn count_lines_and_polygons(&self) -> usize {
-        self.parts.iter().filter(|part| !matches!(part, SpherePart::Point(_))).count()
     }
 
     pub(crate) fn is_circle(&self) -> bool {
@@ -114,100 +121,61 @@ impl SpherePart {
         SpherePoint::new(degrees).map(SpherePart::Point)
     }
 
-    pub(crate) fn line(points: &[FlatPoint]) -> Result<SpherePart> {
-        let vertices = vertices(points)?;
+    pub(crate) fn line(points: &[FlatPoint], budget: &GeometryBudget) -> Result<SpherePart> {
+        let vertices = vertices(points, budget)?;
         if vertices.len() < 2 {
             return Err(GeometryError::new(
                 "GeoJSON LineString must have at least 2 different vertices",
             ));
         }
-        check_edges(vertices.iter().zip(vertices.iter().skip(1)))?;
-        Ok(SpherePart::Line(Polyline::new(vertices)))
+
+        let edges = vertices.windows(2).map(|ends| Edge::new(ends[0], ends[1]));
+        Ok(SpherePart::Line(Box::new(EdgeTree::new(edges.collect()))))
     }
 
     /// Creates a polygon from an exterior ring and holes. The interior is the smaller side of the
     /// ring.
-    pub(crate) fn polygon(rings: &[Vec<FlatPoint>]) -> Result<SpherePart> {
-        let loops = rings.iter().map(|points| {
-            let mut ring = ring(points)?;
-            ring.normalize();
-            Ok(ring)
-        });
-        let loops = loops.collect::<Result<Vec<Loop>>>()?;
-        if let Some((border, holes)) = loops.split_first()
-            && !holes.iter().all(|hole| border.contains_nested(hole))
-        {
-            return Err(GeometryError::new(
-                "Secondary loops not contained by first exterior loop - secondary loops must be holes",
-            ));
-        }
-        checked(loops).map(|polygon| SpherePart::Polygon(Box::new(polygon)))
+    pub(crate) fn polygon(rings: &[Vec<FlatPoint>], budget: &GeometryBudget) -> Result<SpherePart> {
+        let Some((exterior, holes)) = rings.split_first() else {
+            return Err(GeometryError::new("Polygon has no loops"));
+        };
+
+        let normalized = |points: &Vec<FlatPoint>| ring(points, budget)?.normalized(budget);
+        let polygon = catch_panic(|| {
+            let exterior = normalized(exterior)?;
+            let holes = holes.iter().map(normalized).collect::<Result<_>>()?;
+            Polygon::new(exterior, holes, budget)
+        })?;
+        Ok(SpherePart::Polygon(Box::new(polygon)))
     }
 }
 
-/// Converts points to S2 vertices, dropping consecutive duplicates.
-fn vertices(points: &[FlatPoint]) -> Result<Vec<Point>> {
+/// Converts points to S2 vertices, dropping consecutive duplicates. Rejects an edge between antipodal points, which
+/// have no unique shortest path.
+fn vertices(points: &[FlatPoint], budget: &GeometryBudget) -> Result<Vec<Point>> {
     let mut vertices = Vec::with_capacity(points.len());
     for point in points {
+        budget.charge(VERTEX_COST)?;
         vertices.push(SpherePoint::new(*point)?.at);
     }
     vertices.dedup();
+
+    if vertices.windows(2).any(|ends| ends[0] == Point(-ends[1].0)) {
+        return Err(GeometryError::new("an edge cannot connect antipodal points"));
+    }
     Ok(vertices)
 }
 
-/// Validates a closed ring and converts it to an S2 loop.
-fn ring(points: &[FlatPoint]) -> Result<Loop> {
-    let mut vertices = vertices(points)?;
+/// Converts a closed ring, whose last point repeats the first.
+fn ring(points: &[FlatPoint], budget: &GeometryBudget) -> Result<Ring> {
+    let mut vertices = vertices(points, budget)?;
     if points.first() != points.last() {
         return Err(GeometryError::new("Loop is not closed"));
     }
+
     vertices.pop();
     if vertices.len() < 3 {
         return Err(GeometryError::new("Loop must have at least 3 different vertices"));
     }
-    check_edges(vertices.iter().zip(vertices.iter().cycle().skip(1)))?;
-    catch_panic(|| Loop::new(vertices)).ok_or_else(invalid)
-}
-
-/// Rejects edges between antipodal points, which have no unique shortest path.
-fn check_edges<'v>(mut edges: impl Iterator<Item = (&'v Point, &'v Point)>) -> Result<()> {
-    match edges.any(|(from, to)| *from == Point(-to.0)) {
-        true => Err(GeometryError::new("an edge cannot connect antipodal points")),
-        false => Ok(()),
-    }
-}
-
-/// Builds a polygon, rejecting rings that cross or share an edge.
-fn checked(loops: Vec<Loop>) -> Result<Polygon> {
-    let polygon = catch_panic(|| Polygon::from_loops(loops)).ok_or_else(invalid)?;
-    if catch_panic(|| has_excessive_crossings(&polygon)) != Some(false) {
-        return Err(GeometryError::new("Polygon isn't valid: its edges cross"));
-    }
-    match catch_panic(|| find_self_intersection(polygon.shape_index())) {
-        Some(None) => Ok(polygon),
-        Some(Some(error)) => Err(GeometryError::new(format!("Polygon isn't valid: {error}"))),
-        None => Err(invalid()),
-    }
-}
-
-/// Returns whether a polygon has far more pairs of touching edges than a valid one can.
-/// `find_self_intersection` collects all such pairs before examining any, which takes quadratic
-/// memory.
-fn has_excessive_crossings(polygon: &Polygon) -> bool {
-    let index = polygon.shape_index();
-    let edges = index.num_edges();
-    if edges <= FEW_EDGES {
-        return false;
-    }
-    let mut pairs = 0_usize;
-    let flow = visit_crossing_edge_pairs(index, CrossingType::All, &mut |_, _, is_interior| {
-        pairs += 1;
-        let is_excessive = is_interior || pairs > 4 * edges + FEW_EDGES * FEW_EDGES;
-        if is_excessive { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    flow.is_break()
-}
-
-fn invalid() -> GeometryError {
-    GeometryError::new("Polygon isn't valid")
+    Ok(Ring(vertices))
 }

@@ -1,6 +1,9 @@
-use crate::{CellRange, GeoPredicate, GeoRelation, GeometryError, Location, NearQuery};
+use crate::{
+    CellRange, GeoPredicate, GeoRelation, GeometryBudget, GeometryError, Location, NearQuery,
+};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 fn with<T>(value: &Bson, use_value: impl FnOnce(RawValue<'_>) -> T) -> T {
@@ -75,27 +78,23 @@ fn invalid_shapes_are_rejected() {
     }
 }
 
-/// Polygons with too many holes must be rejected, since validating one could take minutes and
-/// cannot be interrupted.
 #[test]
-fn hole_count_is_limited_by_budget() {
+fn holes_must_be_in_the_remaining_interior() {
     let ring = |x: f64, y: f64, half: f64| {
         let (left, right, low, high) = (x - half, x + half, y - half, y + half);
         pairs(&[(left, low), (right, low), (right, high), (left, high), (left, low)])
     };
-    let with_holes = |count: i32| {
-        let hole = |n: i32| ring(f64::from(n % 100) / 10.0, f64::from(n / 100) / 10.0, 0.01);
-        Bson::Array(std::iter::once(ring(5.0, 5.0, 20.0)).chain((0..count).map(hole)).collect())
+    let hole = |n: i32| ring(f64::from(n % 100) / 10.0, f64::from(n / 100) / 10.0, 0.01);
+    let with_last_hole = |last: Bson| {
+        let rings = [ring(5.0, 5.0, 20.0), last].into_iter().chain((0..10_000).map(hole));
+        geojson("Polygon", Bson::Array(rings.collect()))
     };
-    assert!(!is_rejected(&geojson("Polygon", with_holes(200))));
-    let rejection = |value: &Bson| {
-        with(value, |value| Location::parse(value).map(|_| ()).unwrap_err().to_string())
-    };
-    let too_many = "the shape has too many holes";
-    assert_eq!(rejection(&geojson("Polygon", with_holes(8000))), too_many);
-    // The limit on the number of holes applies to all polygons of a MultiPolygon together.
-    let parts = Bson::Array(vec![with_holes(6000); 2]);
-    assert_eq!(rejection(&geojson("MultiPolygon", parts)), too_many);
+
+    assert!(!is_rejected(&with_last_hole(ring(5.05, 5.05, 0.01))));
+    let (nested, enclosing) = (ring(5.0, 5.0, 0.005), ring(5.0, 5.0, 0.02));
+    for last in [nested, enclosing, ring(40.0, 5.0, 1.0), ring(5.0, 5.0, 40.0)] {
+        assert!(is_rejected(&with_last_hole(last.clone())), "{last}");
+    }
 }
 
 #[test]
@@ -107,7 +106,7 @@ fn strict_winding_selects_left_side() {
             area.insert("crs", doc! { "type": "name", "properties": { "name": name } });
         }
         let predicate = predicate(GeoRelation::Intersects, &doc! { "$geometry": area });
-        with(&geometry, |geometry| predicate.matches(geometry, &mut || false).unwrap())
+        with(&geometry, |geometry| predicate.matches(geometry, || true).unwrap())
     };
     let strict = Some("urn:x-mongodb:crs:strictwinding:EPSG:4326");
     assert!(found(None, point(0.0, 0.0)) && !found(None, point(50.0, 50.0)));
@@ -121,9 +120,8 @@ fn within_requires_full_containment() {
     let circle = Bson::Array(vec![Bson::Array(vec![0.into(), 0.into()]), 0.2.into()]);
     for operand in [doc! { "$geometry": area }, doc! { "$centerSphere": circle }] {
         let within = predicate(GeoRelation::Within, &operand);
-        let holds = |geometry: Bson| {
-            with(&geometry, |geometry| within.matches(geometry, &mut || false).unwrap())
-        };
+        let holds =
+            |geometry: Bson| with(&geometry, |geometry| within.matches(geometry, || true).unwrap());
         assert!(holds(point(5.0, 5.0)) && !holds(point(15.0, 15.0)), "{operand}");
         assert!(holds(line(5.0)) && !holds(line(20.0)), "{operand}");
         assert!(holds(square(1.0, 1.0, 2.0)) && !holds(square(9.0, 9.0, 5.0)), "{operand}");
@@ -189,8 +187,7 @@ fn geometry() -> impl Strategy<Value = Bson> {
 }
 
 fn cells(value: &Bson) -> Vec<i64> {
-    let shape = with(value, |value| Location::parse(value).unwrap().on_sphere().unwrap());
-    shape.cells().unwrap()
+    with(value, |value| Location::index_cells(value, &GeometryBudget::unlimited(|| true)).unwrap())
 }
 
 fn has(ranges: &[CellRange], value: &Bson) -> bool {
@@ -235,7 +232,7 @@ fn cell_filter_matches_circle_containment() {
     for step in 0..4000_i32 {
         let (x, y) = (f64::from(step % 80) / 40.0, f64::from(step / 80) / 40.0);
         let geometry = point(9.0 + x, 49.3 + y);
-        let holds = with(&geometry, |geometry| circle.matches(geometry, &mut || false).unwrap());
+        let holds = with(&geometry, |geometry| circle.matches(geometry, || true).unwrap());
         let [cell] = cells(&geometry)[..] else { panic!("a point has one cell") };
         assert_eq!(check.may_match(cell), holds, "{geometry}");
         found += i32::from(holds);
@@ -271,7 +268,7 @@ proptest! {
         for predicate in query {
             let ranges = predicate.cells().unwrap();
             for geometry in &geometries {
-                if with(geometry, |geometry| predicate.matches(geometry, &mut || false).unwrap()) {
+                if with(geometry, |geometry| predicate.matches(geometry, || true).unwrap()) {
                     prop_assert!(has(&ranges, geometry), "{:?} misses {}", predicate, geometry);
                     let check = predicate.cell_filter();
                     let passes = |cell: &i64| check.is_none_or(|check| check.may_match(*cell));
@@ -295,6 +292,12 @@ proptest! {
     }
 }
 
+/// Allows a few polls on each thread, and then none.
+fn stops_soon() -> bool {
+    thread_local!(static POLLS: Cell<u32> = const { Cell::new(0) });
+    POLLS.replace(POLLS.get() + 1) < 20
+}
+
 #[test]
 fn multi_part_evaluation_is_interruptible() {
     let points = |x: f64| -> Bson {
@@ -302,13 +305,42 @@ fn multi_part_evaluation_is_interruptible() {
         geojson("MultiPoint", pairs(&points))
     };
     let meets = predicate(GeoRelation::Intersects, &doc! { "$geometry": points(1.0) });
-    let mut query = 0;
-    let mut is_stopped = || {
-        query += 1;
-        query > 150
+    let outcome = with(&points(2.0), |geometry| meets.matches(geometry, stops_soon));
+    assert_eq!(outcome, Err(GeometryError::Interrupted));
+}
+
+#[test]
+fn collinear_vertices_are_charged_for_exact_arithmetic() {
+    let cost = |bend: f64| {
+        let side = (0..5_000).map(|n| f64::from(n) / 1000.0).map(|x| (x, bend * x * x));
+        let ring = Vec::from_iter(side.chain([(0.0, 10.0), (0.0, 0.0)]));
+        let polygon = geojson("Polygon", Bson::Array(vec![pairs(&ring)]));
+
+        let budget = GeometryBudget::unlimited(|| true);
+        with(&polygon, |polygon| Location::index_cells(polygon, &budget)).unwrap();
+        budget.spent()
     };
-    let _ = with(&points(2.0), |geometry| meets.matches(geometry, &mut is_stopped));
-    assert_eq!(query, 151);
+    assert!(2 * cost(0.0) > 3 * cost(0.01));
+}
+
+#[test]
+fn covering_is_complete_or_fails() {
+    let shape = square(8.0, 47.0, 0.01);
+    let budget = GeometryBudget::unlimited(|| true);
+    let complete = with(&shape, |shape| Location::index_cells(shape, &budget));
+
+    for limit in (0..budget.spent()).step_by(97).chain([budget.spent() - 1, budget.spent()]) {
+        let found = with(&shape, |shape| {
+            Location::index_cells(shape, &GeometryBudget::new(limit, || true))
+        });
+        let expected =
+            if limit == budget.spent() { &complete } else { &Err(GeometryError::TooComplex) };
+        assert_eq!(&found, expected, "{limit}");
+    }
+
+    let interrupted = GeometryBudget::unlimited(stops_soon);
+    let found = with(&shape, |shape| Location::index_cells(shape, &interrupted));
+    assert_eq!(found, Err(GeometryError::Interrupted));
 }
 
 #[test]
@@ -316,12 +348,12 @@ fn too_complex_geometry_is_an_error_and_an_invalid_one_does_not_match() {
     let within = predicate(GeoRelation::Within, &doc! { "$geometry": square(0.0, 0.0, 50.0) });
     let matches = |ring: &[(f64, f64)]| {
         let polygon = geojson("Polygon", Bson::Array(vec![pairs(ring)]));
-        with(&polygon, |polygon| within.matches(polygon, &mut || false))
+        with(&polygon, |polygon| within.matches(polygon, || true))
     };
 
     let teeth = (0..50_000).map(|n| (f64::from(n) / 1e5, f64::from(n % 2) * 10.0));
     let comb = Vec::from_iter(teeth.chain([(1.0, -1.0), (0.0, 0.0)]));
-    assert_eq!(matches(&comb), Err(GeometryError::TooComplex("too many overlapping edges")));
+    assert_eq!(matches(&comb), Err(GeometryError::TooComplex));
     assert_eq!(matches(&[(0.0, 0.0), (1.0, 0.0), (0.0, 0.0)]), Ok(false));
 }
 
@@ -346,7 +378,7 @@ fn long_line_matches_like_its_edges() {
 
             for relation in [GeoRelation::Within, GeoRelation::Intersects] {
                 let query = predicate(relation, &area);
-                let matches = |shape| with(shape, |shape| query.matches(shape, &mut || false));
+                let matches = |shape| with(shape, |shape| query.matches(shape, || true));
                 assert_eq!(matches(&line), matches(&edges), "{relation:?}, detour at {detour_at}");
             }
             for (x, y) in [track[0], track[256], track[770], vertex(detour_at.min(POINTS - 1))] {
@@ -387,7 +419,7 @@ fn grid_polygon() -> impl Strategy<Value = (Bson, BTreeSet<(u8, u8)>)> {
 
 fn is_related(relation: GeoRelation, stored: &Bson, query: &Bson) -> bool {
     let query = predicate(relation, &doc! { "$geometry": query.clone() });
-    with(stored, |stored| query.matches(stored, &mut || false).unwrap())
+    with(stored, |stored| query.matches(stored, || true).unwrap())
 }
 
 proptest! {

@@ -1,9 +1,10 @@
-"""Lines for which one S2 shape index, or one list of crossings, needs quadratic memory."""
+"""Shapes that need quadratic time or memory, or exact arithmetic."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from contextlib import suppress
 
 import pytest
 from observers import LIMIT, TOLERATED_MIB, memory_mib
@@ -18,8 +19,7 @@ BORDER = [[0, 0], [30, 0], [30, 30], [0, 30], [0, 0]]
 
 @pytest.fixture
 def shapes() -> Iterator[Collection]:
-    # Computing a document's index keys cannot be interrupted.
-    with Server(*LIMIT, "--setParameter", "quireCpuStallMillis=60000") as server, server.client(retryReads=False) as client:
+    with Server(*LIMIT) as server, server.client(retryReads=False) as client:
         yield client.hostile.shapes
         assert memory_mib(server) <= TOLERATED_MIB
 
@@ -63,3 +63,33 @@ def test_query_fails_instead_of_skipping_a_too_complex_polygon(shapes: Collectio
     with pytest.raises(OperationFailure, match="too many overlapping edges"):
         shapes.delete_many({"$nor": [within(BORDER)]})
     assert shapes.count_documents({}) == 1
+
+
+def polygon(ring: list[list[float]]) -> Document:
+    return {"type": "Polygon", "coordinates": [[*ring, ring[0]]]}
+
+
+def comb(teeth: int, spacing: float) -> Document:
+    zigzag = [[number % 2 * 20 - 10, (number + 1) * spacing] for number in range(teeth)]
+    return polygon([*zigzag, [11, (teeth + 5) * spacing], [11, -1], [-10, -1]])
+
+
+EXPENSIVE_SHAPES = {
+    "ring_at_pole": lambda: polygon([[number * 0.12 - 180, 90] for number in range(3000)]),
+    "thin_ring_at_pole": lambda: polygon([*([number * 2e-15, 90] for number in range(1, 3000)), [5, 80], [0, 80]]),
+    "many_thin_combs": lambda: {"type": "GeometryCollection", "geometries": [comb(251, 1e-14)] * 1000},
+    "long_comb": lambda: comb(50_001, 1e-5),
+    "line_along_meridian": lambda: {"type": "LineString", "coordinates": [[45, number * 37 % 178 - 89] for number in range(400_000)]},
+}
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("name", EXPENSIVE_SHAPES)
+def test_expensive_shape_is_rejected_without_a_stall(shapes: Collection, name: str) -> None:
+    shape = EXPENSIVE_SHAPES[name]()
+    shapes.create_index([("shape", "2dsphere")])
+    with pytest.raises(OperationFailure, match="index entries of one document"):
+        shapes.insert_one({"shape": shape})
+
+    with suppress(OperationFailure):
+        shapes.count_documents({"shape": {"$geoIntersects": {"$geometry": shape}}}, maxTimeMS=2000)

@@ -75,8 +75,19 @@ impl KeyBudget {
         self.limit().saturating_sub(self.spent)
     }
 
-    pub(super) fn is_interruptible(&self) -> bool {
-        self.may_continue.is_some()
+    /// Returns the check for a computation that has its own budget. It returns false if that must stop.
+    pub(super) fn interruption_check(&self) -> fn() -> bool {
+        match self.may_continue {
+            Some(may_continue) => may_continue,
+            None => || true,
+        }
+    }
+
+    /// Records that the [`KeyBudget::interruption_check`] has stopped a computation, and returns the error.
+    pub(super) fn interrupt(&mut self) -> KeyError {
+        self.is_interrupted = true;
+        self.checked_up_to = 0;
+        KeyError::Interrupted
     }
 
     /// Adds to the cost of generating a document's index keys, and fails if the limit is exceeded

@@ -10,7 +10,7 @@ use super::expansion::expand_fields;
 use super::path::split;
 use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
-use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
+use quire_geometry::{FlatPoint, GeometryBudget, GeometryError, Location, PlaneGrid};
 use quire_keys::{IndexField, IndexSpec, encode_field};
 use std::collections::BTreeSet;
 
@@ -119,13 +119,17 @@ pub(super) fn add_sphere_cells(
     if is_empty_geometry(value) {
         return Ok(());
     }
-    // Allow slightly more comparisons than the budget has left, so that running out is reported as
-    // an exceeded budget, not as invalid geometry.
-    let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
-    let geometry = GeometryBudget::new(comparisons, budget.is_interruptible());
+    let comparisons = budget.remaining() * COMPARISONS_PER_UNIT;
+    let geometry = GeometryBudget::new(comparisons, budget.interruption_check());
     let found = Location::index_cells(value, &geometry);
-    budget.charge((comparisons - geometry.remaining()) / COMPARISONS_PER_UNIT)?;
-    cells.extend(found.map_err(KeyError::InvalidGeometry)?);
+
+    // If the geometry has exceeded its budget, this charge exceeds that of the document.
+    budget.charge(geometry.spent().div_ceil(COMPARISONS_PER_UNIT))?;
+    match found {
+        Ok(found) => cells.extend(found),
+        Err(GeometryError::Interrupted) => return Err(budget.interrupt()),
+        Err(error) => return Err(KeyError::InvalidGeometry(error)),
+    }
     Ok(())
 }
 

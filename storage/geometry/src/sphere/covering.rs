@@ -4,24 +4,23 @@
 //! intersects a query cell is indexed under that cell, a descendant or an ancestor, so a query
 //! scans each cell's range plus its ancestors.
 
+use super::edge_tree::EdgeTree;
+use super::polygon::Polygon;
 use super::{SpherePart, SpherePoint, SphereShape};
+use crate::budget::continue_unless_aborted;
 use crate::cells::merge_ranges;
-use crate::{CellRange, FlatBounds, FlatPoint, GeometryError, Result, catch_panic};
+use crate::{CellRange, FlatBounds, FlatPoint, GeometryBudget, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
-use s2rst::s2::polyline::Polyline;
 use s2rst::s2::region_coverer::RegionCoverer;
-use s2rst::s2::shape_index::ShapeIndex;
-use s2rst::s2::shape_index_region::ShapeIndexRegion;
-use s2rst::s2::{Cap, CellId, CellUnion, Level, Region};
+use s2rst::s2::{Cap, Cell, CellId, Level, Point, Rect, Region};
 use std::collections::BTreeSet;
 
 /// Maximum number of S2 cells that cover each part of an indexed shape. Each cell is one index
 /// entry.
 const INDEXED_CELLS: usize = 24;
 
-/// A line is covered in pieces of this many edges. A shape index can take quadratic time and memory, because it lists
-/// a long edge in every cell that nearby short edges have divided. Changing this number changes stored index keys.
-const PIECE_EDGES: usize = 64;
+/// The cost of computing a point's cell, and adding it to a covering.
+const POINT_COST: usize = 64;
 
 /// Maximum covering size per part of a query shape. Each cell yields several index ranges.
 const SEARCHED_CELLS: usize = 20;
@@ -41,17 +40,18 @@ const MARGIN: f64 = 1e-8;
 
 impl SphereShape {
     /// Returns the cell ids under which the shape is stored in a `2dsphere` index.
-    pub fn cells(&self) -> Result<Vec<i64>> {
+    pub(crate) fn cells(&self, budget: &GeometryBudget) -> Result<Vec<i64>> {
         if self.is_strict {
             return Err(GeometryError::new("can't index geometry with strict winding order"));
         }
-        self.covering(INDEXED_CELLS).map(|cells| cells.into_iter().map(number).collect())
+        self.covering(INDEXED_CELLS, budget).map(|cells| cells.into_iter().map(number).collect())
     }
 
     /// Returns the index ranges containing every geometry that may intersect the shape.
     pub(crate) fn ranges(&self) -> Result<Vec<CellRange>> {
+        let budget = GeometryBudget::unlimited(continue_unless_aborted);
         let mut ranges = BTreeSet::new();
-        for cell in coarsened(self.covering(SEARCHED_CELLS)?) {
+        for cell in coarsened(self.covering(SEARCHED_CELLS, &budget)?, &budget)? {
             let (first, last) = (number(cell.range_min()), number(cell.range_max()));
             ranges.insert(CellRange { first, last });
             let mut around = cell;
@@ -82,7 +82,7 @@ impl SphereShape {
     /// Returns the longitude/latitude bounding box if the shape is a circle.
     pub(crate) fn degree_bounds(&self) -> Option<FlatBounds> {
         let [SpherePart::Cap(cap)] = self.parts.as_slice() else { return None };
-        let around = catch_panic(|| cap.rect_bound())?;
+        let around = catch_panic(|| Ok(cap.rect_bound())).ok()?;
         let degree_bounds = |radians: f64, margin: f64| (radians + margin).to_degrees();
         let (west, east) =
             (degree_bounds(around.lng.lo, -MARGIN), degree_bounds(around.lng.hi, MARGIN));
@@ -97,65 +97,83 @@ impl SphereShape {
         })
     }
 
-    fn covering(&self, max_cells: usize) -> Result<BTreeSet<CellId>> {
+    fn covering(&self, max_cells: usize, budget: &GeometryBudget) -> Result<BTreeSet<CellId>> {
         let coverer = RegionCoverer::new().max_level(FINEST).max_cells(max_cells);
-        let cover = |region: &dyn Region| {
-            let cells = catch_panic(|| coverer.covering(region).cell_ids().to_vec());
-            cells.ok_or_else(no_covering)
-        };
+        let cover =
+            |region: &dyn Region| catch_panic(|| Ok(coverer.covering(region).cell_ids().to_vec()));
+
         let mut cells = BTreeSet::new();
         for part in &self.parts {
             match part {
                 SpherePart::Point(point) => cells.extend([CellId::from_point(&point.at)]),
-                SpherePart::Line(line) => {
-                    let covering = catch_panic(|| line_covering(line, &coverer));
-                    cells.extend(covering.ok_or_else(no_covering)?.cell_ids());
+                SpherePart::Line(edges) => {
+                    cells.extend(cover(&EdgeRegion { edges, interior: None, budget })?)
                 }
                 SpherePart::Polygon(polygon) => {
-                    cells.extend(cover(&ShapeIndexRegion::new(polygon.shape_index()))?);
+                    let region =
+                        EdgeRegion { edges: polygon.boundary(), interior: Some(polygon), budget };
+                    cells.extend(cover(&region)?);
                 }
                 SpherePart::Cap(cap) if cap.is_full() => cells.extend(cover(cap)?),
                 SpherePart::Cap(cap) => {
                     cells.extend(cover(&cap.expanded(Angle::from_radians(MARGIN)))?);
                 }
             }
+            // This also reports a failure of the budget within an `EdgeRegion`.
+            budget.charge(POINT_COST)?;
         }
         Ok(cells)
     }
 }
 
-fn no_covering() -> GeometryError {
-    GeometryError::new("failed to compute the S2 cells that cover the geometry")
+/// Presents a line or a polygon to S2's coverer, which has no way to fail. Once the budget fails, the region is empty, so
+/// the coverer ends at once. The caller must then discard the covering.
+#[derive(Debug)]
+struct EdgeRegion<'a> {
+    edges: &'a EdgeTree,
+    interior: Option<&'a Polygon>,
+    budget: &'a GeometryBudget,
 }
 
-/// Covers each piece of a line, and then the union of these coverings.
-fn line_covering(line: &Polyline, coverer: &RegionCoverer) -> CellUnion {
-    let edges = line.num_vertices().saturating_sub(1);
-    let mut cells = Vec::new();
-    for first in (0..edges).step_by(PIECE_EDGES) {
-        let vertices = first..=edges.min(first + PIECE_EDGES);
-        let piece = Polyline::new(vertices.map(|number| line.vertex(number)).collect());
-
-        let mut index = ShapeIndex::new();
-        index.add(Box::new(piece));
-        index.build();
-        cells.extend(coverer.covering(&ShapeIndexRegion::new(&index)).cell_ids());
+impl Region for EdgeRegion<'_> {
+    fn cap_bound(&self) -> Cap {
+        self.interior.map_or(self.edges.cap(), Polygon::cap)
     }
 
-    let union = CellUnion::from_cell_ids(cells);
-    if edges <= PIECE_EDGES { union } else { coverer.covering(&union) }
+    fn rect_bound(&self) -> Rect {
+        self.cap_bound().rect_bound()
+    }
+
+    fn cell_union_bound(&self) -> Vec<CellId> {
+        self.cap_bound().cell_union_bound()
+    }
+
+    fn contains_cell(&self, cell: &Cell) -> bool {
+        self.interior.is_some()
+            && self.edges.meets_cell(cell, self.budget) == Ok(false)
+            && self.contains_point(&cell.center())
+    }
+
+    fn intersects_cell(&self, cell: &Cell) -> bool {
+        self.edges.meets_cell(cell, self.budget) == Ok(true) || self.contains_point(&cell.center())
+    }
+
+    fn contains_point(&self, point: &Point) -> bool {
+        self.interior.is_some_and(|polygon| polygon.contains(*point, self.budget) == Ok(true))
+    }
 }
 
 /// Replaces cells by their ancestors until the covering is within the size limit.
-fn coarsened(mut cells: BTreeSet<CellId>) -> BTreeSet<CellId> {
+fn coarsened(mut cells: BTreeSet<CellId>, budget: &GeometryBudget) -> Result<BTreeSet<CellId>> {
     let mut level = Level::MAX;
     while cells.len() > SEARCHED_CELLS_MAX && level > Level::MIN {
+        budget.charge(cells.len())?;
         level = level - 1_u8;
         let larger =
             |cell: CellId| if cell.level() > level { cell.parent_at_level(level) } else { cell };
         cells = cells.into_iter().map(larger).collect();
     }
-    cells
+    Ok(cells)
 }
 
 /// Converts an S2 cell id to a signed index key. The cast preserves order within a cube face, and

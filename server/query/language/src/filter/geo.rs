@@ -23,13 +23,7 @@ impl GeoCondition {
 
     pub(crate) fn matches(&self, value: Option<RawValue<'_>>) -> Result<bool> {
         let Some(value) = value else { return Ok(false) };
-        let mut status = Ok(());
-        let matches = self.query.matches(value, &mut || {
-            status = checkpoint();
-            status.is_err()
-        });
-        status?;
-        matches.map_err(|error| stored_geometry_error(&error))
+        matches_geometry(&self.query, value)
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -88,6 +82,15 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
     let query = GeoPredicate::parse(relation, spec).map_err(|error| geometry_error(&error))?;
     let operand = Operand::from(operator.element);
     Ok(GeoCondition { query: Arc::new(query), relation, operand })
+}
+
+/// Evaluates a predicate on a stored value, with checkpoints.
+pub fn matches_geometry(predicate: &GeoPredicate, value: RawValue<'_>) -> Result<bool> {
+    predicate.matches(value, || checkpoint().is_ok()).or_else(|error| {
+        // An interruption persists, so this returns its reason.
+        checkpoint()?;
+        Err(stored_geometry_error(&error))
+    })
 }
 
 /// Returns the error of a query that cannot evaluate a document's geometry.

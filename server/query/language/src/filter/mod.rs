@@ -39,7 +39,7 @@ pub(crate) use array::ElemMatch;
 pub(crate) use comparison::{In, Op, is_nan};
 pub(crate) use element::TypeSet;
 pub(crate) use expr::ExprComparison;
-pub use geo::stored_geometry_error;
+pub use geo::{matches_geometry, stored_geometry_error};
 pub(crate) use near::{NearCondition, PointInVariables, near_query};
 pub(crate) use node::{Conjunction, FieldPredicate, FilterNode};
 pub(crate) use operand::Operand;

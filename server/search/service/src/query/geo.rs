@@ -5,7 +5,7 @@ use quire_analysis::options::{OptionValue, Options};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::Result;
 use quire_geometry::{GeoPredicate, GeoRelation, GeometryError};
-use quire_query::filter::stored_geometry_error;
+use quire_query::filter::{matches_geometry, stored_geometry_error};
 use quire_query::interruption::checkpoint;
 
 /// The mean radius, which Lucene uses.
@@ -101,16 +101,9 @@ impl GeoQuery {
     }
 
     pub fn matches_shape(&self, shape: RawDoc<'_>) -> Result<bool> {
-        let mut status = checkpoint();
-        let mut test = |predicate: &GeoPredicate, shape: RawDoc<'_>| {
-            predicate.matches(RawValue::Document(shape), &mut || {
-                if status.is_ok() {
-                    status = checkpoint();
-                }
-                status.is_err()
-            })
-        };
-        let matches = match self {
+        checkpoint()?;
+        let test = |predicate, shape| matches_geometry(predicate, RawValue::Document(shape));
+        match self {
             GeoQuery::Box(..) | GeoQuery::Circle(..) => Ok(false),
             GeoQuery::Polygon(it) | GeoQuery::Related(it) => test(it, shape),
             GeoQuery::Disjoint(it) => test(it, shape).map(|intersects| !intersects),
@@ -122,11 +115,10 @@ impl GeoQuery {
                 };
                 match predicate(relation, shape) {
                     Err(GeometryError::Invalid(_)) => Ok(false),
-                    outer => outer.and_then(|outer| test(&outer, inner.as_raw())),
+                    Err(error) => Err(stored_geometry_error(&error)),
+                    Ok(outer) => matches_geometry(&outer, RawValue::Document(inner.as_raw())),
                 }
             }
-        };
-        status?;
-        matches.map_err(|error| stored_geometry_error(&error))
+        }
     }
 }
