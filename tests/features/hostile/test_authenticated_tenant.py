@@ -39,7 +39,7 @@ class Tenant:
         clients.enter_context(server.client()).admin.command("createUser", "root", pwd="secret", roles=["root"])
         self.root = clients.enter_context(server.client(username="root", password="secret"))
 
-    def new_user(self, name: str, roles: list[str]) -> Database:
+    def new_user(self, name: str, roles: list[str | Document]) -> Database:
         self.root.hostile.command("createUser", name, pwd="secret", roles=roles)
         client = self.server.client(username=name, password="secret", authSource="hostile", retryReads=False, retryWrites=False)
         return self._clients.enter_context(client).hostile
@@ -78,6 +78,12 @@ def create_replicated_owner(cluster: ReplicaSet, roles: list[Document]) -> Serve
 def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
     for number in range(5):
         fill_share(tenant.new_user(f"user{number}", []).client[f"invented{number}"])
+
+
+def test_monitoring_role_gives_no_share_in_invented_databases(tenant: Tenant) -> None:
+    monitor = tenant.new_user("monitor", [{"role": "clusterMonitor", "db": "admin"}])
+    for number in range(5):
+        fill_share(monitor.client[f"invented{number}"])
 
 
 def test_full_share_does_not_prevent_dropping_a_search_index(tenant: Tenant) -> None:

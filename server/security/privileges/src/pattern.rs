@@ -134,6 +134,11 @@ impl ResourcePattern {
         }
     }
 
+    /// Returns whether the pattern names a system collection, such as `system.profile`.
+    pub(crate) fn is_system_collection(&self) -> bool {
+        matches!(self, ResourcePattern::EveryCollection(name) | ResourcePattern::Collection(_, name) if is_system(name))
+    }
+
     /// Returns the single database to which the pattern is confined, if any.
     pub fn database(&self) -> Option<&str> {
         match self {

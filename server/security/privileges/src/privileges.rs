@@ -98,6 +98,17 @@ impl Privileges {
         self.list.iter().any(|known| known.resource.matches_database(database))
     }
 
+    /// Returns whether a privilege names `database`, or allows reading or inserting its application data. The
+    /// privileges for monitoring and administering all databases do not count.
+    pub fn is_user_of(&self, database: &str) -> bool {
+        self.list.iter().any(|Privilege { resource, actions }| {
+            let is_for_data = !resource.is_system_collection()
+                && (actions.contains(PrivilegeAction::Find)
+                    || actions.contains(PrivilegeAction::Insert));
+            resource.matches_database(database) && (resource.database().is_some() || is_for_data)
+        })
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Privilege> {
         self.list.iter()
     }

@@ -151,6 +151,21 @@ fn built_in_roles_grant_expected_actions() {
 }
 
 #[test]
+fn only_roles_for_all_application_data_use_an_unnamed_database() {
+    let is_user = |role: &RoleName| {
+        let resolved = resolve(std::slice::from_ref(role), &mut |_| Ok(None)).unwrap();
+        resolved.privileges.is_user_of("invented")
+    };
+    let mut roles = Vec::from_iter(builtin_roles("admin").filter(is_user).map(|name| name.role));
+    roles.sort();
+
+    let expected =
+        "__queryableBackup __system backup readAnyDatabase readWriteAnyDatabase restore root";
+    assert_eq!(roles.join(" "), expected);
+    assert!(is_user(&RoleName::new("dbAdmin", "invented")));
+}
+
+#[test]
 fn built_in_roles_exist_per_database() {
     let names = |database: &str| {
         builtin_roles(database).map(|name| name.role).collect::<Vec<_>>().join(" ")

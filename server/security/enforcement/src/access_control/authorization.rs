@@ -70,7 +70,12 @@ pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> T
 }
 
 pub(super) fn tenant_of_user(user: &UserName, rights: &AccessRights, database: &str) -> Tenant {
-    if rights.privileges.covers_any_in(database) {
+    // An operator's commands in `admin` must not depend on the share of an application's database.
+    let has_share = match database {
+        "admin" => rights.privileges.covers_any_in(database),
+        _ => rights.privileges.is_user_of(database),
+    };
+    if has_share {
         return Tenant::of_database(database);
     }
 
