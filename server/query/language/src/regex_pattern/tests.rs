@@ -59,6 +59,10 @@ fn patterns_follow_pcre_semantics() {
         (r"\R", "", "\r\n", true),
         (r"^a\R\nb", "", "a\r\nb", false),
         (r"^\p{Katakana}+$", "", "コーヒー", true),
+        (r"^[\P{Katakana}x]$", "", "ー", false),
+        (r"^\p{^Common}$", "", "ー", false),
+        (r"^\p{Alphabetic}$", "", "a", true),
+        (r"^(\p{Latin}+\s?)+$", "", "abcdefg abcdefg abcdefg abcdefg abcdefg abcdefg 1", false),
         (r"[[:<:]]foo[[:>:]]", "", "a foo", true),
         (r"\N{U+41}", "", "A", true),
         (r"(*UCP)[[:alpha:]]", "", "é", true),
@@ -246,6 +250,18 @@ fn items_that_would_take_long_are_limited_by_the_text_length() {
         assert!(pattern.is_match(&piece.repeat(1000)).unwrap());
         assert_eq!(pattern.is_match(&piece.repeat(500_000)).unwrap_err().code().number(), 51156);
     }
+}
+
+#[test]
+fn escapes_that_expand_to_many_class_members_are_counted() {
+    let pattern = RegexPattern::new(&format!("(?=.)[{}ä]*", r"\h".repeat(200)), "").unwrap();
+    assert_eq!(pattern.is_match(&"ä".repeat(500_000)).unwrap_err().code().number(), 51156);
+}
+
+#[test]
+fn hyphens_outside_classes_are_not_ranges() {
+    let source = format!(r"(?!x){}\x{{1F600}}", "aa-bb|".repeat(200));
+    assert!(found(&source, "i", "AA-BB"));
 }
 
 #[test]
