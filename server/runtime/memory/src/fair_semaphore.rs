@@ -3,6 +3,9 @@
 //! A free permit goes to the waiting tenant that holds the fewest. Tenants that hold equally many
 //! take turns, and each tenant's requests are served in order. A tenant therefore gains nothing from
 //! sending more requests.
+//!
+//! Equal turns are unfair if one tenant's are much longer, because it takes another tenant's permit in each gap between
+//! two turns. Such a tenant can be *restricted*: restricted tenants together leave one permit free.
 
 use crate::tenant::Tenant;
 use parking_lot::{Mutex, MutexGuard};
@@ -10,6 +13,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+const RESTRICTION_PERIOD: Duration = Duration::from_secs(5);
 
 /// How long permits are held, which determines whether one tenant may take all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +38,8 @@ struct State {
     tenants: HashMap<Tenant, TenantQueue>,
     /// A logical clock, which numbers requests and turns.
     clock: u64,
+    /// The restricted tenants, and when each restriction expires.
+    restricted: HashMap<Tenant, Instant>,
 }
 
 struct TenantQueue {
@@ -50,7 +58,14 @@ enum QueuePosition {
 
 impl FairSemaphore {
     pub fn new(permits: usize, duration: PermitDuration) -> FairSemaphore {
-        let state = State { duration, permits, held: 0, tenants: HashMap::new(), clock: 0 };
+        let state = State {
+            duration,
+            permits,
+            held: 0,
+            tenants: HashMap::new(),
+            clock: 0,
+            restricted: HashMap::new(),
+        };
         FairSemaphore(Arc::new(Mutex::new(state)))
     }
 
@@ -95,6 +110,16 @@ impl FairSemaphore {
         grant_and_wake(state);
     }
 
+    /// Reports that `tenant` has kept a permit for much longer than a time slice. If another tenant is waiting, that
+    /// restricts it for a few seconds.
+    pub fn report_overrun(&self, tenant: Tenant) {
+        let mut state = self.0.lock();
+        if state.tenants.iter().any(|(other, queue)| *other != tenant && !queue.waiting.is_empty())
+        {
+            state.restricted.insert(tenant, Instant::now() + RESTRICTION_PERIOD);
+        }
+    }
+
     /// Returns the number of permits that `tenant` holds.
     pub fn held_by(&self, tenant: Tenant) -> usize {
         self.0.lock().tenants.get(&tenant).map_or(0, |queue| queue.held)
@@ -107,6 +132,9 @@ impl FairSemaphore {
 
 /// Grants the available permits, and wakes their requests after releasing the lock.
 fn grant_and_wake(mut state: MutexGuard<'_, State>) {
+    // Restrictions expire only here, where the requests that they have delayed are woken.
+    state.restricted.retain(|_, expiry| *expiry > Instant::now());
+
     let granted: Vec<Waker> = std::iter::from_fn(|| state.grant_next()).collect();
     drop(state);
     granted.into_iter().for_each(Waker::wake);
@@ -123,8 +151,17 @@ impl State {
         if available == 0 {
             return None;
         }
-        let waiting = self.tenants.values_mut().filter(|queue| !queue.waiting.is_empty());
-        let queue = waiting.min_by_key(|queue| (queue.held, queue.last_turn))?;
+
+        let restricted_queues =
+            self.restricted.keys().filter_map(|tenant| self.tenants.get(tenant));
+        let restricted_held: usize = restricted_queues.map(|queue| queue.held).sum();
+        let admits_restricted = restricted_held == 0 || restricted_held + 1 < self.permits;
+
+        let eligible = self.tenants.iter_mut().filter(|(tenant, queue)| {
+            !queue.waiting.is_empty()
+                && (admits_restricted || !self.restricted.contains_key(tenant))
+        });
+        let (_, queue) = eligible.min_by_key(|(_, queue)| (queue.held, queue.last_turn))?;
         if self.duration == PermitDuration::Unbounded && queue.held >= 3 * available {
             return None;
         }
@@ -222,6 +259,25 @@ mod tests {
         drop(blocker);
 
         assert_eq!(order_of(waiting.into()), "abcabaaa");
+    }
+
+    #[test]
+    fn overrun_restricts_a_tenant_only_if_another_one_waits() {
+        let (slow, other) = (Tenant::of_database("slow"), Tenant::of_database("other"));
+        let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);
+
+        let held = take_all(&semaphore, "slow");
+        semaphore.report_overrun(slow);
+        drop(held);
+        let held = take_all(&semaphore, "slow");
+        assert_eq!(semaphore.held_by(slow), 2);
+
+        let waiting = semaphore.acquire(other);
+        semaphore.report_overrun(slow);
+        drop((waiting, held));
+        let _held = take_all(&semaphore, "slow");
+        assert_eq!(semaphore.held_by(slow), 1);
+        assert!(semaphore.try_acquire(other).is_some());
     }
 
     #[test]

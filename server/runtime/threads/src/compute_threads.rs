@@ -53,6 +53,9 @@ const TICKS_SERVING: u32 = 4;
 /// longer than the time slice of a computation that can suspend, which therefore needs no thread.
 const TICKS_PER_PERMIT: u32 = 13;
 
+/// A computation that uses this much CPU time between two interruption checks has overrun its permit.
+const OVERRUN: Duration = Duration::from_millis(50);
+
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// The timer thread goes to sleep after this many ticks in which no computation ran.
@@ -85,6 +88,8 @@ struct Computation {
     /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
     /// the compute pool.
     cpu_permit: Option<FairPermit>,
+    /// The thread's CPU time when it got the permit, or at its last interruption check since then.
+    checked_at: Duration,
     /// The queue of the permit with which the computation started. `None` for the current tenant's queue, so that the
     /// computation follows a change of tenant, as when a login resolves its user's roles.
     queue: Option<Tenant>,
@@ -102,6 +107,7 @@ thread_local! {
                 since: 0,
                 waited: 0,
                 cpu_permit: None,
+                checked_at: Duration::ZERO,
                 queue: None,
                 thread_slot: None,
                 is_exempt: false,
@@ -150,6 +156,18 @@ impl ComputeThreads {
         threads >= OVERCOMMITTED_THREADS || (threads > self.cpus && is_short)
     }
 
+    /// Reports an overrun if the computation holds a CPU permit, and has long not offered to return it.
+    fn check_overrun(&self) {
+        COMPUTATION.with_borrow_mut(|own| {
+            let Some(permit) = &own.cpu_permit else { return };
+            let now = thread_cpu_time();
+            if now.saturating_sub(own.checked_at) >= OVERRUN {
+                self.cpu_permits.report_overrun(permit.tenant());
+            }
+            own.checked_at = now;
+        });
+    }
+
     /// Returns the computation's CPU, and blocks until it is granted one again.
     fn yield_cpu(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
         let queue = current_queue();
@@ -168,6 +186,7 @@ impl ComputeThreads {
         let cpu_permit = hand_off_worker(|| wait(permit, check))?;
         COMPUTATION.with_borrow_mut(|own| {
             own.cpu_permit = Some(cpu_permit);
+            own.checked_at = thread_cpu_time();
             (own.since, own.waited) = (self.ticker.now(), 0);
         });
         Ok(())
@@ -247,6 +266,7 @@ impl ComputePool for ComputeThreads {
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
         cpu_stalls::note_progress();
         self.ticker.keep_running();
+        self.check_overrun();
         let (since, has_permit) =
             COMPUTATION.with_borrow(|own| (own.since, own.cpu_permit.is_some()));
         // Read the elapsed time from the timer's tick counter, because many ticks may have passed
@@ -286,6 +306,7 @@ impl ComputePool for ComputeThreads {
     }
 
     fn on_end(&self) {
+        self.check_overrun();
         let _ = COMPUTATION.with_borrow_mut(std::mem::take);
     }
 
@@ -324,6 +345,7 @@ impl ComputePool for ComputeThreads {
         COMPUTATION.with_borrow_mut(|own| {
             own.queue = queue.filter(|queue| *queue != Tenant::current());
             own.cpu_permit = cpu_permit;
+            own.checked_at = thread_cpu_time();
             own.since = self.ticker.now();
         });
         let _end = EndOnDrop(self);

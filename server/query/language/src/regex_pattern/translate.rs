@@ -349,19 +349,14 @@ impl Translator {
         let (name, inverted) = name.strip_prefix('^').map_or((&*name, false), |n| (n, true));
         let name = if name == "L&" { "LC" } else { name };
 
-        let is_negated = (letter == 'P') != inverted;
-
+        // For PCRE, a script also includes the characters that it shares with other scripts.
         let is_category = name.len() <= 2 && name.starts_with(['C', 'L', 'M', 'N', 'P', 'S', 'Z']);
-        if is_category || name == "Any" {
-            let letter = if is_negated { 'P' } else { 'p' };
-            return Some(Member::Set(format!("\\{letter}{{{name}}}")));
+        if !is_category && name != "Any" {
+            return None;
         }
 
-        // For PCRE, a script also includes the characters that it shares with other scripts. If the name is not
-        // that of a script, the translation does not compile, and PCRE2 gets the pattern.
-        let negation = if is_negated { "^" } else { "" };
-        let is_plain_name = name.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
-        is_plain_name.then(|| Member::Set(format!("[{negation}\\p{{sc={name}}}\\p{{scx={name}}}]")))
+        let letter = if (letter == 'P') == inverted { 'p' } else { 'P' };
+        Some(Member::Set(format!("\\{letter}{{{name}}}")))
     }
 
     fn class(&mut self) -> Option<()> {
