@@ -80,8 +80,9 @@ def test_more_users_give_no_more_shares(tenant: Tenant) -> None:
         fill_share(tenant.new_user(f"user{number}", []).client[f"invented{number}"])
 
 
-def test_monitoring_role_gives_no_share_in_invented_databases(tenant: Tenant) -> None:
-    monitor = tenant.new_user("monitor", [{"role": "clusterMonitor", "db": "admin"}])
+@pytest.mark.parametrize("role", ["clusterMonitor", "readAnyDatabase"])
+def test_role_for_all_databases_gives_no_share_in_invented_ones(tenant: Tenant, role: str) -> None:
+    monitor = tenant.new_user("monitor", [{"role": role, "db": "admin"}])
     for number in range(5):
         fill_share(monitor.client[f"invented{number}"])
 

@@ -98,15 +98,22 @@ impl Privileges {
         self.list.iter().any(|known| known.resource.matches_database(database))
     }
 
-    /// Returns whether a privilege names `database`, or allows reading or inserting its application data. The
-    /// privileges for monitoring and administering all databases do not count.
-    pub fn is_user_of(&self, database: &str) -> bool {
-        self.list.iter().any(|Privilege { resource, actions }| {
-            let is_for_data = !resource.is_system_collection()
-                && (actions.contains(PrivilegeAction::Find)
-                    || actions.contains(PrivilegeAction::Insert));
-            resource.matches_database(database) && (resource.database().is_some() || is_for_data)
-        })
+    /// Returns whether a privilege names `database`, allows inserting its application data, or allows reading that
+    /// and the database `exists`. The privileges for monitoring and administering all databases do not count.
+    pub fn is_user_of(&self, database: &str, exists: impl FnOnce() -> bool) -> bool {
+        let mut may_read = false;
+        for Privilege { resource, actions } in &self.list {
+            if !resource.matches_database(database) {
+                continue;
+            }
+
+            let allows = |action| !resource.is_system_collection() && actions.contains(action);
+            if resource.database().is_some() || allows(PrivilegeAction::Insert) {
+                return true;
+            }
+            may_read |= allows(PrivilegeAction::Find);
+        }
+        may_read && exists()
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Privilege> {

@@ -152,17 +152,22 @@ fn built_in_roles_grant_expected_actions() {
 
 #[test]
 fn only_roles_for_all_application_data_use_an_unnamed_database() {
-    let is_user = |role: &RoleName| {
+    let is_user = |role: &RoleName, exists: bool| {
         let resolved = resolve(std::slice::from_ref(role), &mut |_| Ok(None)).unwrap();
-        resolved.privileges.is_user_of("invented")
+        resolved.privileges.is_user_of("db", || exists)
     };
-    let mut roles = Vec::from_iter(builtin_roles("admin").filter(is_user).map(|name| name.role));
-    roles.sort();
+    let users = |exists: bool| {
+        let roles = builtin_roles("admin").filter(|role| is_user(role, exists));
+        let mut names = Vec::from_iter(roles.map(|name| name.role));
+        names.sort();
+        names.join(" ")
+    };
 
-    let expected =
+    assert_eq!(users(false), "__system readWriteAnyDatabase restore root");
+    let with_readers =
         "__queryableBackup __system backup readAnyDatabase readWriteAnyDatabase restore root";
-    assert_eq!(roles.join(" "), expected);
-    assert!(is_user(&RoleName::new("dbAdmin", "invented")));
+    assert_eq!(users(true), with_readers);
+    assert!(is_user(&RoleName::new("dbAdmin", "db"), false));
 }
 
 #[test]

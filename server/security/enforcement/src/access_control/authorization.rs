@@ -66,24 +66,29 @@ pub fn tenant_of(security: &SecurityState, client: &Client, database: &str) -> T
     }
     let Some(user) = client.login.current() else { return client.anonymous_tenant() };
 
-    tenant_of_user(&user.name, &user.cached_rights(), database)
+    tenant_of_user(security, &user.name, &user.cached_rights(), database)
 }
 
-pub(super) fn tenant_of_user(user: &UserName, rights: &AccessRights, database: &str) -> Tenant {
+pub(super) fn tenant_of_user(
+    security: &SecurityState,
+    user: &UserName,
+    rights: &AccessRights,
+    database: &str,
+) -> Tenant {
+    let exists =
+        || security.groups.all().any(|group| group.documents.catalog().has_database(database));
     // An operator's commands in `admin` must not depend on the share of an application's database.
     let has_share = match database {
         "admin" => rights.privileges.covers_any_in(database),
-        _ => rights.privileges.is_user_of(database),
+        _ => rights.privileges.is_user_of(database, exists),
     };
     if has_share {
         return Tenant::of_database(database);
     }
 
     // Neither another database's name nor a new user may give a tenant a second share.
-    let own_database = rights.privileges.iter().find_map(|privilege| match &privilege.resource {
-        ResourcePattern::Database(name) | ResourcePattern::Collection(name, _) => Some(name),
-        _ => None,
-    });
+    let mut named = rights.privileges.iter().filter_map(|privilege| privilege.resource.database());
+    let own_database = named.find(|name| !matches!(*name, "config" | "local"));
     match own_database {
         Some(name) => Tenant::of_database(name),
         None if user.database == "admin" => Tenant::WITHOUT_DATABASE,

@@ -88,7 +88,12 @@ impl<'a> LoginAttempt<'a> {
             .flatten()
             .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
         if let Some(rights) = &rights {
-            self.client.note_user_tenant(tenant_of_user(user, &rights.shared.get(), "admin"));
+            self.client.note_user_tenant(tenant_of_user(
+                self.security,
+                user,
+                &rights.shared.get(),
+                "admin",
+            ));
         }
 
         let rights = rights
