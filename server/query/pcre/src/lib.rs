@@ -73,6 +73,8 @@ impl Pcre {
         unsafe {
             let context = sys::pcre2_compile_context_create_8(general.as_ptr());
             let context = Owned::new(context, sys::pcre2_compile_context_free_8)?;
+            // Version 10.43 miscompiles some lookbehinds of variable length. MongoDB's version rejects all of them.
+            sys::pcre2_set_max_varlookbehind_8(context.as_ptr(), 0);
             let code = sys::pcre2_compile_8(
                 start_of(pattern),
                 pattern.len(),

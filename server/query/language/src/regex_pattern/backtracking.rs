@@ -11,9 +11,8 @@ use quire_pcre::{PatternFlags, Pcre};
 /// Limits the length of the text times the tests for each character, which is the worst case of one item.
 const ITEM_STEPS_MAX: usize = 500_000_000;
 
-/// The most class members to which `\h` or `\v` expands, and a case-insensitive range of Unicode letters.
+/// The most class members to which `\h` or `\v` expands.
 const SPACE_LIST_MEMBERS: usize = 10;
-const FOLDED_RANGE_MEMBERS: usize = 100;
 
 /// Limits the code points that PCRE2 case-folds while it compiles, to about half a second.
 const FOLDED_CODE_POINTS_MAX: usize = 100_000_000;
@@ -44,7 +43,7 @@ impl Backtracking {
 
         Ok(Backtracking {
             regex: Pcre::new(source, flags).map_err(|error| invalid(&error.to_string()))?,
-            class_members: class_members(source, flags),
+            class_members: class_members(source),
             may_repeat_graphemes: source.contains(r"\X") && source.contains(['*', '+', '{']),
         })
     }
@@ -73,34 +72,28 @@ impl Backtracking {
     }
 }
 
-/// Returns an upper bound on the members of one class that PCRE2 tests in turn.
-fn class_members(source: &str, flags: PatternFlags) -> usize {
-    let count = |text: &str| source.matches(text).count();
+/// Estimates how many members of one class PCRE2 tests in turn, at most.
+fn class_members(source: &str) -> usize {
     let written = source.matches(|c: char| c == '\\' || c == '[' || !c.is_ascii()).count();
-    let space_lists = count(r"\h") + count(r"\H") + count(r"\v") + count(r"\V");
-    let has_unicode = !source.is_ascii() || has_numeric_escape(source);
-    let unicode_ranges = if has_unicode { folded_ranges(source, flags) } else { 0 };
-
-    written + space_lists * SPACE_LIST_MEMBERS + unicode_ranges * FOLDED_RANGE_MEMBERS
+    let space_lists = [r"\h", r"\H", r"\v", r"\V"].map(|escape| source.matches(escape).count());
+    written + space_lists.iter().sum::<usize>() * SPACE_LIST_MEMBERS
 }
 
 /// Returns an upper bound on the code points in the case-insensitive ranges of a pattern.
 fn folded_code_points(source: &str, flags: PatternFlags) -> usize {
-    let highest = match has_numeric_escape(source) {
+    let may_ignore_case = flags.ignore_case || (source.contains("(?") && source.contains('i'));
+    if !may_ignore_case {
+        return 0;
+    }
+
+    let has_numeric_escape = [r"\x{", r"\o{", r"\N{"].iter().any(|escape| source.contains(escape));
+    let highest = match has_numeric_escape {
         true => char::MAX,
         false => source.chars().fold('\0', char::max),
     };
-    folded_ranges(source, flags) * highest as usize
-}
 
-/// Returns an upper bound on the case-insensitive ranges of a pattern.
-fn folded_ranges(source: &str, flags: PatternFlags) -> usize {
-    let may_ignore_case = flags.ignore_case || (source.contains("(?") && source.contains('i'));
-    let classes =
-        source.find('[').zip(source.rfind(']')).and_then(|(first, last)| source.get(first..last));
-    classes.filter(|_| may_ignore_case).map_or(0, |classes| classes.matches('-').count())
-}
-
-fn has_numeric_escape(source: &str) -> bool {
-    [r"\x{", r"\o{", r"\N{"].iter().any(|escape| source.contains(escape))
+    // Only a hyphen in a class makes a range.
+    let brackets = source.find('[').zip(source.rfind(']'));
+    let classes = brackets.and_then(|(first, last)| source.get(first..last));
+    classes.map_or(0, |classes| classes.matches('-').count()) * highest as usize
 }

@@ -62,7 +62,7 @@ fn patterns_follow_pcre_semantics() {
         (r"^[\P{Katakana}x]$", "", "ー", false),
         (r"^\p{^Common}$", "", "ー", false),
         (r"^\p{Alphabetic}$", "", "a", true),
-        (r"^(\p{Latin}+\s?)+$", "", "abcdefg abcdefg abcdefg abcdefg abcdefg abcdefg 1", false),
+        (r"\p{Han}", "", "Home · About", false),
         (r"[[:<:]]foo[[:>:]]", "", "a foo", true),
         (r"\N{U+41}", "", "A", true),
         (r"(*UCP)[[:alpha:]]", "", "é", true),
@@ -83,7 +83,7 @@ fn backtracking_constructs_are_supported() {
         (r"(\w)\1", "helo", false),
         (r"(?<!a)b", "ab", false),
         (r"(?<!a)b", "cb", true),
-        (r"(?<=a{1,2}|c?d)b+", "xdbb", true),
+        (r"(?<=aa|d)b+", "xdbb", true),
         ("^(?=.*[ĀāČčĒēĢģĪīĶķĻļŅņŠšŪūŽž])", "hello", false),
         (r"^(?!\s)[A-Za-zÀ-ſ가-힣０-９Ａ-Ｚａ-ｚ！？😀-🙏]+$", "Łukasz", true),
         (r"^(?!x).*\bfoo\b", "a foo", true),
@@ -258,10 +258,22 @@ fn escapes_that_expand_to_many_class_members_are_counted() {
     assert_eq!(pattern.is_match(&"ä".repeat(500_000)).unwrap_err().code().number(), 51156);
 }
 
+/// MongoDB rejects them too, and this version of PCRE2 miscompiles some.
+#[test]
+fn lookbehinds_of_variable_length_are_rejected() {
+    assert!(found(r"(?<=\$|USD)\s\d", "", "USD 5"));
+    for source in [r"(?<=\$|USD\s?)\s\d", r"(?<!-|\d{1,3})\d$"] {
+        assert_eq!(RegexPattern::new(source, "").unwrap_err().code().number(), 51091, "{source}");
+    }
+}
+
 #[test]
 fn hyphens_outside_classes_are_not_ranges() {
     let source = format!(r"(?!x){}\x{{1F600}}", "aa-bb|".repeat(200));
     assert!(found(&source, "i", "AA-BB"));
+
+    let words = format!("(?<![a-zà-ÿ])(?:{}fin)(?![a-zà-ÿ])", "mot-clé|".repeat(100));
+    assert!(found(&words, "i", &format!("MOT-CLÉ {}", "texte ".repeat(100_000))));
 }
 
 #[test]

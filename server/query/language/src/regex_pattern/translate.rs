@@ -349,7 +349,8 @@ impl Translator {
         let (name, inverted) = name.strip_prefix('^').map_or((&*name, false), |n| (n, true));
         let name = if name == "L&" { "LC" } else { name };
 
-        // For PCRE, a script also includes the characters that it shares with other scripts.
+        // For PCRE, a script also includes the characters that it shares with other scripts. Those differ in the
+        // other engine's version of Unicode.
         let is_category = name.len() <= 2 && name.starts_with(['C', 'L', 'M', 'N', 'P', 'S', 'Z']);
         if !is_category && name != "Any" {
             return None;
