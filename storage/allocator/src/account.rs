@@ -27,6 +27,7 @@ struct Counters {
     peak: AtomicUsize,
     pinned: AtomicUsize,
     is_unevictable: bool,
+    parent: Option<MemoryAccount>,
 }
 
 impl MemoryAccount {
@@ -34,6 +35,11 @@ impl MemoryAccount {
     /// fragmentation is measured at all times, and work under it is never aborted.
     pub fn unevictable() -> MemoryAccount {
         MemoryAccount(Arc::new(Counters { is_unevictable: true, ..Counters::default() }))
+    }
+
+    /// Returns an account whose live bytes also count for this one.
+    pub fn child(&self) -> MemoryAccount {
+        MemoryAccount(Arc::new(Counters { parent: Some(self.clone()), ..Counters::default() }))
     }
 
     pub fn is_unevictable(&self) -> bool {
@@ -75,8 +81,10 @@ impl MemoryAccount {
     }
 
     pub(crate) fn add(&self, bytes: usize) {
-        let before = self.0.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.0.peak.fetch_max(before.saturating_add(bytes), Ordering::Relaxed);
+        for counters in self.with_ancestors() {
+            let before = counters.bytes.fetch_add(bytes, Ordering::Relaxed);
+            counters.peak.fetch_max(before.saturating_add(bytes), Ordering::Relaxed);
+        }
         ALLOCATED_IN_STEP.set(ALLOCATED_IN_STEP.get().saturating_add(bytes));
     }
 
@@ -86,7 +94,13 @@ impl MemoryAccount {
     }
 
     pub(crate) fn subtract(&self, bytes: usize) {
-        self.0.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        for counters in self.with_ancestors() {
+            counters.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        }
+    }
+
+    fn with_ancestors(&self) -> impl Iterator<Item = &Counters> {
+        std::iter::successors(Some(&*self.0), |counters| Some(&*counters.parent.as_ref()?.0))
     }
 }
 

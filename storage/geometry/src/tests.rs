@@ -323,6 +323,32 @@ fn collinear_vertices_are_charged_for_exact_arithmetic() {
     assert!(2 * cost(0.0) > 3 * cost(0.01));
 }
 
+/// Stored index entries are deleted by generating them again, within the same budget. A failure of this test therefore
+/// means that the storage format has changed.
+#[test]
+fn index_cells_and_their_cost_are_stable() {
+    let track = Vec::from_iter(
+        (0..100).map(|n| (8.1 + f64::from(n) / 97.0, 47.3 + f64::from(n * n % 7) / 53.0)),
+    );
+    let with_hole = Bson::Array(vec![grid_ring((0, 0), (9, 7)), grid_ring((2, 2), (7, 5))]);
+    let shapes =
+        [point(8.5, 47.3), geojson("LineString", pairs(&track)), geojson("Polygon", with_hole)];
+
+    let summaries = shapes.map(|shape| {
+        let budget = GeometryBudget::unlimited(|| true);
+        let cells = with(&shape, |shape| Location::index_cells(shape, &budget)).unwrap();
+        let checksum =
+            cells.iter().fold(0_i64, |sum, cell| sum.wrapping_mul(31).wrapping_add(*cell));
+        (checksum, budget.spent())
+    });
+    let expected = [
+        (5_156_630_427_688_589_679, 64),
+        (9_015_411_204_629_200_896, 31_653),
+        (6_448_614_496_036_454_400, 40_473),
+    ];
+    assert_eq!(summaries, expected);
+}
+
 #[test]
 fn covering_is_complete_or_fails() {
     let shape = square(8.0, 47.0, 0.01);

@@ -14,7 +14,7 @@
 //! A computation of the second kind keeps its memory and its thread while it waits for a CPU. If a tenant has too
 //! many of them, a further read is *deferred* instead: it fails, and starts again once it has a permit.
 
-use quire_errors::Result;
+use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, in_shared_queue};
 use quire_execution::{PauseReason, SliceLength, run_in_slices};
 use quire_memory::{FairPermit, MemoryBudget, Tenant};
@@ -99,24 +99,35 @@ impl ComputePool for InlineComputePool {
     }
 }
 
-/// Schedules background work, which has no client. Only its jobs can be interrupted; see
+/// Schedules background work, which has no client. Only a shutdown interrupts it, except in its jobs; see
 /// [`quire_query::background_job`].
 pub struct BackgroundSupervisor {
     pool: Arc<dyn ComputePool>,
     tenant: Tenant,
     memory: Option<Arc<MemoryBudget>>,
+    is_shutting_down: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl BackgroundSupervisor {
     /// The work shares CPUs with the requests to `database`.
     pub fn new(pool: Arc<dyn ComputePool>, database: &str) -> BackgroundSupervisor {
-        BackgroundSupervisor { pool, tenant: Tenant::of_database(database), memory: None }
+        let tenant = Tenant::of_database(database);
+        BackgroundSupervisor { pool, tenant, memory: None, is_shutting_down: Box::new(|| false) }
     }
 
     /// Subjects the work's writes and jobs to the same limits as a request.
     #[must_use]
     pub fn with_memory(self, budget: Arc<MemoryBudget>) -> BackgroundSupervisor {
         BackgroundSupervisor { memory: Some(budget), ..self }
+    }
+
+    /// Interrupts a long computation once `is_shutting_down` returns true.
+    #[must_use]
+    pub fn until_shutdown(
+        self,
+        is_shutting_down: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> BackgroundSupervisor {
+        BackgroundSupervisor { is_shutting_down: Box::new(is_shutting_down), ..self }
     }
 }
 
@@ -127,6 +138,10 @@ impl Supervisor for BackgroundSupervisor {
     }
 
     fn on_tick(&self) -> Result<()> {
+        if (self.is_shutting_down)() {
+            return Err(CommandError::new(Code::InterruptedAtShutdown, "interrupted at shutdown"));
+        }
+
         // Background work has no client that could retry it later, so it continues even if no
         // compute thread is available.
         self.pool.on_tick(&|| Ok(())).map(|_| ())

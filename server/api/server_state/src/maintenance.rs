@@ -5,14 +5,34 @@
 //! member maintains its own `local` database in any state.
 
 use crate::{Server, write_block};
+use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::capped_trim::trim_capped;
 use quire_execution::wait::race;
 use quire_execution::{Watch, drop_orphans, expire_sessions, index_build, ttl};
 use quire_groups::RaftGroup;
 use quire_transactions::sessions::{SessionJobStats, SessionUpkeep};
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+
+/// The work that runs separately for each database, because it evaluates what clients have stored.
+#[derive(Clone, Copy, Debug)]
+pub enum Maintenance {
+    Expiry,
+    CappedTrim,
+    IndexBuilds,
+}
+
+impl Maintenance {
+    fn applies_to(self, collection: &Collection) -> bool {
+        match self {
+            Maintenance::Expiry => ttl::can_expire(collection),
+            Maintenance::CappedTrim => collection.capped().is_some(),
+            Maintenance::IndexBuilds => index_build::unfinished(collection).next().is_some(),
+        }
+    }
+}
 
 /// Interruption checks for background work on replicated data, which stops on step-down or
 /// shutdown.
@@ -104,27 +124,66 @@ impl Server {
         groups
     }
 
-    /// Runs one TTL monitor pass. Called every `ttlMonitorSleepSecs`.
-    pub async fn ttl_pass(&self) -> Result<()> {
-        self.delete_expired().await.map(drop)
+    /// Returns the databases that have a collection to which `maintenance` applies.
+    pub async fn databases_to_maintain(&self, maintenance: Maintenance) -> BTreeSet<String> {
+        let mut databases = BTreeSet::new();
+        for (group, _) in self.maintained_groups() {
+            if matches!(maintenance, Maintenance::IndexBuilds) {
+                // A build may have stopped before the log entry that creates its indexes was applied.
+                group.sequencer.caught_up().await;
+            }
+
+            let catalog = group.documents.catalog();
+            let applies = |database: &&str| {
+                catalog
+                    .collections_of(database)
+                    .any(|collection| maintenance.applies_to(collection))
+            };
+            databases.extend(catalog.databases().filter(applies).map(str::to_owned));
+        }
+        databases
     }
 
-    /// Deletes expired documents and returns how many were deleted.
+    /// Runs one round of a database's background task.
+    pub async fn maintain(&self, maintenance: Maintenance, database: &str) -> Result<()> {
+        match maintenance {
+            Maintenance::Expiry if !self.parameters().ttl_monitor_enabled() => Ok(()),
+            Maintenance::Expiry => self.delete_expired_in(database).await.map(drop),
+            Maintenance::CappedTrim => self.trim_capped(database).await,
+            Maintenance::IndexBuilds => self.resume_index_builds(database).await,
+        }
+    }
+
+    /// Counts the start of a TTL pass, unless this member has nothing to maintain.
+    pub fn count_ttl_pass(&self) {
+        let is_maintaining = !self.expiring_groups().is_empty();
+        self.counters().ttl_passes.fetch_add(u64::from(is_maintaining), Ordering::Relaxed);
+    }
+
+    /// Runs a TTL pass over all databases at once, and returns how many documents it has deleted.
     pub async fn delete_expired(&self) -> Result<u64> {
-        let (now, maintained_groups) = (self.now_millis(), self.expiring_groups());
-        self.counters()
-            .ttl_passes
-            .fetch_add(u64::from(!maintained_groups.is_empty()), Ordering::Relaxed);
+        self.count_ttl_pass();
+
         let mut all = Ok(0_u64);
-        for (group, watch) in maintained_groups {
-            let deleted = ttl::delete_expired(&group.sequencer, now, watch.as_ref()).await;
-            let counted = *deleted.as_ref().unwrap_or(&0);
-            self.counters().ttl_deleted.fetch_add(counted, Ordering::Relaxed);
-            self.counters().docs_deleted.fetch_add(counted, Ordering::Relaxed);
-            // A TTL failure in one Raft group does not stop TTL deletion in the others.
+        for database in self.databases_to_maintain(Maintenance::Expiry).await {
+            // A failure in one database does not stop the pass.
+            let deleted = self.delete_expired_in(&database).await;
             all = all.and_then(|all| deleted.map(|deleted| all.saturating_add(deleted)));
         }
         all
+    }
+
+    async fn delete_expired_in(&self, database: &str) -> Result<u64> {
+        let mut all = 0_u64;
+        for (group, watch) in self.expiring_groups() {
+            let deleted =
+                ttl::delete_expired(&group.sequencer, database, self.now_millis(), watch.as_ref())
+                    .await?;
+            self.counters().ttl_deleted.fetch_add(deleted, Ordering::Relaxed);
+            self.counters().docs_deleted.fetch_add(deleted, Ordering::Relaxed);
+            all = all.saturating_add(deleted);
+        }
+        Ok(all)
     }
 
     /// Runs all expiry work after a test has advanced the clock.
@@ -136,7 +195,7 @@ impl Server {
 
         // If a pass fails, its background task repeats it and reports a lasting error.
         if self.parameters().ttl_monitor_enabled() {
-            let _ = self.ttl_pass().await;
+            let _ = self.delete_expired().await;
         }
         let _ = self.expire_session_records().await;
 
@@ -147,11 +206,11 @@ impl Server {
         }
     }
 
-    /// Trims capped collections to their limits.
-    pub async fn trim_capped(&self) -> Result<()> {
+    /// Trims a database's capped collections to their limits.
+    pub async fn trim_capped(&self, database: &str) -> Result<()> {
         let mut outcome = Ok(());
         for (group, watch) in self.expiring_groups() {
-            let trimmed = trim_capped(&group.sequencer, watch.as_ref()).await;
+            let trimmed = trim_capped(&group.sequencer, database, watch.as_ref()).await;
             outcome = outcome.and(unless_interrupted(trimmed, watch.as_ref()));
         }
         outcome
@@ -179,19 +238,26 @@ impl Server {
         unless_interrupted(reaped, &BackgroundWork(self))
     }
 
-    /// Finishes or drops abandoned index builds. Called at startup and whenever a build is
+    /// Finishes or drops a database's abandoned index builds. Called at startup and whenever a build is
     /// abandoned or the role changes.
-    pub async fn resume_index_builds(&self) -> Result<()> {
+    pub async fn resume_index_builds(&self, database: &str) -> Result<()> {
         let mut outcome = Ok(());
         for (group, watch) in self.maintained_groups() {
-            outcome = outcome.and(self.resume_index_builds_in(group, watch.as_ref()).await);
+            outcome =
+                outcome.and(self.resume_index_builds_in(group, database, watch.as_ref()).await);
         }
         outcome
     }
 
-    async fn resume_index_builds_in(&self, group: &RaftGroup, watch: &dyn Watch) -> Result<()> {
+    async fn resume_index_builds_in(
+        &self,
+        group: &RaftGroup,
+        database: &str,
+        watch: &dyn Watch,
+    ) -> Result<()> {
         let failures =
-            index_build::resume_builds(&group.sequencer, self.index_builds(), watch).await;
+            index_build::resume_builds(&group.sequencer, database, self.index_builds(), watch)
+                .await;
 
         // A step-down is not a failure: the next primary continues the build.
         let mut outcome = Ok(());

@@ -47,7 +47,7 @@ use quire_documents::{Collection, Namespace};
 use quire_errors::Result;
 use quire_execution::Sequenced;
 use quire_execution::capped_trim::trim_capped;
-use quire_server_state::maintenance::BackgroundWork;
+use quire_server_state::maintenance::{BackgroundWork, Maintenance};
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -371,7 +371,10 @@ impl<'a> SourceFollower<'a> {
         // MongoDB 4.4 does not log evictions from capped collections, so Quire trims them on its
         // own.
         if must_evict {
-            trim_capped(self.local.sequencer(), &BackgroundWork(&self.local.server)).await?;
+            let server = &self.local.server;
+            for database in server.databases_to_maintain(Maintenance::CappedTrim).await {
+                trim_capped(self.local.sequencer(), &database, &BackgroundWork(server)).await?;
+            }
         }
         Ok(())
     }

@@ -4,18 +4,18 @@
 //! excess is deleted here through the log, in bounded batches, so that writers wait for at most one
 //! batch.
 
-use crate::background_deletes::BackgroundDeletes;
+use crate::collection_job::BackgroundDeletes;
 use crate::wait::yield_now;
 use crate::{BatchRejection, ChangeVerdict, Sequencer, Watch};
 use quire_documents::CollectionId;
 use quire_errors::Result;
 
-/// Trims all capped collections to their limits, and returns the number of documents deleted. If a
+/// Trims a database's capped collections to their limits, and returns the number of documents deleted. If a
 /// collection fails, continues with the others and returns the first error.
 ///
 /// Collections take turns, one batch each, because the writers of one can keep it above its limits.
-pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
-    let mut deletes = BackgroundDeletes::new(watch);
+pub async fn trim_capped(sequencer: &Sequencer, database: &str, watch: &dyn Watch) -> Result<u64> {
+    let mut deletes = BackgroundDeletes::new(sequencer, watch);
     let mut candidates = Vec::new();
     let mut listed_at = None;
     loop {
@@ -23,7 +23,8 @@ pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64
         let generation = sequencer.surplus_signal().generation();
         if listed_at != Some(generation) {
             let catalog = sequencer.documents().catalog();
-            let capped = catalog.collections().filter(|collection| collection.capped().is_some());
+            let capped =
+                catalog.collections_of(database).filter(|collection| collection.capped().is_some());
             candidates = capped.map(|collection| collection.id).collect();
             listed_at = Some(generation);
         }
@@ -36,7 +37,7 @@ pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64
                 yield_now().await;
                 Ok(deleted)
             };
-            deletes.run(batch).await?;
+            deletes.run(id, batch).await?;
         }
 
         if candidates.is_empty() {

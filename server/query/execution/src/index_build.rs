@@ -17,19 +17,17 @@
 mod duplicates;
 mod fill;
 mod registry;
-mod resume_order;
 mod sorted_run;
 
 pub use duplicates::{Duplicate, find_duplicates};
 pub use registry::{IndexBuildGuard, IndexBuildRegistry};
 
 use crate::DuplicateKey;
+use crate::collection_job::run_collection_job;
 use crate::{Sequencer, Watch};
 use fill::FillPhase;
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Index, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
-use quire_query::background_job::run_job;
-use resume_order::ResumeOrder;
 use std::sync::Arc;
 
 /// Runs an index build to completion. On failure, drops the indexes unless the build can be resumed
@@ -75,10 +73,17 @@ async fn run(sequencer: &Sequencer, registration: &IndexBuildGuard<'_>) -> Resul
         .await
 }
 
-/// Drops the indexes of cancelled builds, and resumes builds that no task is running. Returns the
-/// builds that failed.
+/// Returns the indexes of a collection that are being built, or whose build has stopped.
+pub fn unfinished(collection: &Collection) -> impl Iterator<Item = IndexId> {
+    let building = collection.indexes.iter().filter(|index| index.state == IndexState::Building);
+    building.map(|index| index.id)
+}
+
+/// Drops the indexes of a database's cancelled builds, and resumes its builds that no task is running.
+/// Returns the builds that failed.
 pub async fn resume_builds(
     sequencer: &Sequencer,
+    database: &str,
     builders: &IndexBuildRegistry,
     watch: &dyn Watch,
 ) -> Vec<(Arc<Collection>, CommandError)> {
@@ -86,18 +91,23 @@ pub async fn resume_builds(
     // creates its indexes was applied.
     sequencer.caught_up().await;
 
+    let mut builds = Vec::new();
+    for collection in sequencer.documents().catalog().collections_of(database) {
+        builds.extend(unfinished(collection).map(|index| (collection.id, index)));
+    }
+
     let mut failures = Vec::new();
-    let mut order = ResumeOrder::default();
-    loop {
-        let next = order.next(&sequencer.documents().catalog());
-        let Some((collection, index)) = next else { return failures };
-        let Some(registration) = builders.register(collection.id, vec![index], watch) else {
-            continue;
-        };
-        if let Err(error) = run_job(adopt(sequencer, builders, registration)).await {
+    for (id, index) in builds {
+        // The index may have been finished or dropped during the previous builds.
+        let Ok((collection, _)) = building(sequencer, id, &[index]) else { continue };
+        let Some(registration) = builders.register(id, vec![index], watch) else { continue };
+
+        let build = adopt(sequencer, builders, registration);
+        if let Err(error) = run_collection_job(sequencer, id, build).await {
             failures.push((collection, error));
         }
     }
+    failures
 }
 
 /// Resumes an abandoned index build, or drops its indexes if it was cancelled.

@@ -4,12 +4,12 @@
 //! writers, and expires documents (TTL). Reads use a view of the applied state; writes take effect
 //! only through the replicated log.
 
-mod background_deletes;
 mod blocking;
 pub mod capped_trim;
 mod catalog_check;
 mod catalog_recorder;
 mod collection_cache;
+mod collection_job;
 mod commit_deadline;
 pub mod concurrency;
 mod cpu_time;

@@ -7,7 +7,7 @@
 mod clustered;
 mod time_series;
 
-use crate::background_deletes::BackgroundDeletes;
+use crate::collection_job::BackgroundDeletes;
 use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::wait::yield_now;
 use crate::{BatchRejection, CurrentRow, RowChange, Sequencer, Watch, local_failure, rules_of};
@@ -23,33 +23,49 @@ use std::sync::Arc;
 /// Maximum number of documents deleted per batch. Large documents end a batch earlier.
 const CHUNK: usize = 200;
 
-/// Deletes all documents expired at `now_millis` and returns their number. If a collection fails,
-/// continues with the others and returns the first error.
+/// Returns whether a collection or one of its indexes has an expiry.
+pub fn can_expire(collection: &Collection) -> bool {
+    clustered::expires_after(collection).is_some()
+        || collection.indexes.iter().any(|index| index.spec.expire_after_seconds.is_some())
+}
+
+/// Deletes a database's documents that have expired at `now_millis`, and returns their number. If a
+/// collection fails, continues with the others and returns the first error.
 pub async fn delete_expired(
     sequencer: &Sequencer,
+    database: &str,
     now_millis: i64,
     watch: &dyn Watch,
 ) -> Result<u64> {
-    let mut deletes = BackgroundDeletes::new(watch);
-    for collection in sequencer.documents().catalog().collections() {
-        deletes.run(delete_expired_in(sequencer, collection, now_millis, watch)).await?;
+    // A long pass must not keep its version of the catalog in memory.
+    let expiring = |collection: &Arc<Collection>| can_expire(collection).then_some(collection.id);
+    let ids = Vec::from_iter(
+        sequencer.documents().catalog().collections_of(database).filter_map(expiring),
+    );
+
+    let mut deletes = BackgroundDeletes::new(sequencer, watch);
+    for id in ids {
+        deletes.run(id, delete_expired_in(sequencer, id, now_millis, watch)).await?;
     }
     deletes.finish()
 }
 
 async fn delete_expired_in(
     sequencer: &Sequencer,
-    collection: &Collection,
+    id: CollectionId,
     now_millis: i64,
     watch: &dyn Watch,
 ) -> Result<u64> {
-    let mut deleted =
-        clustered::delete_expired(sequencer, collection.id, now_millis, watch).await?;
+    let Some(collection) = sequencer.documents().catalog().collection(id).cloned() else {
+        return Ok(0);
+    };
+
+    let mut deleted = clustered::delete_expired(sequencer, id, now_millis, watch).await?;
     let measurements =
-        time_series::delete_expired(sequencer, collection, now_millis, watch).await?;
+        time_series::delete_expired(sequencer, &collection, now_millis, watch).await?;
     deleted = deleted.saturating_add(measurements);
     for index in collection.indexes.iter().filter(|index| is_expiring(index)) {
-        let pass = Pass { sequencer, collection: collection.id, index: index.id, now_millis };
+        let pass = Pass { sequencer, collection: id, index: index.id, now_millis };
         deleted = deleted.saturating_add(pass.run(watch).await?);
     }
     Ok(deleted)

@@ -2,6 +2,7 @@
 //!
 //! [`start`] lists them, each with the function that runs one round. Optional features start their own.
 
+use crate::database_tasks::DatabaseTasks;
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
@@ -10,6 +11,7 @@ use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
 use quire_request::host::DiskSpace;
 use quire_security::access_control::start_key_refresh;
 use quire_server_state::Server;
+use quire_server_state::maintenance::Maintenance;
 use quire_tasks::{Next, RoundResult, Task, repeat_on, run_blocking};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,14 +49,17 @@ const CHECKPOINT_EVERY: Duration = Duration::from_secs(30);
 /// Checkpoint interval on a full disk, since deleted data occupies space until the next checkpoint.
 const CHECKPOINT_WHEN_FULL: Duration = Duration::from_secs(1);
 
-/// A pass that fails on one collection still scans all others, so it should not be repeated often.
-const TTL_BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// A TTL pass waits this long for its databases. Slower ones continue beside the next pass.
+const TTL_PASS_MAX: Duration = Duration::from_secs(10);
 
 /// Throttled writers wait for the next round.
 const WRITE_THROTTLE_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Minimum interval between checks for orphaned index builds and collections.
 const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// Minimum interval between checks for oversized capped collections.
+const CAPPED_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// Interval between checks for deferred time series changes.
 const MERGE_CHECK_EVERY: Duration = Duration::from_millis(200);
@@ -69,9 +74,11 @@ pub fn start(server: &Arc<Server>) {
     let tasks = server.tasks();
     tasks.spawn(Task::new("disk-space"), server.clone(), watch_disk);
     tasks.spawn(Task::new("transaction-expiry"), server.clone(), expire_transactions);
-    tasks.spawn(Task::new("capped-trim"), server.clone(), trim_capped);
+    let databases = DatabaseTasks::new(server, "capped-trim", Maintenance::CappedTrim);
+    tasks.spawn(Task::new("capped-trim"), databases, trim_capped);
     tasks.spawn(Task::new("time-series-merge"), server.clone(), merge_time_series);
-    tasks.spawn(Task::new("index-builds"), server.clone(), resume_index_builds);
+    let databases = DatabaseTasks::new(server, "index-builds", Maintenance::IndexBuilds);
+    tasks.spawn(Task::new("index-builds"), databases, resume_index_builds);
     tasks.spawn(Task::new("orphan-cleanup"), server.clone(), drop_orphans);
     tasks.spawn(Task::new("change-feed"), server.clone(), follow_changes);
     crate::search_tasks::start(server);
@@ -85,8 +92,8 @@ pub fn start(server: &Arc<Server>) {
     tasks.spawn(task, server.clone(), expire_idle);
     let task = delayed("session-expiry", Parameters::session_refresh_interval);
     tasks.spawn(task, server.clone(), reap_sessions);
-    let task = delayed("ttl", Parameters::ttl_monitor_sleep).backoff_max(TTL_BACKOFF_MAX);
-    tasks.spawn(task, server.clone(), delete_expired);
+    let databases = DatabaseTasks::new(server, "ttl", Maintenance::Expiry);
+    tasks.spawn(delayed("ttl", Parameters::ttl_monitor_sleep), databases, delete_expired);
     let task = Task::new("checkpoint").starting(Next::on(checkpoint_due(server.clone())));
     tasks.spawn(task, Arc::new(Checkpoints::new(server)), Checkpoints::write);
 
@@ -123,12 +130,18 @@ async fn sleep_for(server: Arc<Server>, interval: Interval) {
     }
 }
 
-/// Runs work whose size depends on the data. Like a request, it moves to the compute pool if it runs long.
-async fn compute<T>(server: &Server, work: impl Future<Output = T> + Send) -> T {
+/// Runs work whose size depends on the data of `database`. Like a request, it moves to the compute pool if it runs long.
+pub(crate) async fn compute<T>(
+    server: &Arc<Server>,
+    database: &str,
+    work: impl Future<Output = T> + Send,
+) -> T {
     let pool = server.compute_pool();
-    let budget = server.workspace().memory.clone();
+    let owner = server.clone();
     // No database has a dot in its name, so no client shares this tenant.
-    let supervisor = BackgroundSupervisor::new(pool.clone(), "admin.tasks").with_memory(budget);
+    let supervisor = BackgroundSupervisor::new(pool.clone(), &format!("{database}.tasks"))
+        .with_memory(server.workspace().memory.clone())
+        .until_shutdown(move || owner.topology().is_shutting_down());
     ComputeFuture::new(Box::pin(work), Arc::new(supervisor), pool.as_ref()).await
 }
 
@@ -275,7 +288,7 @@ async fn expire_transactions(server: Arc<Server>) -> RoundResult {
 async fn refresh_sessions(server: Arc<Server>) -> RoundResult {
     // Subscribe first, so that sessions reported during this refresh trigger another one.
     let due = refresh_due(server.clone());
-    let outcome = compute(&server, server.session_upkeep().refresh_sessions()).await;
+    let outcome = compute(&server, "admin", server.session_upkeep().refresh_sessions()).await;
     repeat_on(due, outcome)
 }
 
@@ -290,28 +303,42 @@ fn refresh_due(server: Arc<Server>) -> impl Future<Output = ()> {
     }
 }
 
-async fn delete_expired(server: Arc<Server>) -> RoundResult {
-    let is_enabled = server.parameters().ttl_monitor_enabled();
-    let outcome = if is_enabled { compute(&server, server.ttl_pass()).await } else { Ok(()) };
-    repeat_on(sleep_for(server, Parameters::ttl_monitor_sleep), outcome)
+async fn delete_expired(databases: Arc<DatabaseTasks>) -> RoundResult {
+    let server = databases.server.clone();
+    if server.parameters().ttl_monitor_enabled() {
+        server.count_ttl_pass();
+        let started = databases.request_rounds().await;
+
+        // Clients conclude from the start of a pass that the previous one has ended.
+        let deadline = tokio::time::Instant::now() + TTL_PASS_MAX;
+        for task in started {
+            let _ = tokio::time::timeout_at(deadline, task.first_round()).await;
+        }
+    }
+    Ok(Next::on(sleep_for(server, Parameters::ttl_monitor_sleep)))
 }
 
 /// Trims oversized capped collections, including those left by a previous primary.
-async fn trim_capped(server: Arc<Server>) -> RoundResult {
+async fn trim_capped(databases: Arc<DatabaseTasks>) -> RoundResult {
+    let server = databases.server.clone();
     let seen = server.groups().capped_overflow_generation();
-    compute(&server, server.trim_capped()).await?;
-    Ok(Next::on(async move { server.groups().wait_for_capped_overflow(seen).await }))
+    databases.request_rounds().await;
+    Ok(Next::on(async move {
+        tokio::time::sleep(CAPPED_CHECK_EVERY).await;
+        server.groups().wait_for_capped_overflow(seen).await;
+    }))
 }
 
 async fn reap_sessions(server: Arc<Server>) -> RoundResult {
-    compute(&server, server.expire_session_records()).await?;
+    compute(&server, "admin", server.expire_session_records()).await?;
     Ok(Next::on(sleep_for(server, Parameters::session_refresh_interval)))
 }
 
 /// Resumes index builds that no operation is running, including those that a restart interrupted.
-async fn resume_index_builds(server: Arc<Server>) -> RoundResult {
+async fn resume_index_builds(databases: Arc<DatabaseTasks>) -> RoundResult {
+    let server = databases.server.clone();
     let seen = server.abandoned_builds_generation();
-    compute(&server, server.resume_index_builds()).await?;
+    databases.request_rounds().await;
     Ok(Next::on(async move {
         tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
         server.wait_for_abandoned_builds(seen).await;

@@ -9,6 +9,7 @@ pub mod background_tasks;
 pub mod blocking_work;
 pub mod client_probe;
 pub mod compute_threads;
+mod database_tasks;
 pub mod disk_waits;
 pub mod large_messages;
 pub mod resource_monitor;

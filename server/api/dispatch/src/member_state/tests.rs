@@ -98,7 +98,7 @@ fn local_database_is_writable_in_any_state() {
     rig.ok("local", doc! {"createIndexes": "marks", "indexes": [index, expiring]});
     let past = quire_bson::DateTime::from_millis(0);
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 3, "at": past}]});
-    quire_in_process::block_on(rig.server.ttl_pass()).unwrap();
+    quire_in_process::block_on(rig.server.delete_expired()).unwrap();
     assert_eq!(marks(&rig).len(), 2, "the expired document must be deleted");
     let set = doc! {"q": {"_id": 2}, "u": {"$set": {"a": 5}}};
     rig.ok("local", doc! {"update": "marks", "updates": [set]});

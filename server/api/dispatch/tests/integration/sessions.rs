@@ -101,10 +101,10 @@ fn ttl_index_follows_session_timeout() {
     use_session(&rig, 1);
     refresh(&rig);
     rig.host.advance(29 * MINUTE);
-    block_on(rig.server.ttl_pass()).unwrap();
+    block_on(rig.server.delete_expired()).unwrap();
     assert_eq!(stored(&rig), [1]);
     rig.host.advance(2 * MINUTE);
-    block_on(rig.server.ttl_pass()).unwrap();
+    block_on(rig.server.delete_expired()).unwrap();
     assert_eq!(stored(&rig), [] as [u8; 0]);
 }
 

@@ -41,7 +41,7 @@ pub(super) async fn delete_expired(
     }
 }
 
-fn expires_after(collection: &Collection) -> Option<i64> {
+pub(super) fn expires_after(collection: &Collection) -> Option<i64> {
     collection.option("clusteredIndex").filter(|_| collection.layout == Layout::ById)?;
     let seconds = collection.option("expireAfterSeconds").and_then(Number::from_raw)?;
     seconds.to_exact_i64()

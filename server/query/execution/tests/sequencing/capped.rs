@@ -47,13 +47,13 @@ fn large_excess_is_trimmed_in_batches() {
         node.sequencer.surplus_signal().generation() > surplus,
         "the write must signal the background trim"
     );
-    let deleted = block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap();
+    let deleted = block_on(trim_capped(&node.sequencer, "db", &Unwatched)).unwrap();
     assert!(deleted > 4_000, "{deleted}");
     let kept: Vec<_> = (ROWS - 9..=ROWS).map(|n| doc! {"_id": n}).collect();
     assert_eq!(node.rows("capped"), kept);
     let entries = entries_since(&node, before);
     assert!(entries.len() > 4 && entries.iter().all(|bytes| *bytes < 200_000), "{entries:?}");
-    assert_eq!(block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap(), 0);
+    assert_eq!(block_on(trim_capped(&node.sequencer, "db", &Unwatched)).unwrap(), 0);
 
     for n in ROWS + 1..ROWS + 30 {
         node.write("capped", vec![insert(&doc! {"_id": n})]);
@@ -118,7 +118,7 @@ fn collections_are_trimmed_in_turns() {
         let lead = node.rows("first").len().abs_diff(node.rows("second").len());
         largest_lead.fetch_max(lead, Ordering::Relaxed);
     });
-    assert_eq!(block_on(trim_capped(&node.sequencer, &watch)).unwrap(), 2 * 3_990);
+    assert_eq!(block_on(trim_capped(&node.sequencer, "db", &watch)).unwrap(), 2 * 3_990);
     assert_eq!(largest_lead.into_inner(), 1_000, "one collection may lead by one batch");
 }
 
@@ -128,7 +128,7 @@ fn newest_document_survives_smaller_cap() {
     node.create("capped", doc! {"capped": true, "size": 100_000, "max": 100});
     node.write("capped", (0..5).map(|n| insert(&doc! {"_id": n})).collect());
     resize(&node, 1, 100);
-    block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap();
+    block_on(trim_capped(&node.sequencer, "db", &Unwatched)).unwrap();
     assert_eq!(node.rows("capped"), [doc! {"_id": 4}]);
 }
 
@@ -146,7 +146,7 @@ fn ttl_continues_after_failing_collection() {
         node.write(name, vec![row(1, NOW), row(2, NOW - 60_000), row(3, NOW - 1)]);
     }
     modify(&node, "stuck", &doc! {"validator": {"$unheardOf": 1}});
-    assert!(block_on(delete_expired(&node.sequencer, NOW, &Unwatched)).is_err());
+    assert!(block_on(delete_expired(&node.sequencer, "db", NOW, &Unwatched)).is_err());
     let left = |name: &str| -> Vec<i32> {
         node.rows(name).iter().filter_map(|row| row.get("_id")?.as_i32()).collect()
     };

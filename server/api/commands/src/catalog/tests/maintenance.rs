@@ -16,8 +16,8 @@ fn seconds(rig: &Rig, offset: i64) -> DateTime {
 fn maintenance_futures_are_send() {
     fn sent<T: Send>(_: T) {}
     let rig = Rig::new();
-    sent(rig.server.ttl_pass());
-    sent(rig.server.resume_index_builds());
+    sent(rig.server.delete_expired());
+    sent(rig.server.resume_index_builds("db"));
 }
 
 fn ids(rig: &Rig) -> Vec<i32> {
@@ -41,10 +41,10 @@ fn ttl_deletes_only_expired_documents() {
             doc! {"_id": 6, "t": 0},
         ];
         rig.ok("db", doc! {"insert": "c", "documents": documents});
-        block_on(rig.server.ttl_pass()).unwrap();
+        block_on(rig.server.delete_expired()).unwrap();
         assert_eq!(ids(&rig), [2, 4, 5, 6]);
         rig.host.advance(Duration::from_secs(6));
-        block_on(rig.server.ttl_pass()).unwrap();
+        block_on(rig.server.delete_expired()).unwrap();
         assert_eq!(ids(&rig), [4, 5, 6]);
         assert_eq!(rig.server.counters().ttl_passes.load(Ordering::Relaxed), 2);
         assert_eq!(rig.server.counters().ttl_deleted.load(Ordering::Relaxed), 3);
@@ -63,7 +63,7 @@ fn partial_ttl_index_expires_matching_documents() {
     let documents: Vec<Document> =
         (0..500).map(|n| doc! {"_id": n, "t": seconds(&rig, -1), "temp": n % 2 == 0}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
-    block_on(rig.server.ttl_pass()).unwrap();
+    block_on(rig.server.delete_expired()).unwrap();
     assert_eq!(ids(&rig), (0..500).filter(|n| n % 2 == 1).collect::<Vec<_>>());
 }
 
@@ -92,7 +92,7 @@ fn interrupted_index_build_is_resumed() {
     begin_build(&rig, doc! {"v": 2, "key": {"a": 1}, "name": "a_1"});
     begin_build(&rig, doc! {"v": 2, "key": {"a": 1}, "name": "u", "unique": true});
     assert_eq!(states(&rig).len(), 2);
-    let failure = block_on(rig.server.resume_index_builds()).unwrap_err();
+    let failure = block_on(rig.server.resume_index_builds("db")).unwrap_err();
     assert_eq!(failure.code(), quire_errors::Code::DuplicateKey);
     assert_eq!(states(&rig), [("a_1".to_owned(), IndexState::Ready)]);
     rig.check_indexes("db", "c");
@@ -117,8 +117,8 @@ fn secondary_skips_maintenance() {
     let past = quire_bson::DateTime::from_millis(0);
     rig.ok("db", doc! {"insert": "c", "documents": [{"at": past}]});
     rig.step_down();
-    block_on(rig.server.ttl_pass()).unwrap();
-    block_on(rig.server.resume_index_builds()).unwrap();
+    block_on(rig.server.delete_expired()).unwrap();
+    block_on(rig.server.resume_index_builds("db")).unwrap();
     assert_eq!(rig.stored("db", "c").len(), 1);
     assert_eq!(rig.server.counters().ttl_passes.load(Ordering::Relaxed), 0);
 }
@@ -145,7 +145,7 @@ fn interrupted_re_index_keeps_indexes() {
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [spec]});
     for limit in [1, 4, 16] {
         rig.run("db", doc! {"reIndex": "c", "maxTimeMS": limit});
-        block_on(rig.server.resume_index_builds()).unwrap();
+        block_on(rig.server.resume_index_builds("db")).unwrap();
         assert_eq!(states(&rig), [("a_1".to_owned(), IndexState::Ready)], "{limit} ms");
     }
 }

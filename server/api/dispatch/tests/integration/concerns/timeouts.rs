@@ -305,7 +305,7 @@ fn index_is_dropped_after_create_times_out() {
     let create = doc! {"createIndexes": "c", "indexes": [index], "maxTimeMS": 20};
     assert_eq!(rig.rejected("db", create).0, 50);
     drop(stalled);
-    block_on(rig.server.resume_index_builds()).unwrap();
+    block_on(rig.server.resume_index_builds("db")).unwrap();
     block_on(rig.server.groups().replicated().sequencer.caught_up());
     let collection = rig.collection("db", "c").unwrap();
     assert_eq!(collection.indexes.len(), 1, "only the _id index must remain");

@@ -533,7 +533,7 @@ fn local_database_is_maintained_in_any_state() {
     rig.ok("local", doc! {"create": "k", "capped": true, "size": 1 << 20});
     rig.ok("local", doc! {"insert": "k", "documents": documents});
     rig.ok("local", doc! {"collMod": "k", "cappedSize": 1 << 20, "cappedMax": 3});
-    block_on(rig.server.trim_capped()).unwrap();
+    block_on(rig.server.trim_capped("local")).unwrap();
     assert_eq!(first_batch(&rig.ok("local", doc! {"find": "k"})).len(), 3);
 
     let (server, target) = (rig.server.as_ref(), Namespace::new("local", "o").unwrap());
