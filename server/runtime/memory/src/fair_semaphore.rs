@@ -110,14 +110,24 @@ impl FairSemaphore {
         grant_and_wake(state);
     }
 
-    /// Reports that `tenant` has kept a permit for much longer than a time slice. If another tenant is waiting, that
-    /// restricts it for a few seconds.
+    /// Reports that `tenant` has kept a permit for much longer than a time slice. If other tenants are waiting without
+    /// any permit, that restricts it for a few seconds, and lifts their own restrictions.
     pub fn report_overrun(&self, tenant: Tenant) {
-        let mut state = self.0.lock();
-        if state.tenants.iter().any(|(other, queue)| *other != tenant && !queue.waiting.is_empty())
-        {
+        let mut guard = self.0.lock();
+        let state = &mut *guard;
+
+        let mut has_starved_others = false;
+        for (other, queue) in &state.tenants {
+            if queue.held == 0 && *other != tenant {
+                has_starved_others = true;
+                state.restricted.remove(other);
+            }
+        }
+        if has_starved_others {
             state.restricted.insert(tenant, Instant::now() + RESTRICTION_PERIOD);
         }
+
+        grant_and_wake(guard);
     }
 
     /// Returns the number of permits that `tenant` holds.
@@ -278,6 +288,27 @@ mod tests {
         let _held = take_all(&semaphore, "slow");
         assert_eq!(semaphore.held_by(slow), 1);
         assert!(semaphore.try_acquire(other).is_some());
+    }
+
+    #[test]
+    fn two_tenants_that_overrun_get_one_of_two_permits_each() {
+        let (first, second) = (Tenant::of_database("first"), Tenant::of_database("second"));
+        let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);
+
+        // Each tenant starves the other once.
+        for (slow, starved) in [(first, second), (second, first)] {
+            let _held =
+                [semaphore.try_acquire(slow).unwrap(), semaphore.try_acquire(slow).unwrap()];
+            let _waiting = semaphore.acquire(starved);
+            semaphore.report_overrun(slow);
+        }
+
+        // A tenant that holds a permit is not starved, although it waits for more.
+        let _requests = [semaphore.acquire(second), semaphore.acquire(second)];
+        for _ in 0..3 {
+            let _permit = semaphore.try_acquire(first).unwrap();
+            semaphore.report_overrun(first);
+        }
     }
 
     #[test]
