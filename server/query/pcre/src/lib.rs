@@ -18,11 +18,27 @@ const HEAP_KIB_MAX: u32 = 256 << 10;
 
 type Callout = unsafe extern "C" fn(block: *mut c_void, data: *mut c_void) -> c_int;
 
-// `pcre2-sys` links this function, but does not declare it.
+type ItemCallback = unsafe extern "C" fn(item: *const ItemBlock, data: *mut c_void) -> c_int;
+
+/// The first fields of `pcre2_callout_enumerate_block`.
+#[repr(C)]
+struct ItemBlock {
+    version: u32,
+    position: usize,
+    length: usize,
+}
+
+// `pcre2-sys` links these functions, but does not declare them.
 unsafe extern "C" {
     fn pcre2_set_callout_8(
         context: *mut sys::pcre2_match_context_8,
         callout: Callout,
+        data: *mut c_void,
+    ) -> c_int;
+
+    fn pcre2_callout_enumerate_8(
+        code: *const sys::pcre2_code_8,
+        callback: ItemCallback,
         data: *mut c_void,
     ) -> c_int;
 }
@@ -85,6 +101,23 @@ impl Pcre {
             );
             Owned::new(code, sys::pcre2_code_free_8).map(Pcre).map_err(|_| PcreError(error_code))
         }
+    }
+
+    /// Returns the text of each item, such as a class with its quantifier, given the `pattern` that was compiled. A
+    /// search cannot be interrupted within an item.
+    pub fn items<'p>(&self, pattern: &'p str) -> Result<Vec<&'p str>, PcreError> {
+        let mut lengths = vec![0_usize; pattern.len()];
+        // SAFETY: the compiled pattern is valid, and `lengths` has the type that the callback expects.
+        let status = unsafe {
+            pcre2_callout_enumerate_8(self.0.as_ptr(), on_item, (&raw mut lengths).cast())
+        };
+        if status != 0 {
+            return Err(PcreError(status));
+        }
+
+        let items = lengths.into_iter().enumerate().filter(|(_, length)| *length > 0);
+        let text = |(position, length)| pattern.get(position..position + length);
+        items.map(|item| text(item).ok_or(PcreError(sys::PCRE2_ERROR_INTERNAL))).collect()
     }
 
     /// Returns the first match at or after byte `from`. Calls `may_continue` before each item of the pattern, and
@@ -173,6 +206,19 @@ unsafe extern "C" fn on_callout(_block: *mut c_void, data: *mut c_void) -> c_int
     }
 }
 
+/// Records the length of an item at its position in the pattern. It neither allocates nor panics.
+///
+/// # Safety
+/// `item` must be valid, and `data` must point to a `Vec<usize>` that nothing else is using.
+unsafe extern "C" fn on_item(item: *const ItemBlock, data: *mut c_void) -> c_int {
+    // SAFETY: guaranteed by the caller.
+    let (item, lengths) = unsafe { (&*item, &mut *data.cast::<Vec<usize>>()) };
+    if let Some(length) = lengths.get_mut(item.position) {
+        *length = item.length;
+    }
+    0
+}
+
 fn message(code: c_int) -> String {
     let mut buffer = [0_u8; 256];
     // SAFETY: PCRE2 writes at most the given length.
@@ -214,6 +260,14 @@ mod tests {
             let found = compile(pattern).captures_at(&empty, 0, &mut || true);
             assert_eq!(found, Ok(Some(vec![Some(0..0)])), "{pattern}");
         }
+    }
+
+    #[test]
+    fn items_are_listed_once_with_their_quantifiers() {
+        let pattern = r"é(?:[]ä\]]*+\d){3}\Q[ü\E(?C1)[x]";
+        let items = compile(pattern).items(pattern).unwrap();
+        assert_eq!(items[..4], ["é", "(?:", r"[]ä\]]*+", r"\d"]);
+        assert_eq!(items.last(), Some(&"[x]"));
     }
 
     #[test]

@@ -41,9 +41,11 @@ impl Backtracking {
             on_long_step();
         }
 
+        let regex = Pcre::new(source, flags).map_err(|error| invalid(&error.to_string()))?;
+        let items = regex.items(source).map_err(|error| invalid(&error.to_string()))?;
         Ok(Backtracking {
-            regex: Pcre::new(source, flags).map_err(|error| invalid(&error.to_string()))?,
-            class_members: class_members(source),
+            class_members: items.into_iter().map(class_members).max().unwrap_or(0),
+            regex,
             may_repeat_graphemes: source.contains(r"\X") && source.contains(['*', '+', '{']),
         })
     }
@@ -72,10 +74,11 @@ impl Backtracking {
     }
 }
 
-/// Estimates how many members of one class PCRE2 tests in turn, at most.
-fn class_members(source: &str) -> usize {
-    let written = source.matches(|c: char| c == '\\' || c == '[' || !c.is_ascii()).count();
-    let space_lists = [r"\h", r"\H", r"\v", r"\V"].map(|escape| source.matches(escape).count());
+/// Estimates how many members PCRE2 tests in turn if `item` is a class.
+fn class_members(item: &str) -> usize {
+    // Other ASCII members are in a bitmap. `k` and `s` have a third case, outside ASCII.
+    let written = item.matches(|c: char| !c.is_ascii() || r"\[-kKsS".contains(c)).count();
+    let space_lists = [r"\h", r"\H", r"\v", r"\V"].map(|escape| item.matches(escape).count());
     written + space_lists.iter().sum::<usize>() * SPACE_LIST_MEMBERS
 }
 

@@ -253,9 +253,14 @@ fn items_that_would_take_long_are_limited_by_the_text_length() {
 }
 
 #[test]
-fn escapes_that_expand_to_many_class_members_are_counted() {
-    let pattern = RegexPattern::new(&format!("(?=.)[{}ä]*", r"\h".repeat(200)), "").unwrap();
-    assert_eq!(pattern.is_match(&"ä".repeat(500_000)).unwrap_err().code().number(), 51156);
+fn only_the_members_of_the_largest_class_limit_the_text_length() {
+    let text = "ä".repeat(500_000);
+    for members in [r"\h".repeat(200), "k".repeat(2000), "j-l".repeat(2000)] {
+        let pattern = RegexPattern::new(&format!("(?=.)[{members}ä]*"), "i").unwrap();
+        assert_eq!(pattern.is_match(&text).unwrap_err().code().number(), 51156);
+    }
+
+    assert!(found(&format!("(?=.)(?:{}ä)", "[öü]é|".repeat(500)), "i", &text));
 }
 
 /// MongoDB rejects them too, and this version of PCRE2 miscompiles some.
