@@ -17,6 +17,7 @@ from harness.waiting import eventually
 
 TASKS = ["ttl", "capped-trim", "index-builds"]
 ABANDONED_TASK = "7148202"
+LONG_JOB = 7148203
 EXPIRED = datetime.datetime(2020, 1, 1)
 LEVELS = 60
 
@@ -92,6 +93,18 @@ def test_other_database_is_maintained_and_a_drop_ends_the_work(busy: Server) -> 
         for database in ["hostile", "other"]:
             client.drop_database(database)
         eventually(lambda: all(task["instances"] == 1 for task in tasks(client)), "the tasks of the databases to end")
+
+
+@pytest.mark.tier2
+def test_long_job_is_logged_and_releases_the_tombstones_of_later_drops(busy: Server) -> None:
+    assert busy.wait_for_log(LONG_JOB, timeout=120)["attr"]["namespace"].startswith("hostile.")
+
+    with busy.client() as client:
+        indexes = [{"key": {f"field{number}": 1}, "name": f"index{number}"} for number in range(60)]
+        for _ in range(400):
+            client.other.command("createIndexes", "items", indexes=indexes)
+            client.other.items.drop()
+        eventually(lambda: all(task["failures"] > 0 for task in tasks(client)), "the jobs to be cancelled")
 
 
 @pytest.mark.tier2

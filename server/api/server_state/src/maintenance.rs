@@ -148,7 +148,13 @@ impl Server {
     pub async fn maintain(&self, maintenance: Maintenance, database: &str) -> Result<()> {
         match maintenance {
             Maintenance::Expiry if !self.parameters().ttl_monitor_enabled() => Ok(()),
-            Maintenance::Expiry => self.delete_expired_in(database).await.map(drop),
+            Maintenance::Expiry => {
+                let deleted = self.delete_expired_in(database).await;
+                match database {
+                    "local" => unless_interrupted(deleted, &LocalGroupWork(self)),
+                    _ => unless_interrupted(deleted, &BackgroundWork(self)),
+                }
+            }
             Maintenance::CappedTrim => self.trim_capped(database).await,
             Maintenance::IndexBuilds => self.resume_index_builds(database).await,
         }

@@ -1,25 +1,63 @@
 //! Runs the work of a background task, with one [job](quire_query::background_job) for each collection.
 
 use crate::{Sequencer, Watch};
-use quire_documents::CollectionId;
+use quire_documents::{Collection, CollectionId, Documents};
 use quire_errors::{CommandError, Result};
 use quire_query::background_job::run_job_until_outdated;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Once, Weak};
+
+/// A step's snapshot keeps all later range tombstones in memory. This many take about 10 MB.
+const TOMBSTONES_MAX: usize = 20_000;
 
 /// Runs `work` as a job, whose long computations end if the collection is changed or dropped. That is how a user ends
-/// the evaluation of a definition that takes too long.
+/// the evaluation of a definition that takes too long. They also end before their snapshot can retain much memory.
 pub(crate) async fn run_collection_job<T>(
     sequencer: &Sequencer,
     id: CollectionId,
     work: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let documents = sequencer.documents().clone();
-    let definition = move || documents.catalog().collection(id).map(Arc::downgrade);
+    let origin = JobOrigin::new(sequencer.documents(), id);
+    run_job_until_outdated(move || origin.is_outdated(), work).await
+}
 
-    let original = definition();
-    let is_outdated =
-        move || definition().as_ref().map(Weak::as_ptr) != original.as_ref().map(Weak::as_ptr);
-    run_job_until_outdated(is_outdated, work).await
+/// The state of the catalog at the start of a job.
+struct JobOrigin {
+    documents: Arc<Documents>,
+    id: CollectionId,
+    collection: Weak<Collection>,
+    tombstones: usize,
+    report: Once,
+}
+
+impl JobOrigin {
+    fn new(documents: &Arc<Documents>, id: CollectionId) -> JobOrigin {
+        let catalog = documents.catalog();
+        JobOrigin {
+            documents: documents.clone(),
+            id,
+            collection: catalog.collection(id).map_or_else(Weak::new, Arc::downgrade),
+            tombstones: catalog.tombstones_written(),
+            report: Once::new(),
+        }
+    }
+
+    /// Called only during a long computation, which it reports.
+    fn is_outdated(&self) -> bool {
+        let catalog = self.documents.catalog();
+        let Some(collection) = catalog.collection(self.id) else { return true };
+
+        self.report.call_once_force(|_| {
+            tracing::warn!(
+                target: "CONTROL",
+                id = 7_148_203,
+                namespace = %collection.namespace,
+                "Background work on a few documents is taking long; drop the index or the collection to end it"
+            );
+        });
+
+        Arc::as_ptr(collection) != self.collection.as_ptr()
+            || catalog.tombstones_written() > self.tombstones + TOMBSTONES_MAX
+    }
 }
 
 /// One pass over the collections. A collection that fails does not keep the others from being processed.

@@ -68,6 +68,11 @@ impl Catalog {
         bytes + tombstones * TOMBSTONE_BYTES
     }
 
+    /// Returns a counter of the range tombstones that have been written up to this version.
+    pub fn tombstones_written(&self) -> usize {
+        self.totals.tombstones
+    }
+
     /// Counts the range tombstones that are written together with this version.
     pub(crate) fn record_tombstones(&mut self, count: usize) {
         self.totals.tombstones += count;

@@ -27,7 +27,8 @@ pub async fn run_job<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     run_job_until_outdated(|| false, work).await
 }
 
-/// Like [`run_job`], but also cancels a long step once `is_outdated` returns true. It must then remain true.
+/// Like [`run_job`], but calls `is_outdated` regularly during a long step, and cancels the job once it returns true.
+/// It must then remain true.
 pub async fn run_job_until_outdated<T>(
     is_outdated: impl Fn() -> bool + Send + Sync + 'static,
     work: impl Future<Output = Result<T>>,
@@ -115,7 +116,7 @@ impl Supervisor for Job {
         if ticks >= LONG_STEP_TICKS && (self.is_outdated)() {
             return Err(CommandError::new(
                 Code::TemporarilyUnavailable,
-                "background work was cancelled, because its collection was changed or dropped",
+                "background work was cancelled, because the catalog changed during a long computation",
             ));
         }
         self.task.on_tick()
