@@ -103,6 +103,7 @@ def test_long_job_is_logged_and_releases_the_tombstones_of_later_drops(busy: Ser
         indexes = [{"key": {f"field{number}": 1}, "name": f"index{number}"} for number in range(60)]
         for _ in range(400):
             client.other.command("createIndexes", "items", indexes=indexes)
+            client.other.items.insert_one({})
             client.other.items.drop()
         eventually(lambda: all(task["failures"] > 0 for task in tasks(client)), "the jobs to be cancelled")
 
