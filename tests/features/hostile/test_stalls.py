@@ -130,22 +130,27 @@ def test_steps_below_the_stall_threshold_leave_a_worker_free() -> None:
 
 
 @pytest.mark.tier2
-@pytest.mark.skipif(os.cpu_count() < 2, reason="a single CPU cannot be left free")
-def test_steps_below_the_stall_threshold_leave_a_cpu_free() -> None:
+@pytest.mark.parametrize("databases", [1, 3])
+def test_steps_below_the_stall_threshold_do_not_starve_a_long_computation(databases: int) -> None:
     with ExitStack() as held:
         server = held.enter_context(Server(*TEST_COMMANDS))
         client = held.enter_context(server.client(socketTimeoutMS=120_000))
 
         # Each request moves to the compute pool before its long step.
         replies = held.enter_context(selectors.DefaultSelector())
-        for connection in send(server, held, {"quireDefect": "spin", "afterMillis": 20, "forMillis": 300}, 150):
-            replies.register(connection, selectors.EVENT_READ)
-        eventually(lambda: len(replies.select(timeout=0)) > 4, "the first steps to end")
+        for number in range(databases):
+            request = {"quireDefect": "spin", "afterMillis": 20, "forMillis": 300, "$db": f"hostile{number}"}
+            for connection in send(server, held, request, 150 // databases):
+                replies.register(connection, selectors.EVENT_READ)
+        eventually(lambda: len(replies.select(timeout=0)) > 4 * databases, "the first steps to end")
 
-        # With a CPU of its own, this takes as long as three steps. Otherwise each of its 40 time slices waits for one.
+        # A long step of its own must not cost the other database its share.
+        client.bystander.command({"quireDefect": "spin", "afterMillis": 20, "forMillis": 100})
+
+        # With an equal share, this takes as long as three steps. Otherwise each of its 40 time slices waits for one.
         before = len(replies.select(timeout=0))
         client.bystander.command({"quireDefect": "spin", "afterMillis": 1000})
-        assert len(replies.select(timeout=0)) - before < 12 * os.cpu_count()
+        assert len(replies.select(timeout=0)) - before < 8 * max(os.cpu_count(), 3)
 
 
 @pytest.mark.tier2

@@ -5,7 +5,8 @@
 //! sending more requests.
 //!
 //! Equal turns are unfair if one tenant's are much longer, because it takes another tenant's permit in each gap between
-//! two turns. Such a tenant can be *restricted*: restricted tenants together leave one permit free.
+//! two turns. The permits of such an *overrunning* tenant therefore do not delay a tenant that holds none. That one gets
+//! an extra permit, and the kernel shares the CPUs between their threads.
 
 use crate::tenant::Tenant;
 use parking_lot::{Mutex, MutexGuard};
@@ -15,7 +16,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-const RESTRICTION_PERIOD: Duration = Duration::from_secs(5);
+/// A tenant counts as overrunning for this long after a report.
+const OVERRUN_PERIOD: Duration = Duration::from_secs(30);
+
+/// The number of extra permits for tenants that are overrunning themselves.
+const EXTRA_PERMITS_MAX: usize = 8;
 
 /// How long permits are held, which determines whether one tenant may take all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,14 +37,14 @@ pub struct FairSemaphore(Arc<Mutex<State>>);
 struct State {
     duration: PermitDuration,
     permits: usize,
-    /// Can exceed `permits` after a resize.
+    /// Can exceed `permits` after a resize or an overrun.
     held: usize,
     /// The tenants that hold or wait for a permit.
     tenants: HashMap<Tenant, TenantQueue>,
     /// A logical clock, which numbers requests and turns.
     clock: u64,
-    /// The restricted tenants, and when each restriction expires.
-    restricted: HashMap<Tenant, Instant>,
+    /// The overrunning tenants, and when each stops counting as such.
+    overrunning: HashMap<Tenant, Instant>,
 }
 
 struct TenantQueue {
@@ -64,7 +69,7 @@ impl FairSemaphore {
             held: 0,
             tenants: HashMap::new(),
             clock: 0,
-            restricted: HashMap::new(),
+            overrunning: HashMap::new(),
         };
         FairSemaphore(Arc::new(Mutex::new(state)))
     }
@@ -110,24 +115,11 @@ impl FairSemaphore {
         grant_and_wake(state);
     }
 
-    /// Reports that `tenant` has kept a permit for much longer than a time slice. If other tenants are waiting without
-    /// any permit, that restricts it for a few seconds, and lifts their own restrictions.
+    /// Reports that `tenant` has kept a permit for much longer than a time slice.
     pub fn report_overrun(&self, tenant: Tenant) {
-        let mut guard = self.0.lock();
-        let state = &mut *guard;
-
-        let mut has_starved_others = false;
-        for (other, queue) in &state.tenants {
-            if queue.held == 0 && *other != tenant {
-                has_starved_others = true;
-                state.restricted.remove(other);
-            }
-        }
-        if has_starved_others {
-            state.restricted.insert(tenant, Instant::now() + RESTRICTION_PERIOD);
-        }
-
-        grant_and_wake(guard);
+        let mut state = self.0.lock();
+        state.overrunning.insert(tenant, Instant::now() + OVERRUN_PERIOD);
+        grant_and_wake(state);
     }
 
     /// Returns the number of permits that `tenant` holds.
@@ -142,8 +134,8 @@ impl FairSemaphore {
 
 /// Grants the available permits, and wakes their requests after releasing the lock.
 fn grant_and_wake(mut state: MutexGuard<'_, State>) {
-    // Restrictions expire only here, where the requests that they have delayed are woken.
-    state.restricted.retain(|_, expiry| *expiry > Instant::now());
+    // Reports expire only here, because that can make requests eligible, which must then be woken.
+    state.overrunning.retain(|_, expiry| *expiry > Instant::now());
 
     let granted: Vec<Waker> = std::iter::from_fn(|| state.grant_next()).collect();
     drop(state);
@@ -158,18 +150,19 @@ impl State {
     /// Grants a permit to the next request, if it may have one, and returns its waker.
     fn grant_next(&mut self) -> Option<Waker> {
         let available = self.available();
-        if available == 0 {
+        let overrunning = self.overrunning.keys().filter_map(|tenant| self.tenants.get(tenant));
+        let held_by_overrunning: usize = overrunning.map(|queue| queue.held).sum();
+        if self.held - held_by_overrunning >= self.permits {
             return None;
         }
 
-        let restricted_queues =
-            self.restricted.keys().filter_map(|tenant| self.tenants.get(tenant));
-        let restricted_held: usize = restricted_queues.map(|queue| queue.held).sum();
-        let admits_restricted = restricted_held == 0 || restricted_held + 1 < self.permits;
-
+        let may_have_extra = |tenant: &Tenant| {
+            held_by_overrunning < self.permits + EXTRA_PERMITS_MAX
+                || !self.overrunning.contains_key(tenant)
+        };
         let eligible = self.tenants.iter_mut().filter(|(tenant, queue)| {
             !queue.waiting.is_empty()
-                && (admits_restricted || !self.restricted.contains_key(tenant))
+                && (available > 0 || (queue.held == 0 && may_have_extra(tenant)))
         });
         let (_, queue) = eligible.min_by_key(|(_, queue)| (queue.held, queue.last_turn))?;
         if self.duration == PermitDuration::Unbounded && queue.held >= 3 * available {
@@ -272,43 +265,35 @@ mod tests {
     }
 
     #[test]
-    fn overrun_restricts_a_tenant_only_if_another_one_waits() {
+    fn overrunning_tenant_does_not_delay_one_without_a_permit() {
         let (slow, other) = (Tenant::of_database("slow"), Tenant::of_database("other"));
         let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);
-
-        let held = take_all(&semaphore, "slow");
-        semaphore.report_overrun(slow);
-        drop(held);
-        let held = take_all(&semaphore, "slow");
-        assert_eq!(semaphore.held_by(slow), 2);
-
-        let waiting = semaphore.acquire(other);
-        semaphore.report_overrun(slow);
-        drop((waiting, held));
         let _held = take_all(&semaphore, "slow");
-        assert_eq!(semaphore.held_by(slow), 1);
-        assert!(semaphore.try_acquire(other).is_some());
+        let _waiting =
+            [semaphore.acquire(slow), semaphore.acquire(other), semaphore.acquire(other)];
+        assert_eq!(semaphore.held_by(other), 0);
+
+        semaphore.report_overrun(slow);
+        assert_eq!((semaphore.held_by(slow), semaphore.held_by(other)), (2, 1));
     }
 
     #[test]
-    fn two_tenants_that_overrun_get_one_of_two_permits_each() {
-        let (first, second) = (Tenant::of_database("first"), Tenant::of_database("second"));
+    fn extra_permits_are_limited_and_remain_available_to_other_tenants() {
         let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);
+        let granted = |prefix: &str, is_overrunning: bool| {
+            let acquire = |number| {
+                let tenant = Tenant::of_database(&format!("{prefix}{number}"));
+                if is_overrunning {
+                    semaphore.report_overrun(tenant);
+                }
+                semaphore.try_acquire(tenant)
+            };
+            Vec::from_iter((0..100).filter_map(acquire))
+        };
 
-        // Each tenant starves the other once.
-        for (slow, starved) in [(first, second), (second, first)] {
-            let _held =
-                [semaphore.try_acquire(slow).unwrap(), semaphore.try_acquire(slow).unwrap()];
-            let _waiting = semaphore.acquire(starved);
-            semaphore.report_overrun(slow);
-        }
-
-        // A tenant that holds a permit is not starved, although it waits for more.
-        let _requests = [semaphore.acquire(second), semaphore.acquire(second)];
-        for _ in 0..3 {
-            let _permit = semaphore.try_acquire(first).unwrap();
-            semaphore.report_overrun(first);
-        }
+        let slow = granted("slow", true);
+        assert_eq!(slow.len(), 2 + super::EXTRA_PERMITS_MAX);
+        assert_eq!(granted("other", false).len(), 2);
     }
 
     #[test]
