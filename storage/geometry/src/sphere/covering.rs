@@ -19,8 +19,8 @@ use std::collections::BTreeSet;
 /// entry.
 const INDEXED_CELLS: usize = 24;
 
-/// The cost of computing a point's cell, and adding it to a covering.
-const POINT_COST: usize = 64;
+/// The cost of merging a part's cells with those of the other parts.
+const MERGE_COST: usize = 64;
 
 /// Maximum covering size per part of a query shape. Each cell yields several index ranges.
 const SEARCHED_CELLS: usize = 20;
@@ -102,6 +102,7 @@ impl SphereShape {
         let cover =
             |region: &dyn Region| catch_panic(|| Ok(coverer.covering(region).cell_ids().to_vec()));
 
+        let merge_cost = if self.parts.len() > 1 { MERGE_COST } else { 0 };
         let mut cells = BTreeSet::new();
         for part in &self.parts {
             match part {
@@ -120,7 +121,7 @@ impl SphereShape {
                 }
             }
             // This also reports a failure of the budget within an `EdgeRegion`.
-            budget.charge(POINT_COST)?;
+            budget.charge(merge_cost)?;
         }
         Ok(cells)
     }
