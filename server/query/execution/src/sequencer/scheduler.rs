@@ -5,6 +5,9 @@
 //! is first and the [`LogWindow`] has room. It then takes a [`LogTurn`], which pays for its next entry and
 //! is worth at least a quantum, or the whole window if that is smaller.
 //!
+//! One expensive document can make a turn much longer than the window. A writer that has waited behind such a turn of
+//! another tenant may make its next entry half as expensive, or it would get a tiny part of the log.
+//!
 //! A turn is held only while its writer waits for the sequencer's lock, and validates and proposes an entry. It
 //! is never held while waiting for a commit or a transaction. The queue therefore advances whenever the log does.
 
@@ -41,22 +44,26 @@ struct ShareState {
     is_bulk: bool,
     /// Whether the command has proposed nothing since its last turn.
     has_unused_turn: bool,
+    /// The cost that the next entry may have even if the window is smaller.
+    compensation: ApplyCost,
+}
+
+impl ShareState {
+    fn new(credit: ApplyCost, is_bulk: bool) -> ShareState {
+        ShareState { credit, is_bulk, has_unused_turn: false, compensation: ApplyCost::default() }
+    }
 }
 
 impl Default for LogShare {
     fn default() -> LogShare {
-        LogShare(Mutex::new(ShareState { credit: QUANTUM, is_bulk: false, has_unused_turn: false }))
+        LogShare(Mutex::new(ShareState::new(QUANTUM, false)))
     }
 }
 
 impl LogShare {
     /// Returns the share of a writer that is known to write much, and so starts without credit.
     pub fn bulk() -> LogShare {
-        LogShare(Mutex::new(ShareState {
-            credit: ApplyCost::default(),
-            is_bulk: true,
-            has_unused_turn: false,
-        }))
+        LogShare(Mutex::new(ShareState::new(ApplyCost::default(), true)))
     }
 
     /// Pays for a proposed entry. An attempt that conflicts is free, so its retry need not queue and
@@ -73,6 +80,25 @@ pub(super) struct LogScheduler {
     window: Mutex<LogWindow>,
     /// The queue of bulk writers. The first one holds the only permit.
     queue: FairSemaphore,
+    latest_turn: Mutex<Option<GrantedTurn>>,
+}
+
+#[derive(Clone, Copy)]
+struct GrantedTurn {
+    tenant: Tenant,
+    cost: ApplyCost,
+}
+
+impl GrantedTurn {
+    /// Returns the compensation of the next writer, which has `waited` for its turn. It is only half of the delay, so
+    /// that two writers cannot keep each other's entries large.
+    fn compensation_for(self, tenant: Tenant, waited: Duration) -> ApplyCost {
+        if tenant == self.tenant {
+            return ApplyCost::default();
+        }
+        let waited = ApplyCost(u64::try_from(waited.as_nanos()).unwrap_or(u64::MAX));
+        ApplyCost(self.cost.min(waited).0 / 2)
+    }
 }
 
 impl LogScheduler {
@@ -80,6 +106,7 @@ impl LogScheduler {
         LogScheduler {
             window: Mutex::new(LogWindow::new(observe(documents, replica))),
             queue: FairSemaphore::new(1, PermitDuration::TimeSlice),
+            latest_turn: Mutex::new(None),
         }
     }
 }
@@ -176,12 +203,20 @@ impl Sequencer {
         self.wait_for_write_throttle().await;
 
         let Some(mut turn) = self.enqueue_unless_paid(share, cost) else { return Ok(None) };
+        let enqueued = Instant::now();
         // Boxed to keep the future small for short writes.
         Box::pin(in_shared_queue(turn.wait(deadline))).await?;
 
         let credit = cost.max(QUANTUM.min(self.window().size()));
         turn.granted = Some(credit);
-        *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true };
+
+        let tenant = Tenant::current();
+        let previous = self.scheduler.latest_turn.lock().replace(GrantedTurn { tenant, cost });
+        let compensation = previous.map_or(ApplyCost::default(), |previous| {
+            previous.compensation_for(tenant, enqueued.elapsed())
+        });
+
+        *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true, compensation };
         Ok(Some(turn))
     }
 
@@ -209,7 +244,7 @@ impl Sequencer {
     }
 
     fn enqueue_unless_paid(&self, share: &LogShare, cost: ApplyCost) -> Option<LogTurn<'_>> {
-        let ShareState { credit, is_bulk, has_unused_turn } = *share.0.lock();
+        let ShareState { credit, is_bulk, has_unused_turn, .. } = *share.0.lock();
         // The retry after a conflict may find that its documents have grown.
         let cost_max = if has_unused_turn { credit + credit } else { credit };
 
@@ -229,8 +264,9 @@ impl Sequencer {
     /// Returns the cost at which a writer should end its next entry.
     pub(crate) fn entry_cost_target(&self, share: &LogShare) -> ApplyCost {
         let size = self.window().size();
+        let ShareState { is_bulk, compensation, .. } = *share.0.lock();
         // A short command is never split.
-        if share.0.lock().is_bulk { size } else { size.max(QUANTUM) }
+        size.max(if is_bulk { compensation } else { QUANTUM })
     }
 
     /// Records a proposed entry. The caller holds the sequencer's lock, which orders the calls.
@@ -244,5 +280,22 @@ impl Sequencer {
         let mut window = self.scheduler.window.lock();
         window.observe(observe(&self.documents, &self.replica));
         window
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ApplyCost, Duration, GrantedTurn, Tenant};
+
+    #[test]
+    fn only_a_wait_for_another_tenant_is_compensated() {
+        let (slow, other) = (Tenant::of_database("slow"), Tenant::of_database("other"));
+        let turn = GrantedTurn { tenant: slow, cost: ApplyCost(200_000_000) };
+        let millis = |tenant, waited| {
+            turn.compensation_for(tenant, Duration::from_millis(waited)).0 / 1_000_000
+        };
+
+        assert_eq!([millis(other, 1000), millis(other, 60), millis(other, 0)], [100, 30, 0]);
+        assert_eq!(millis(slow, 1000), 0);
     }
 }
