@@ -76,6 +76,9 @@ impl Supervisor for Limited {
 }
 
 fn run_limited(account: &MemoryAccount, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    // The budget outlives the account, so its allocation must not be charged to it.
+    LazyLock::force(&SMALL_BUDGET);
+
     let mut supervisor = Some(Arc::new(Limited(account.clone())) as Arc<dyn Supervisor>);
     account.enter(|| supervised(&mut supervisor, work))
 }
