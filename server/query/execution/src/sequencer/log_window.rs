@@ -8,6 +8,7 @@
 
 use crate::concurrency::ApplyCost;
 use quire_log::Timestamp;
+use quire_memory::Tenant;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -73,6 +74,15 @@ impl WorkQueue {
     }
 }
 
+/// A turn that exceeded the window, because its work could not be cut.
+struct OversizedTurn {
+    tenant: Tenant,
+    cost: ApplyCost,
+    through: Timestamp,
+    /// `None` until the turn is applied.
+    expires: Option<Instant>,
+}
+
 pub(super) struct LogWindow {
     now: LogObservation,
     /// All unapplied entries.
@@ -82,6 +92,8 @@ pub(super) struct LogWindow {
     /// The work of writers that did not wait, because the log was stalled. It is outside the window, so
     /// that they cannot keep the window full for the writers that wait.
     overdue: WorkQueue,
+    /// The oversized turns that are unapplied, or were applied less than their own duration ago.
+    oversized: Vec<OversizedTurn>,
     /// The last turn behind which a short write has queued.
     contended_through: Timestamp,
     contended_until: Instant,
@@ -102,6 +114,7 @@ impl LogWindow {
             entries: WorkQueue::default(),
             turns: WorkQueue::default(),
             overdue: WorkQueue::default(),
+            oversized: Vec::new(),
             contended_through: Timestamp::ZERO,
             contended_until: now.at,
             progressed_at: now.at,
@@ -134,6 +147,15 @@ impl LogWindow {
                 self.contended_until = now.at + self.commit_latency + CONTENDED_FOR;
             }
         }
+        self.expire_oversized_turns();
+    }
+
+    fn expire_oversized_turns(&mut self) {
+        let LogObservation { at, applied, .. } = self.now;
+        self.oversized.retain_mut(|turn| {
+            let duration = Duration::from_nanos(turn.cost.0);
+            applied < turn.through || at < *turn.expires.get_or_insert(at + duration)
+        });
     }
 
     fn calibrate(&mut self) {
@@ -164,10 +186,13 @@ impl LogWindow {
     }
 
     /// Occupies part of the window until the entries proposed so far are applied.
-    pub(super) fn add_turn(&mut self, cost: ApplyCost) {
-        if let Some(turn) = self.turn_of(cost) {
-            self.turns.push(turn);
+    pub(super) fn add_turn(&mut self, tenant: Tenant, cost: ApplyCost) {
+        let Some(turn) = self.turn_of(cost) else { return };
+        if cost > self.size() {
+            let through = turn.through;
+            self.oversized.push(OversizedTurn { tenant, cost, through, expires: None });
         }
+        self.turns.push(turn);
     }
 
     /// Like [`LogWindow::add_turn`], for a writer that has passed the queue.
@@ -199,13 +224,22 @@ impl LogWindow {
             && self.now.at >= self.progressed_at + expected + STALLED_AFTER
     }
 
-    /// Returns the size of the window, which is also the target size of an entry.
+    /// Returns the size of the window.
     pub(super) fn size(&self) -> ApplyCost {
         let time = match self.is_contended() {
             true => CONTENDED_WINDOW.max(self.commit_latency / 2),
             false => UNCONTENDED_WINDOW.max(self.commit_latency * 2),
         };
         ApplyCost((time.as_nanos() as f64 / self.slowdown) as u64).min(QUEUED_COST_MAX)
+    }
+
+    /// Returns the target size of a tenant's next entry. Usually that is the size of the window, but between another
+    /// tenant's oversized turns, such entries would get a tiny part of the log.
+    pub(super) fn entry_size(&self, tenant: Tenant) -> ApplyCost {
+        let foreign = self.oversized.iter().filter(|turn| turn.tenant != tenant);
+        // With more than half, two writers could keep each other's entries large.
+        let halves = foreign.map(|turn| ApplyCost(turn.cost.0 / 2));
+        halves.fold(self.size(), ApplyCost::max).min(QUEUED_COST_MAX)
     }
 
     pub(super) fn has_room_for_turn(&self) -> bool {
@@ -238,6 +272,7 @@ mod tests {
 
     const MILLISECOND: Duration = Duration::from_millis(1);
     const TURN: ApplyCost = ApplyCost(1_000_000);
+    const WRITER: Tenant = Tenant::WITHOUT_DATABASE;
 
     fn empty() -> LogWindow {
         let at = Instant::now();
@@ -254,7 +289,7 @@ mod tests {
         let mut turns = 0;
         while window.has_room_for_turn() {
             window.add_entry(window.now.epoch, window.now.applied.next(), TURN);
-            window.add_turn(TURN);
+            window.add_turn(WRITER, TURN);
             turns += 1;
         }
         turns
@@ -309,11 +344,47 @@ mod tests {
         let mut window = empty();
         let large = ApplyCost::of_bytes(100 << 20);
         window.add_entry(0, Timestamp(1), large);
-        window.add_turn(large);
+        window.add_turn(WRITER, large);
         assert!(window.has_memory_for(TURN) && !window.has_room_for_turn());
 
         window.add_entry(0, Timestamp(2), QUEUED_COST_MAX);
         assert!(!window.has_memory_for(TURN));
+    }
+
+    /// Proposes one entry in a turn, with a short write behind it, and applies it.
+    fn apply_contended_turn(window: &mut LogWindow, tenant: Tenant, cost: ApplyCost) {
+        window.add_entry(0, window.now.applied.next(), cost);
+        window.add_turn(tenant, cost);
+        window.note_short_write();
+        apply_all(window, Duration::ZERO, Duration::from_nanos(cost.0));
+    }
+
+    #[test]
+    fn oversized_turn_enlarges_the_entries_of_other_tenants_for_a_while() {
+        let mut window = empty();
+        let [large, small] = ["large", "small"].map(Tenant::of_database);
+        apply_contended_turn(&mut window, large, ApplyCost(40 * TURN.0));
+        apply_contended_turn(&mut window, small, TURN);
+        assert_eq!(window.entry_size(WRITER), ApplyCost(20 * TURN.0));
+        assert_eq!(window.entry_size(large), window.size());
+
+        apply_all(&mut window, 40 * MILLISECOND, Duration::ZERO);
+        assert_eq!(window.entry_size(WRITER), window.size());
+    }
+
+    #[test]
+    fn enlarged_entries_are_bounded_and_shrink_again() {
+        let mut window = empty();
+        let tenants = Vec::from_iter((0..8).map(|number| Tenant::of_database(&number.to_string())));
+        apply_contended_turn(&mut window, WRITER, ApplyCost(1000 * TURN.0));
+        assert_eq!(window.entry_size(tenants[0]), QUEUED_COST_MAX);
+
+        for &tenant in tenants.iter().cycle().take(100) {
+            let cost = window.entry_size(tenant);
+            apply_contended_turn(&mut window, tenant, cost);
+        }
+        assert_eq!(window.entry_size(WRITER), window.size());
+        assert!(window.oversized.is_empty());
     }
 
     #[test]
@@ -356,7 +427,7 @@ mod tests {
 
         window.observe(LogObservation { epoch: 1, ..window.now });
         window.add_entry(0, Timestamp(9), QUEUED_COST_MAX);
-        window.add_turn(QUEUED_COST_MAX);
+        window.add_turn(WRITER, QUEUED_COST_MAX);
 
         assert_eq!(fill(&mut window), 10);
     }

@@ -5,9 +5,6 @@
 //! is first and the [`LogWindow`] has room. It then takes a [`LogTurn`], which pays for its next entry and
 //! is worth at least a quantum, or the whole window if that is smaller.
 //!
-//! One expensive document can make a turn much longer than the window. A writer that has waited behind such a turn of
-//! another tenant may make its next entry half as expensive, or it would get a tiny part of the log.
-//!
 //! A turn is held only while its writer waits for the sequencer's lock, and validates and proposes an entry. It
 //! is never held while waiting for a commit or a transaction. The queue therefore advances whenever the log does.
 
@@ -44,13 +41,11 @@ struct ShareState {
     is_bulk: bool,
     /// Whether the command has proposed nothing since its last turn.
     has_unused_turn: bool,
-    /// The cost that the next entry may have even if the window is smaller.
-    compensation: ApplyCost,
 }
 
 impl ShareState {
     fn new(credit: ApplyCost, is_bulk: bool) -> ShareState {
-        ShareState { credit, is_bulk, has_unused_turn: false, compensation: ApplyCost::default() }
+        ShareState { credit, is_bulk, has_unused_turn: false }
     }
 }
 
@@ -80,25 +75,6 @@ pub(super) struct LogScheduler {
     window: Mutex<LogWindow>,
     /// The queue of bulk writers. The first one holds the only permit.
     queue: FairSemaphore,
-    latest_turn: Mutex<Option<GrantedTurn>>,
-}
-
-#[derive(Clone, Copy)]
-struct GrantedTurn {
-    tenant: Tenant,
-    cost: ApplyCost,
-}
-
-impl GrantedTurn {
-    /// Returns the compensation of the next writer, which has `waited` for its turn. It is only half of the delay, so
-    /// that two writers cannot keep each other's entries large.
-    fn compensation_for(self, tenant: Tenant, waited: Duration) -> ApplyCost {
-        if tenant == self.tenant {
-            return ApplyCost::default();
-        }
-        let waited = ApplyCost(u64::try_from(waited.as_nanos()).unwrap_or(u64::MAX));
-        ApplyCost(self.cost.min(waited).0 / 2)
-    }
 }
 
 impl LogScheduler {
@@ -106,7 +82,6 @@ impl LogScheduler {
         LogScheduler {
             window: Mutex::new(LogWindow::new(observe(documents, replica))),
             queue: FairSemaphore::new(1, PermitDuration::TimeSlice),
-            latest_turn: Mutex::new(None),
         }
     }
 }
@@ -123,6 +98,7 @@ fn observe(documents: &Documents, replica: &Replica) -> LogObservation {
 /// A bulk writer's place in the queue. The writer drops it after proposing its entry.
 pub(super) struct LogTurn<'s> {
     sequencer: &'s Sequencer,
+    tenant: Tenant,
     position: QueuePosition,
     /// `None` while the writer is waiting.
     granted: Option<ApplyCost>,
@@ -185,7 +161,7 @@ impl Drop for LogTurn<'_> {
     fn drop(&mut self) {
         match self.granted {
             Some(cost) if self.is_overdue => self.sequencer.window().add_overdue_turn(cost),
-            Some(cost) => self.sequencer.window().add_turn(cost),
+            Some(cost) => self.sequencer.window().add_turn(self.tenant, cost),
             None => {}
         }
     }
@@ -203,20 +179,12 @@ impl Sequencer {
         self.wait_for_write_throttle().await;
 
         let Some(mut turn) = self.enqueue_unless_paid(share, cost) else { return Ok(None) };
-        let enqueued = Instant::now();
         // Boxed to keep the future small for short writes.
         Box::pin(in_shared_queue(turn.wait(deadline))).await?;
 
         let credit = cost.max(QUANTUM.min(self.window().size()));
         turn.granted = Some(credit);
-
-        let tenant = Tenant::current();
-        let previous = self.scheduler.latest_turn.lock().replace(GrantedTurn { tenant, cost });
-        let compensation = previous.map_or(ApplyCost::default(), |previous| {
-            previous.compensation_for(tenant, enqueued.elapsed())
-        });
-
-        *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true, compensation };
+        *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true };
         Ok(Some(turn))
     }
 
@@ -244,7 +212,7 @@ impl Sequencer {
     }
 
     fn enqueue_unless_paid(&self, share: &LogShare, cost: ApplyCost) -> Option<LogTurn<'_>> {
-        let ShareState { credit, is_bulk, has_unused_turn, .. } = *share.0.lock();
+        let ShareState { credit, is_bulk, has_unused_turn } = *share.0.lock();
         // The retry after a conflict may find that its documents have grown.
         let cost_max = if has_unused_turn { credit + credit } else { credit };
 
@@ -258,15 +226,14 @@ impl Sequencer {
 
         let tenant = Tenant::current();
         let position = QueuePosition::Behind(self.scheduler.queue.acquire(tenant));
-        Some(LogTurn { sequencer: self, position, granted: None, is_overdue: false })
+        Some(LogTurn { sequencer: self, tenant, position, granted: None, is_overdue: false })
     }
 
     /// Returns the cost at which a writer should end its next entry.
     pub(crate) fn entry_cost_target(&self, share: &LogShare) -> ApplyCost {
-        let size = self.window().size();
-        let ShareState { is_bulk, compensation, .. } = *share.0.lock();
+        let size = self.window().entry_size(Tenant::current());
         // A short command is never split.
-        size.max(if is_bulk { compensation } else { QUANTUM })
+        if share.0.lock().is_bulk { size } else { size.max(QUANTUM) }
     }
 
     /// Records a proposed entry. The caller holds the sequencer's lock, which orders the calls.
@@ -280,22 +247,5 @@ impl Sequencer {
         let mut window = self.scheduler.window.lock();
         window.observe(observe(&self.documents, &self.replica));
         window
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{ApplyCost, Duration, GrantedTurn, Tenant};
-
-    #[test]
-    fn only_a_wait_for_another_tenant_is_compensated() {
-        let (slow, other) = (Tenant::of_database("slow"), Tenant::of_database("other"));
-        let turn = GrantedTurn { tenant: slow, cost: ApplyCost(200_000_000) };
-        let millis = |tenant, waited| {
-            turn.compensation_for(tenant, Duration::from_millis(waited)).0 / 1_000_000
-        };
-
-        assert_eq!([millis(other, 1000), millis(other, 60), millis(other, 0)], [100, 30, 0]);
-        assert_eq!(millis(slow, 1000), 0);
     }
 }

@@ -8,6 +8,7 @@ use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::{Code, Result};
 use quire_execution::writes::{InsertOptions, InsertOutcome, WriteContext, insert};
 use quire_execution::{CommitDeadline, LogShare, Sequenced, set_blocking_hook};
+use quire_memory::Tenant;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -59,15 +60,19 @@ async fn insert_many(
 
 /// Starts the writers in order while the log is blocked. Returns each row's writer, in log order.
 fn log_order(writers: impl Iterator<Item = Vec<Document>>) -> Vec<i32> {
+    log_order_of_tenants(writers.map(|documents| (Tenant::current(), documents)))
+}
+
+fn log_order_of_tenants(writers: impl Iterator<Item = (Tenant, Vec<Document>)>) -> Vec<i32> {
     let node = node();
     let deadline = CommitDeadline::unlimited();
     let blocker = block_log(&node);
 
     std::thread::scope(|scope| {
-        for documents in writers {
+        for (tenant, documents) in writers {
             let mut writer = Box::pin(insert_many(&node, documents, &deadline));
-            assert!(poll(&mut writer).is_none());
-            scope.spawn(|| block_on_wakeup(writer).unwrap());
+            assert!(tenant.enter(|| poll(&mut writer)).is_none());
+            scope.spawn(move || tenant.enter(|| block_on_wakeup(writer)).unwrap());
         }
         drop(blocker);
     });
@@ -90,6 +95,20 @@ fn queued_bytes_are_bounded_over_all_writers() {
 
     assert!(order[..=16].contains(&0), "{order:?}");
     assert!(order.iter().filter(|writer| **writer != 0).is_sorted(), "{order:?}");
+}
+
+#[test]
+fn entries_are_larger_between_the_expensive_entries_of_another_tenant() {
+    let [expensive, other] = ["expensive", "other"].map(Tenant::of_database);
+    let writers = [
+        (expensive, documents(1, 1, 15 << 20)),
+        (other, documents(0, 1, 0)),
+        (other, documents(2, 1000, 1000)),
+        (expensive, documents(3, 1, 15 << 20)),
+    ];
+    let order = log_order_of_tenants(writers.into_iter());
+
+    assert_eq!(order.iter().position(|writer| *writer == 3), Some(1002));
 }
 
 #[test]
