@@ -103,6 +103,20 @@ impl Pcre {
         }
     }
 
+    /// Returns the size of the compiled pattern in bytes.
+    pub fn size(&self) -> Result<usize, PcreError> {
+        let mut bytes = 0_usize;
+        // SAFETY: the compiled pattern is valid, and the result of this query is a `size_t`.
+        let status = unsafe {
+            sys::pcre2_pattern_info_8(
+                self.0.as_ptr(),
+                sys::PCRE2_INFO_SIZE,
+                (&raw mut bytes).cast(),
+            )
+        };
+        if status == 0 { Ok(bytes) } else { Err(PcreError(status)) }
+    }
+
     /// Returns the text of each item, such as a class with its quantifier, given the `pattern` that was compiled. A
     /// search cannot be interrupted within an item.
     pub fn items<'p>(&self, pattern: &'p str) -> Result<Vec<&'p str>, PcreError> {

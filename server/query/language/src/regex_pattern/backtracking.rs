@@ -5,14 +5,14 @@
 use super::{Captured, invalid, limit_exceeded};
 use crate::limits::abort::on_long_step;
 use crate::limits::interruption::checkpoint;
-use quire_errors::Result;
-use quire_pcre::{PatternFlags, Pcre};
+use quire_errors::{CommandError, Result};
+use quire_pcre::{PatternFlags, Pcre, PcreError};
 
 /// Limits the length of the text times the tests for each character, which is the worst case of one item.
-const ITEM_STEPS_MAX: usize = 500_000_000;
+const ITEM_STEPS_MAX: usize = 250_000_000;
 
-/// The most class members to which `\h` or `\v` expands.
-const SPACE_LIST_MEMBERS: usize = 10;
+/// The smallest compiled size of a class member that is not in the bitmap.
+const MEMBER_BYTES_MIN: usize = 3;
 
 /// Limits the code points that PCRE2 case-folds while it compiles, to about half a second.
 const FOLDED_CODE_POINTS_MAX: usize = 100_000_000;
@@ -41,10 +41,9 @@ impl Backtracking {
             on_long_step();
         }
 
-        let regex = Pcre::new(source, flags).map_err(|error| invalid(&error.to_string()))?;
-        let items = regex.items(source).map_err(|error| invalid(&error.to_string()))?;
+        let regex = Pcre::new(source, flags).map_err(invalid_pattern)?;
         Ok(Backtracking {
-            class_members: items.into_iter().map(class_members).max().unwrap_or(0),
+            class_members: largest_class_members(&regex, source, flags)?,
             regex,
             may_repeat_graphemes: source.contains(r"\X") && source.contains(['*', '+', '{']),
         })
@@ -74,18 +73,41 @@ impl Backtracking {
     }
 }
 
-/// Estimates how many members PCRE2 tests in turn if `item` is a class.
-fn class_members(item: &str) -> usize {
-    // Other ASCII members are in a bitmap. `k` and `s` have a third case, outside ASCII.
-    let written = item.matches(|c: char| !c.is_ascii() || r"\[-kKsS".contains(c)).count();
-    let space_lists = [r"\h", r"\H", r"\v", r"\V"].map(|escape| item.matches(escape).count());
-    written + space_lists.iter().sum::<usize>() * SPACE_LIST_MEMBERS
+fn invalid_pattern(error: PcreError) -> CommandError {
+    invalid(&error.to_string())
+}
+
+/// Measures the compiled classes of a pattern, because one range or escape can expand to many members.
+fn largest_class_members(regex: &Pcre, source: &str, flags: PatternFlags) -> Result<usize> {
+    // An item can end with a comment.
+    let ignore_case = may_ignore_case(source, flags);
+    let item_flags = PatternFlags { ignore_case, extended: true, ..flags };
+    let size_alone = |item: &str| Pcre::new(item, item_flags)?.size();
+
+    // `(*UCP)` and `(?xx)` change the meaning of a class.
+    let depends_on_context = source.starts_with("(*") || source.contains("xx");
+    let pattern_size = regex.size().map_err(invalid_pattern)?;
+
+    let mut largest = 0;
+    for item in regex.items(source).map_err(invalid_pattern)? {
+        if item.contains('[') {
+            checkpoint()?;
+            let size = size_alone(item).ok().filter(|_| !depends_on_context);
+            largest = largest.max(size.unwrap_or(pattern_size));
+        }
+    }
+
+    let bitmap_class_size = size_alone("[abc]").map_err(invalid_pattern)?;
+    Ok(largest.saturating_sub(bitmap_class_size) / MEMBER_BYTES_MIN)
+}
+
+fn may_ignore_case(source: &str, flags: PatternFlags) -> bool {
+    flags.ignore_case || (source.contains("(?") && source.contains('i'))
 }
 
 /// Returns an upper bound on the code points in the case-insensitive ranges of a pattern.
 fn folded_code_points(source: &str, flags: PatternFlags) -> usize {
-    let may_ignore_case = flags.ignore_case || (source.contains("(?") && source.contains('i'));
-    if !may_ignore_case {
+    if !may_ignore_case(source, flags) {
         return 0;
     }
 

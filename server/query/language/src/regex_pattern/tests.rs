@@ -263,6 +263,23 @@ fn only_the_members_of_the_largest_class_limit_the_text_length() {
     assert!(found(&format!("(?=.)(?:{}ä)", "[öü]é|".repeat(500)), "i", &text));
 }
 
+#[test]
+fn classes_count_with_the_members_to_which_they_expand() {
+    let text = "a".repeat(800_000);
+    for source in [
+        format!(r"(?i)(?=[{}\p{{L}}]*+)", "ɐ-ʞ".repeat(50)),
+        format!(r"(?ixx)(?=[{}\p{{L}}]*+)", "ɐ - ʞ".repeat(50)),
+        format!(r"(*UCP)(?=[{}]*+)", r"\s".repeat(1000)),
+        format!("(*CR)(?x)(?=[{}]*+ #\n(\r)", r"\p{Han}".repeat(1000)),
+    ] {
+        let error = RegexPattern::new(&source, "").unwrap().is_match(&text).expect_err(&source);
+        assert_eq!(error.code().number(), 51156);
+    }
+
+    let commented = format!(r"(?x)(?=a) [\p{{L}}à-ÿ] # {}", "[k-s] ".repeat(100));
+    assert!(found(&commented, "i", &text.repeat(20)));
+}
+
 /// MongoDB rejects them too, and this version of PCRE2 miscompiles some.
 #[test]
 fn lookbehinds_of_variable_length_are_rejected() {
