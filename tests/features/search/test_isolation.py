@@ -220,6 +220,17 @@ def test_work_for_one_document_is_limited_and_reported(client: Client) -> None:
     assert "partly indexed: 1" in next(collection.list_search_indexes())["message"]
 
 
+def test_partly_indexed_document_is_reported_after_a_restart(server: Server, client: Client) -> None:
+    collection = indexed(client.hostile.c, {"mappings": {"dynamic": True, "fields": {"parts": {"type": "embeddedDocuments", "dynamic": True}}}})
+    collection.insert_many([{"parts": [{"n": number} for number in range(400_000)]}, {"n": 1}])
+
+    for _ in range(2):
+        assert next(collection.aggregate([{"$search": {"equals": {"path": "n", "value": 1}}}, {"$count": "n"}])) == {"n": 1}
+        assert "partly indexed: 1" in next(collection.list_search_indexes())["message"]
+        assert server.stop() == 0
+        server.start()
+
+
 def test_waiting_searches_hold_no_thread(server: Server, client: Client) -> None:
     shop = client.shop
     indexed(shop.c, DYNAMIC)

@@ -121,6 +121,7 @@ impl Writer {
                     .iter_mut()
                     .for_each(|it| *it = LiveSegment::none_of(it.segment.clone()));
                 index.generation.fetch_add(1, Ordering::Relaxed);
+                index.truncated_documents.store(0, Ordering::Relaxed);
                 Remaining::Scan(Range::ALL)
             }
         };
@@ -133,6 +134,15 @@ impl Writer {
             remaining,
         })
     }
+}
+
+/// Returns the fingerprint with which a partly indexed row is stored, so that a scan can count it without indexing it again.
+fn mark_truncated(fingerprint: u64) -> u64 {
+    !fingerprint
+}
+
+fn is_unchanged(stored: u64, fingerprint: u64) -> bool {
+    stored == fingerprint || stored == mark_truncated(fingerprint)
 }
 
 struct Step<'a> {
@@ -175,7 +185,8 @@ impl Step<'_> {
         if extracted.is_truncated {
             self.index.truncated_documents.fetch_add(1, Ordering::Relaxed);
         }
-        builder.add(key, fingerprint, extracted.entries)
+        let stored = if extracted.is_truncated { mark_truncated(fingerprint) } else { fingerprint };
+        builder.add(key, stored, extracted.entries)
     }
 
     /// Brings one row up to date in the index. `doc` is `None` if the row was deleted.
@@ -192,7 +203,7 @@ impl Step<'_> {
             if let Some((old_doc, old_fingerprint)) = part.segment.find_row(key)
                 && part.is_live(old_doc)
             {
-                if fingerprint == Some(old_fingerprint) {
+                if fingerprint.is_some_and(|new| is_unchanged(old_fingerprint, new)) {
                     return Ok(());
                 }
                 part.set_row(old_doc, false);
@@ -240,10 +251,13 @@ impl Step<'_> {
             let fingerprint = self.fingerprint(row.doc);
             let unchanged = old.iter_mut().find_map(|part| {
                 let (doc, old_fingerprint) = part.segment.find_row(key)?;
-                (old_fingerprint == fingerprint).then_some((part, doc))
+                is_unchanged(old_fingerprint, fingerprint).then_some((part, doc, old_fingerprint))
             });
             outcome = match unchanged {
-                Some((part, doc)) => {
+                Some((part, doc, old_fingerprint)) => {
+                    if old_fingerprint == mark_truncated(fingerprint) {
+                        self.index.truncated_documents.fetch_add(1, Ordering::Relaxed);
+                    }
                     part.set_row(doc, true);
                     checkpoint()
                 }
