@@ -8,10 +8,11 @@
 //! **Invariant:** the first waiter is notified after every change, and only it takes tokens. The
 //! queue has at most one entry per connection.
 
+mod familiar_clients;
 #[cfg(test)]
 mod tests;
 
-use lru::LruCache;
+use familiar_clients::FamiliarClients;
 use quire_compat::parameters::TokenRate;
 use quire_execution::wait::Signal;
 use quire_privileges::{UserName, digest_of};
@@ -25,8 +26,6 @@ use std::time::{Duration, Instant};
 
 /// The failures of this much time may occur at once.
 const BURST_SECONDS: f64 = 0.5;
-
-const FAMILIAR_CLIENTS_MAX: usize = 10_000;
 
 /// The origin of a login. It holds digests, because the client controls the lengths of the values.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -135,7 +134,7 @@ pub(super) struct LoginQueue {
     waiters: HashMap<WaiterId, Waiter>,
     ordered_by: QueueOrder,
     order: BTreeSet<Rank>,
-    familiar: LruCache<LoginSource, ()>,
+    familiar: FamiliarClients,
 }
 
 impl Default for LoginQueue {
@@ -146,7 +145,7 @@ impl Default for LoginQueue {
             waiters: HashMap::new(),
             ordered_by: QueueOrder::FamiliarFirst,
             order: BTreeSet::new(),
-            familiar: LruCache::unbounded(),
+            familiar: FamiliarClients::default(),
         }
     }
 }
@@ -198,11 +197,7 @@ impl LoginQueue {
 
     /// Refunds the token of a successful login, and makes its source familiar.
     pub(super) fn record_success(&mut self, source: LoginSource) {
-        self.familiar.put(source, ());
-        if self.familiar.len() > FAMILIAR_CLIENTS_MAX {
-            self.familiar.pop_lru();
-        }
-
+        self.familiar.insert(source);
         self.tokens.refund();
         self.notify_first();
     }
@@ -210,7 +205,7 @@ impl LoginQueue {
     /// Moves the logins that resemble a failed one backwards. This visits all waiters, but runs at
     /// most at the permitted rate of failures.
     pub(super) fn record_failure(&mut self, failed: LoginSource) {
-        self.familiar.pop(&failed);
+        self.familiar.remove(&failed);
         self.clock += 1;
 
         for Waiter { source, rank, .. } in self.waiters.values_mut() {

@@ -154,15 +154,6 @@ fn next_waiter_is_notified_when_the_first_leaves() {
 }
 
 #[test]
-fn familiar_clients_are_bounded() {
-    let mut queue = LoginQueue::default();
-    for address in 0..2 * FAMILIAR_CLIENTS_MAX as u32 {
-        queue.record_success(source(address, 0, 0));
-    }
-    assert_eq!(queue.familiar.len(), FAMILIAR_CLIENTS_MAX);
-}
-
-#[test]
 fn addresses_of_one_host_count_as_one() {
     let network_of = |address: &str| network(address.parse().unwrap());
     assert_eq!(network_of("127.1.2.3"), network_of("::1"));
