@@ -19,6 +19,9 @@ use std::time::{Duration, Instant};
 /// A tenant counts as overrunning for this long after a report.
 const OVERRUN_PERIOD: Duration = Duration::from_secs(30);
 
+/// The same for a presumed overrun, which an overloaded machine can also cause.
+const PRESUMED_OVERRUN_PERIOD: Duration = Duration::from_secs(1);
+
 /// The number of extra permits for tenants that are overrunning themselves.
 const EXTRA_PERMITS_MAX: usize = 8;
 
@@ -43,6 +46,8 @@ struct State {
     tenants: HashMap<Tenant, TenantQueue>,
     /// A logical clock, which numbers requests and turns.
     clock: u64,
+    /// When the queue last advanced or was empty.
+    moved_at: Instant,
     /// The overrunning tenants, and when each stops counting as such.
     overrunning: HashMap<Tenant, Instant>,
 }
@@ -69,6 +74,7 @@ impl FairSemaphore {
             held: 0,
             tenants: HashMap::new(),
             clock: 0,
+            moved_at: Instant::now(),
             overrunning: HashMap::new(),
         };
         FairSemaphore(Arc::new(Mutex::new(state)))
@@ -86,6 +92,10 @@ impl FairSemaphore {
 
     fn enqueue(&self, tenant: Tenant, position_at: fn(u64) -> QueuePosition) -> PendingPermit {
         let mut state = self.0.lock();
+        if !state.has_waiters() {
+            state.moved_at = Instant::now();
+        }
+
         state.clock += 1;
         let position = position_at(state.clock);
         let empty = TenantQueue { held: 0, last_turn: state.clock, waiting: BTreeMap::new() };
@@ -122,13 +132,30 @@ impl FairSemaphore {
         grant_and_wake(state);
     }
 
+    /// Presumes that all holders are overrunning if the queue has stood still for `patience`. A holder can report its
+    /// overrun only when that has ended.
+    pub fn presume_overruns(&self, patience: Duration) {
+        let mut guard = self.0.lock();
+        let state = &mut *guard;
+        if !state.has_waiters() || state.moved_at.elapsed() < patience {
+            return;
+        }
+
+        let presumed_until = Instant::now() + PRESUMED_OVERRUN_PERIOD;
+        for (tenant, _) in state.tenants.iter().filter(|(_, queue)| queue.held > 0) {
+            let expiry = state.overrunning.entry(*tenant).or_insert(presumed_until);
+            *expiry = presumed_until.max(*expiry);
+        }
+        grant_and_wake(guard);
+    }
+
     /// Returns the number of permits that `tenant` holds.
     pub fn held_by(&self, tenant: Tenant) -> usize {
         self.0.lock().tenants.get(&tenant).map_or(0, |queue| queue.held)
     }
 
     pub fn has_waiters(&self) -> bool {
-        self.0.lock().tenants.values().any(|queue| !queue.waiting.is_empty())
+        self.0.lock().has_waiters()
     }
 }
 
@@ -145,6 +172,10 @@ fn grant_and_wake(mut state: MutexGuard<'_, State>) {
 impl State {
     fn available(&self) -> usize {
         self.permits.saturating_sub(self.held)
+    }
+
+    fn has_waiters(&self) -> bool {
+        self.tenants.values().any(|queue| !queue.waiting.is_empty())
     }
 
     /// Grants a permit to the next request, if it may have one, and returns its waker.
@@ -171,6 +202,7 @@ impl State {
 
         self.held += 1;
         self.clock += 1;
+        self.moved_at = Instant::now();
         queue.held += 1;
         queue.last_turn = self.clock;
         queue.waiting.pop_first().map(|(_, waker)| waker)

@@ -56,6 +56,9 @@ const TICKS_PER_PERMIT: u32 = 13;
 /// A computation that uses this much CPU time between two interruption checks has overrun its permit.
 const OVERRUN: Duration = Duration::from_millis(50);
 
+/// If the queue for CPU permits stands still for this long, their holders are presumed to be overrunning.
+const STANDSTILL: Duration = Duration::from_millis(100);
+
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// The timer thread goes to sleep after this many ticks in which no computation ran.
@@ -121,11 +124,12 @@ impl ComputeThreads {
         quire_execution::set_blocking_hook(run_blocking);
 
         let cpus = cpu_count();
+        let cpu_permits = FairSemaphore::new(cpus, PermitDuration::TimeSlice);
         Ok(ComputeThreads {
             cpus,
-            cpu_permits: FairSemaphore::new(cpus, PermitDuration::TimeSlice),
+            ticker: Ticker::start(cpu_permits.clone())?,
+            cpu_permits,
             thread_slots: FairSemaphore::new(HELD_MAX, PermitDuration::Unbounded),
-            ticker: Ticker::start()?,
         })
     }
 
@@ -337,6 +341,7 @@ impl ComputePool for ComputeThreads {
 
     fn permit(&self, queue: Tenant) -> BoxedFuture<'static, ComputePermit> {
         let cpu_permit = self.cpu_permits.acquire(queue);
+        self.ticker.keep_running();
         Box::pin(async move { Some(cpu_permit.await) })
     }
 
@@ -422,7 +427,7 @@ pub(crate) fn without_cpu(wait: impl FnOnce()) {
 }
 
 /// A thread that periodically increments a tick counter, which long computations use as a cheap
-/// clock.
+/// clock. It also notices if the queue for CPU permits stands still.
 struct Ticker {
     state: Arc<TickerState>,
     thread: Thread,
@@ -437,12 +442,12 @@ struct TickerState {
 }
 
 impl Ticker {
-    fn start() -> io::Result<Ticker> {
+    fn start(cpu_permits: FairSemaphore) -> io::Result<Ticker> {
         let state = Arc::new(TickerState::default());
         let counted = state.clone();
         let builder = thread::Builder::new().name("ticker".to_owned());
-        let thread =
-            builder.spawn(move || run_essential_blocking(|| counted.run()))?.thread().clone();
+        let count = move || run_essential_blocking(|| counted.run(&cpu_permits));
+        let thread = builder.spawn(count)?.thread().clone();
         Ok(Ticker { state, thread })
     }
 
@@ -461,13 +466,16 @@ impl Ticker {
 }
 
 impl TickerState {
-    fn run(&self) {
+    fn run(&self, cpu_permits: &FairSemaphore) {
         let mut idle = 0;
         loop {
             thread::sleep(TICK);
             self.ticks.fetch_add(1, Ordering::Relaxed);
             advance_epoch();
-            idle = if self.wanted.swap(false, Ordering::SeqCst) { 0 } else { idle + 1 };
+            cpu_permits.presume_overruns(STANDSTILL);
+
+            let is_wanted = self.wanted.swap(false, Ordering::SeqCst) || cpu_permits.has_waiters();
+            idle = if is_wanted { 0 } else { idle + 1 };
             if idle >= TICKS_IDLE {
                 self.stopped.store(true, Ordering::SeqCst);
                 while !self.wanted.load(Ordering::SeqCst) {
@@ -607,6 +615,20 @@ mod tests {
         supervisor.tenant().enter(|| {
             MemoryAccount::default().enter(|| supervised(&mut Some(supervisor.clone()), compute));
         });
+    }
+
+    #[tokio::test]
+    async fn other_tenant_gets_a_cpu_before_the_first_overrun_ends() {
+        let threads = ComputeThreads::start().unwrap();
+        let [stuck, other] = ["stuck", "other"].map(Tenant::of_database);
+        let _held = Vec::from_iter((0..threads.cpus).map(|_| threads.permit(stuck)));
+        while !threads.ticker.state.stopped.load(Ordering::SeqCst) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+
+        let _waiting = threads.permit(stuck);
+        tokio::time::timeout(TIMEOUT, threads.permit(other)).await.unwrap();
+        assert_eq!(threads.cpu_permits.held_by(stuck), threads.cpus);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
