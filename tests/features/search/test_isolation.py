@@ -220,15 +220,24 @@ def test_work_for_one_document_is_limited_and_reported(client: Client) -> None:
     assert "partly indexed: 1" in next(collection.list_search_indexes())["message"]
 
 
-def test_partly_indexed_document_is_reported_after_a_restart(server: Server, client: Client) -> None:
+def test_partly_indexed_documents_are_counted_across_changes_and_restarts(server: Server, client: Client) -> None:
     collection = indexed(client.hostile.c, {"mappings": {"dynamic": True, "fields": {"parts": {"type": "embeddedDocuments", "dynamic": True}}}})
-    collection.insert_many([{"parts": [{"n": number} for number in range(400_000)]}, {"n": 1}])
+    collection.insert_many([{"_id": "large", "parts": [{"n": number} for number in range(400_000)]}, {"n": 1}])
 
-    for _ in range(2):
+    def message() -> str:
+        # A search waits until the index has caught up.
         assert next(collection.aggregate([{"$search": {"equals": {"path": "n", "value": 1}}}, {"$count": "n"}])) == {"n": 1}
-        assert "partly indexed: 1" in next(collection.list_search_indexes())["message"]
-        assert server.stop() == 0
-        server.start()
+        return next(collection.list_search_indexes()).get("message", "")
+
+    assert message().endswith("partly indexed: 1")
+    collection.update_one({"_id": "large"}, {"$pop": {"parts": 1}})
+    assert message().endswith("partly indexed: 1")
+
+    assert server.stop() == 0
+    server.start()
+    assert message().endswith("partly indexed: 1")
+    collection.update_one({"_id": "large"}, {"$set": {"parts": []}})
+    assert message() == ""
 
 
 def test_waiting_searches_hold_no_thread(server: Server, client: Client) -> None:

@@ -136,13 +136,15 @@ impl Writer {
     }
 }
 
-/// Returns the fingerprint with which a partly indexed row is stored, so that a scan can count it without indexing it again.
-fn mark_truncated(fingerprint: u64) -> u64 {
-    !fingerprint
+/// Marks the stored fingerprint of a partly indexed row, so that such rows can be counted without indexing them again.
+const TRUNCATED_FLAG: u64 = 1;
+
+fn is_truncated(stored_fingerprint: u64) -> bool {
+    stored_fingerprint & TRUNCATED_FLAG != 0
 }
 
-fn is_unchanged(stored: u64, fingerprint: u64) -> bool {
-    stored == fingerprint || stored == mark_truncated(fingerprint)
+fn is_unchanged(stored_fingerprint: u64, fingerprint: u64) -> bool {
+    stored_fingerprint & !TRUNCATED_FLAG == fingerprint
 }
 
 struct Step<'a> {
@@ -160,14 +162,14 @@ impl Step<'_> {
 
     /// Hashes the indexed fields, so that an update of other fields costs no indexing.
     fn fingerprint(&self, doc: RawDoc<'_>) -> u64 {
-        doc.iter().filter(|it| self.index.definition.reads_field(it.key())).fold(
-            0,
-            |hash, field| {
-                let named =
-                    XxHash3_64::oneshot_with_seed(hash ^ u64::from(field.tag()), field.key_bytes());
-                XxHash3_64::oneshot_with_seed(named, field.value_bytes())
-            },
-        )
+        let indexed = doc.iter().filter(|it| self.index.definition.reads_field(it.key()));
+        let hash = indexed.fold(0, |hash, field| {
+            let named =
+                XxHash3_64::oneshot_with_seed(hash ^ u64::from(field.tag()), field.key_bytes());
+            XxHash3_64::oneshot_with_seed(named, field.value_bytes())
+        });
+        // Leave room for `TRUNCATED_FLAG`.
+        hash << 1
     }
 
     fn add(&mut self, key: &[u8], fingerprint: u64, doc: RawDoc<'_>) -> Result<()> {
@@ -185,8 +187,8 @@ impl Step<'_> {
         if extracted.is_truncated {
             self.index.truncated_documents.fetch_add(1, Ordering::Relaxed);
         }
-        let stored = if extracted.is_truncated { mark_truncated(fingerprint) } else { fingerprint };
-        builder.add(key, stored, extracted.entries)
+        let flags = if extracted.is_truncated { TRUNCATED_FLAG } else { 0 };
+        builder.add(key, fingerprint | flags, extracted.entries)
     }
 
     /// Brings one row up to date in the index. `doc` is `None` if the row was deleted.
@@ -205,6 +207,9 @@ impl Step<'_> {
             {
                 if fingerprint.is_some_and(|new| is_unchanged(old_fingerprint, new)) {
                     return Ok(());
+                }
+                if is_truncated(old_fingerprint) {
+                    self.index.truncated_documents.fetch_sub(1, Ordering::Relaxed);
                 }
                 part.set_row(old_doc, false);
                 break;
@@ -255,7 +260,7 @@ impl Step<'_> {
             });
             outcome = match unchanged {
                 Some((part, doc, old_fingerprint)) => {
-                    if old_fingerprint == mark_truncated(fingerprint) {
+                    if is_truncated(old_fingerprint) {
                         self.index.truncated_documents.fetch_add(1, Ordering::Relaxed);
                     }
                     part.set_row(doc, true);
