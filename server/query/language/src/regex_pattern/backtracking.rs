@@ -79,26 +79,47 @@ fn invalid_pattern(error: PcreError) -> CommandError {
 
 /// Measures the compiled classes of a pattern, because one range or escape can expand to many members.
 fn largest_class_members(regex: &Pcre, source: &str, flags: PatternFlags) -> Result<usize> {
-    // An item can end with a comment.
-    let ignore_case = may_ignore_case(source, flags);
-    let item_flags = PatternFlags { ignore_case, extended: true, ..flags };
-    let size_alone = |item: &str| Pcre::new(item, item_flags)?.size();
-
-    // `(*UCP)` and `(?xx)` change the meaning of a class.
-    let depends_on_context = source.starts_with("(*") || source.contains("xx");
+    let options = ClassOptions::possible_in(source, flags);
     let pattern_size = regex.size().map_err(invalid_pattern)?;
 
     let mut largest = 0;
     for item in regex.items(source).map_err(invalid_pattern)? {
-        if item.contains('[') {
+        if item.contains('[') && item.contains(']') {
             checkpoint()?;
-            let size = size_alone(item).ok().filter(|_| !depends_on_context);
-            largest = largest.max(size.unwrap_or(pattern_size));
+            largest = largest.max(options.compiled_size(item).unwrap_or(pattern_size));
         }
     }
 
-    let bitmap_class_size = size_alone("[abc]").map_err(invalid_pattern)?;
+    let bitmap_class_size = options.compiled_size("[abc]").map_err(invalid_pattern)?;
     Ok(largest.saturating_sub(bitmap_class_size) / MEMBER_BYTES_MIN)
+}
+
+/// The options that change the members of a class, and that may apply somewhere in a pattern.
+struct ClassOptions {
+    ignore_case: bool,
+    unicode_properties: bool,
+    ignore_spaces: bool,
+}
+
+impl ClassOptions {
+    fn possible_in(source: &str, flags: PatternFlags) -> ClassOptions {
+        ClassOptions {
+            ignore_case: may_ignore_case(source, flags),
+            unicode_properties: source.contains("(*UCP)"),
+            ignore_spaces: source.contains("xx"),
+        }
+    }
+
+    /// Returns the largest size that `item` can have as a pattern of its own.
+    fn compiled_size(&self, item: &str) -> Result<usize, PcreError> {
+        let verb = if self.unicode_properties { "(*UCP)" } else { "" };
+        let flags = PatternFlags { ignore_case: self.ignore_case, ..PatternFlags::default() };
+        let size_with = |options| Pcre::new(&format!("{verb}(?{options}){item}"), flags)?.size();
+
+        // An item can end with a comment, which needs at least `x`.
+        let size = size_with("x")?;
+        if self.ignore_spaces { Ok(size.max(size_with("xx")?)) } else { Ok(size) }
+    }
 }
 
 fn may_ignore_case(source: &str, flags: PatternFlags) -> bool {

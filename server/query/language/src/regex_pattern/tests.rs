@@ -280,6 +280,15 @@ fn classes_count_with_the_members_to_which_they_expand() {
     assert!(found(&commented, "i", &text.repeat(20)));
 }
 
+#[test]
+fn literals_do_not_count_as_class_members() {
+    let words = "(?!)word|".repeat(500);
+    let text = format!("end {}", "text ".repeat(100_000));
+    for (verb, alternative) in [("", "xxx"), ("(*UCP)", "x"), ("", r"\Q[spam]\E")] {
+        assert!(found(&format!(r"{verb}(?<![\w.])(?:{words}{alternative}|end)"), "i", &text));
+    }
+}
+
 /// MongoDB rejects them too, and this version of PCRE2 miscompiles some.
 #[test]
 fn lookbehinds_of_variable_length_are_rejected() {
