@@ -233,13 +233,23 @@ impl LogWindow {
         ApplyCost((time.as_nanos() as f64 / self.slowdown) as u64).min(QUEUED_COST_MAX)
     }
 
-    /// Returns the target size of a tenant's next entry. Usually that is the size of the window, but between another
-    /// tenant's oversized turns, such entries would get a tiny part of the log.
+    /// Returns the target size of a tenant's next entry.
     pub(super) fn entry_size(&self, tenant: Tenant) -> ApplyCost {
+        self.size().max(self.compensation(tenant))
+    }
+
+    /// Returns the least that a tenant's turn is worth, however small its entries are.
+    pub(super) fn turn_size(&self, tenant: Tenant, quantum: ApplyCost) -> ApplyCost {
+        self.size().min(quantum).max(self.compensation(tenant))
+    }
+
+    /// Returns how much a tenant may write at once between the oversized turns of others. With turns of the usual size,
+    /// it would get a tiny part of the log.
+    fn compensation(&self, tenant: Tenant) -> ApplyCost {
         let foreign = self.oversized.iter().filter(|turn| turn.tenant != tenant);
-        // With more than half, two writers could keep each other's entries large.
-        let halves = foreign.map(|turn| ApplyCost(turn.cost.0 / 2));
-        halves.fold(self.size(), ApplyCost::max).min(QUEUED_COST_MAX)
+        let largest = foreign.map(|turn| turn.cost).max().unwrap_or_default();
+        // With more than half, two writers could keep each other's turns large.
+        ApplyCost(largest.0 / 2).min(QUEUED_COST_MAX)
     }
 
     pub(super) fn has_room_for_turn(&self) -> bool {
@@ -366,6 +376,7 @@ mod tests {
         apply_contended_turn(&mut window, large, ApplyCost(40 * TURN.0));
         apply_contended_turn(&mut window, small, TURN);
         assert_eq!(window.entry_size(WRITER), ApplyCost(20 * TURN.0));
+        assert_eq!(window.turn_size(WRITER, TURN), ApplyCost(20 * TURN.0));
         assert_eq!(window.entry_size(large), window.size());
 
         apply_all(&mut window, 40 * MILLISECOND, Duration::ZERO);

@@ -3,7 +3,7 @@
 //! A command starts with one [`QUANTUM`] of credit, so a short one proposes its entries at once. A
 //! command that needs more is a bulk writer. It waits in a queue, in which tenants take turns, until it
 //! is first and the [`LogWindow`] has room. It then takes a [`LogTurn`], which pays for its next entry and
-//! is worth at least a quantum, or the whole window if that is smaller.
+//! is worth at least a quantum, or the whole window if that is smaller. The rest pays for further entries.
 //!
 //! A turn is held only while its writer waits for the sequencer's lock, and validates and proposes an entry. It
 //! is never held while waiting for a commit or a transaction. The queue therefore advances whenever the log does.
@@ -182,7 +182,7 @@ impl Sequencer {
         // Boxed to keep the future small for short writes.
         Box::pin(in_shared_queue(turn.wait(deadline))).await?;
 
-        let credit = cost.max(QUANTUM.min(self.window().size()));
+        let credit = cost.max(self.window().turn_size(turn.tenant, QUANTUM));
         turn.granted = Some(credit);
         *share.0.lock() = ShareState { credit, is_bulk: true, has_unused_turn: true };
         Ok(Some(turn))

@@ -103,12 +103,13 @@ fn entries_are_larger_between_the_expensive_entries_of_another_tenant() {
     let writers = [
         (expensive, documents(1, 1, 15 << 20)),
         (other, documents(0, 1, 0)),
-        (other, documents(2, 1000, 1000)),
+        // More than the largest batch of an insert, so that the turn must pay for two entries.
+        (other, documents(2, 2000, 100)),
         (expensive, documents(3, 1, 15 << 20)),
     ];
     let order = log_order_of_tenants(writers.into_iter());
 
-    assert_eq!(order.iter().position(|writer| *writer == 3), Some(1002));
+    assert_eq!(order.iter().position(|writer| *writer == 3), Some(2002));
 }
 
 #[test]
