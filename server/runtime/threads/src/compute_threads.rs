@@ -165,8 +165,9 @@ impl ComputeThreads {
         COMPUTATION.with_borrow_mut(|own| {
             let Some(permit) = &own.cpu_permit else { return };
             let now = thread_cpu_time();
-            if now.saturating_sub(own.checked_at) >= OVERRUN {
-                self.cpu_permits.report_overrun(permit.tenant());
+            let unchecked = now.saturating_sub(own.checked_at);
+            if unchecked >= OVERRUN {
+                self.cpu_permits.report_overrun(permit.tenant(), unchecked);
             }
             own.checked_at = now;
         });
