@@ -82,9 +82,13 @@ fn largest_class_members(regex: &Pcre, source: &str, flags: PatternFlags) -> Res
     let options = ClassOptions::possible_in(source, flags);
     let pattern_size = regex.size().map_err(invalid_pattern)?;
 
+    // A class starts its item, unless it follows an explicit callout.
+    let has_callouts = source.contains("(?C");
+    let may_be_class = |item: &str| (has_callouts || item.starts_with('[')) && item.contains(']');
+
     let mut largest = 0;
     for item in regex.items(source).map_err(invalid_pattern)? {
-        if item.contains('[') && item.contains(']') {
+        if may_be_class(item) {
             checkpoint()?;
             largest = largest.max(options.compiled_size(item).unwrap_or(pattern_size));
         }
@@ -106,7 +110,7 @@ impl ClassOptions {
         ClassOptions {
             ignore_case: may_ignore_case(source, flags),
             unicode_properties: source.contains("(*UCP)"),
-            ignore_spaces: source.contains("xx"),
+            ignore_spaces: inline_options(source).any(|letters| letters.contains("xx")),
         }
     }
 
@@ -123,7 +127,13 @@ impl ClassOptions {
 }
 
 fn may_ignore_case(source: &str, flags: PatternFlags) -> bool {
-    flags.ignore_case || (source.contains("(?") && source.contains('i'))
+    flags.ignore_case || inline_options(source).any(|letters| letters.contains('i'))
+}
+
+/// Returns the letters of everything that looks like the start of an option setting, such as `(?i)` or `(?^x:`.
+fn inline_options(source: &str) -> impl Iterator<Item = &str> {
+    let is_end = |c: char| !c.is_ascii_alphabetic() && c != '^';
+    source.split("(?").skip(1).filter_map(move |rest| rest.split(is_end).next())
 }
 
 /// Returns an upper bound on the code points in the case-insensitive ranges of a pattern.

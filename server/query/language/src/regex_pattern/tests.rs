@@ -269,6 +269,8 @@ fn classes_count_with_the_members_to_which_they_expand() {
     for source in [
         format!(r"(?i)(?=[{}\p{{L}}]*+)", "ɐ-ʞ".repeat(50)),
         format!(r"(?ixx)(?=[{}\p{{L}}]*+)", "ɐ - ʞ".repeat(50)),
+        format!(r"(?=(?^si)(?C1)(?#)[{}\p{{L}}]*+)", "ɐ-ʞ".repeat(50)),
+        format!(r"(?=(?#)\Q\E(?s)\E[{}]*+)", r"\p{Han}".repeat(1000)),
         format!(r"(*UCP)(?=[{}]*+)", r"\s".repeat(1000)),
         format!("(*CR)(?x)(?=[{}]*+ #\n(\r)", r"\p{Han}".repeat(1000)),
     ] {
@@ -284,7 +286,9 @@ fn classes_count_with_the_members_to_which_they_expand() {
 fn literals_do_not_count_as_class_members() {
     let words = "(?!)word|".repeat(500);
     let text = format!("end {}", "text ".repeat(100_000));
-    for (verb, alternative) in [("", "xxx"), ("(*UCP)", "x"), ("", r"\Q[spam]\E")] {
+    for (verb, alternative) in
+        [("", "xxx[^ ]"), ("(*UCP)", "x"), ("", r"\Q[spam]\E"), ("", "(z)(?#see [1])")]
+    {
         assert!(found(&format!(r"{verb}(?<![\w.])(?:{words}{alternative}|end)"), "i", &text));
     }
 }
