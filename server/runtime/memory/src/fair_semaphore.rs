@@ -7,28 +7,20 @@
 //! Equal turns are unfair if one tenant's are much longer, because it takes another tenant's permit in each gap between
 //! two turns. The permits of such an *overrunning* tenant therefore do not delay a tenant that holds none. That one gets
 //! an extra permit, and the kernel shares the CPUs between their threads.
-//!
-//! Each overrun adds to a debt that drains in real time, and a tenant is overrunning while it has one. The extra permits of
-//! such tenants are limited, but those with much larger debts do not count. One long step is therefore not punished like many.
 
 use crate::tenant::Tenant;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap};
-use std::iter::repeat_n;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// An overrun adds this multiple of its length to the tenant's debt.
-const DEBT_FACTOR: u32 = 40;
-const DEBT_MAX: Duration = Duration::from_secs(60);
+/// A tenant counts as overrunning for this long after an overrun was reported or presumed.
+const OVERRUN_PERIOD: Duration = Duration::from_secs(5);
 
-/// The debt for a presumed overrun, which an overloaded machine can also cause.
-const PRESUMED_DEBT: Duration = Duration::from_secs(1);
-
-/// The number of extra permits for overrunning tenants with similar debts.
-const EXTRA_PERMITS_MAX: usize = 8;
+/// Each extra permit takes a thread. Beside more overrunning tenants than this, all take turns.
+const EXTRA_PERMITS_MAX: usize = 128;
 
 /// How long permits are held, which determines whether one tenant may take all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +45,7 @@ struct State {
     clock: u64,
     /// When the queue last advanced or was empty.
     moved_at: Instant,
-    /// The overrunning tenants, and when the debt of each will have drained.
+    /// The overrunning tenants, and when each stops counting as such.
     overrunning: HashMap<Tenant, Instant>,
 }
 
@@ -107,7 +99,8 @@ impl FairSemaphore {
         let queue = state.tenants.entry(tenant).or_insert(empty);
         queue.waiting.insert(position, Waker::noop().clone());
 
-        grant_and_wake(state);
+        // Only the new request can have become eligible, and it needs no wake-up.
+        state.grant_next();
         PendingPermit(Some(FairPermit { semaphore: self.clone(), tenant, position }))
     }
 
@@ -129,12 +122,10 @@ impl FairSemaphore {
         grant_and_wake(state);
     }
 
-    /// Reports that `tenant` has kept a permit for `length`, which is much longer than a time slice.
-    pub fn report_overrun(&self, tenant: Tenant, length: Duration) {
+    /// Reports that `tenant` has kept a permit for much longer than a time slice.
+    pub fn report_overrun(&self, tenant: Tenant) {
         let mut state = self.0.lock();
-        let now = Instant::now();
-        let debt = state.debt(tenant, now) + length * DEBT_FACTOR;
-        state.overrunning.insert(tenant, now + debt.min(DEBT_MAX));
+        state.overrunning.insert(tenant, Instant::now() + OVERRUN_PERIOD);
         grant_and_wake(state);
     }
 
@@ -147,11 +138,9 @@ impl FairSemaphore {
             return;
         }
 
-        let presumed_until = Instant::now() + PRESUMED_DEBT;
-        for (tenant, _) in state.tenants.iter().filter(|(_, queue)| queue.held > 0) {
-            let expiry = state.overrunning.entry(*tenant).or_insert(presumed_until);
-            *expiry = presumed_until.max(*expiry);
-        }
+        let expiry = Instant::now() + OVERRUN_PERIOD;
+        let holders = state.tenants.iter().filter(|(_, queue)| queue.held > 0);
+        state.overrunning.extend(holders.map(|(tenant, _)| (*tenant, expiry)));
         grant_and_wake(guard);
     }
 
@@ -183,51 +172,28 @@ impl State {
         self.tenants.values().any(|queue| !queue.waiting.is_empty())
     }
 
-    fn debt(&self, tenant: Tenant, now: Instant) -> Duration {
-        self.overrunning.get(&tenant).map_or(Duration::ZERO, |drained| *drained - now)
-    }
-
-    /// Returns a debt for each permit that an overrunning tenant holds, smallest first.
-    fn debts_of_holders(&self, now: Instant) -> Vec<Duration> {
-        let for_each_permit = |tenant: &Tenant| {
-            let held = self.tenants.get(tenant).map_or(0, |queue| queue.held);
-            repeat_n(self.debt(*tenant, now), held)
-        };
-        let mut debts = Vec::from_iter(self.overrunning.keys().flat_map(for_each_permit));
-        debts.sort_unstable();
-        debts
-    }
-
-    /// Returns the tenant whose request is next, if it may have a permit.
-    fn next_tenant(&self, now: Instant) -> Option<Tenant> {
-        let debts = self.debts_of_holders(now);
-        if self.held - debts.len() >= self.permits {
+    /// Grants a permit to the next request, if it may have one, and returns its waker.
+    fn grant_next(&mut self) -> Option<Waker> {
+        let available = self.available();
+        let overrunning = self.overrunning.keys().filter_map(|tenant| self.tenants.get(tenant));
+        let held_by_overrunning: usize = overrunning.map(|queue| queue.held).sum();
+        let is_at_limit = self.held >= self.permits + EXTRA_PERMITS_MAX;
+        if self.held - held_by_overrunning >= self.permits || is_at_limit {
             return None;
         }
 
-        let last_allowed = debts.get(self.permits + EXTRA_PERMITS_MAX - 1);
-        let may_have_extra =
-            |tenant: Tenant| last_allowed.is_none_or(|last| 2 * self.debt(tenant, now) <= *last);
-
-        let available = self.available();
-        let eligible = self.tenants.iter().filter(|(tenant, queue)| {
-            !queue.waiting.is_empty()
-                && (available > 0 || (queue.held == 0 && may_have_extra(**tenant)))
-        });
-        let (tenant, queue) = eligible.min_by_key(|(_, queue)| (queue.held, queue.last_turn))?;
-        let must_leave_rest =
-            self.duration == PermitDuration::Unbounded && queue.held >= 3 * available;
-        (!must_leave_rest).then_some(*tenant)
-    }
-
-    /// Grants a permit to the next request, if it may have one, and returns its waker.
-    fn grant_next(&mut self) -> Option<Waker> {
-        let now = Instant::now();
-        let queue = self.tenants.get_mut(&self.next_tenant(now)?)?;
+        let eligible = self
+            .tenants
+            .values_mut()
+            .filter(|queue| !queue.waiting.is_empty() && (available > 0 || queue.held == 0));
+        let queue = eligible.min_by_key(|queue| (queue.held, queue.last_turn))?;
+        if self.duration == PermitDuration::Unbounded && queue.held >= 3 * available {
+            return None;
+        }
 
         self.held += 1;
         self.clock += 1;
-        self.moved_at = now;
+        self.moved_at = Instant::now();
         queue.held += 1;
         queue.last_turn = self.clock;
         queue.waiting.pop_first().map(|(_, waker)| waker)
@@ -292,9 +258,6 @@ mod tests {
     use crate::Tenant;
     use std::pin::Pin;
     use std::task::{Context, Waker};
-    use std::time::Duration;
-
-    const LONG_OVERRUN: Duration = Duration::from_secs(2);
 
     fn take_all(semaphore: &FairSemaphore, database: &str) -> Vec<FairPermit> {
         std::iter::from_fn(|| semaphore.try_acquire(Tenant::of_database(database))).collect()
@@ -333,42 +296,21 @@ mod tests {
             [semaphore.acquire(slow), semaphore.acquire(other), semaphore.acquire(other)];
         assert_eq!(semaphore.held_by(other), 0);
 
-        semaphore.report_overrun(slow, LONG_OVERRUN);
+        semaphore.report_overrun(slow);
         assert_eq!((semaphore.held_by(slow), semaphore.held_by(other)), (2, 1));
     }
 
     #[test]
-    fn extra_permits_are_limited_and_remain_available_to_other_tenants() {
+    fn overrunning_tenants_do_not_delay_each_other_up_to_a_limit() {
         let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);
-        let granted = |prefix: &str, is_overrunning: bool| {
-            let acquire = |number| {
-                let tenant = Tenant::of_database(&format!("{prefix}{number}"));
-                if is_overrunning {
-                    semaphore.report_overrun(tenant, LONG_OVERRUN);
-                }
-                semaphore.try_acquire(tenant)
-            };
-            Vec::from_iter((0..100).filter_map(acquire))
+        let overrun_and_acquire = |number: usize| {
+            let tenant = Tenant::of_database(&number.to_string());
+            semaphore.report_overrun(tenant);
+            semaphore.try_acquire(tenant)
         };
 
-        let slow = granted("slow", true);
-        assert_eq!(slow.len(), 2 + super::EXTRA_PERMITS_MAX);
-        assert_eq!(granted("other", false).len(), 2);
-    }
-
-    #[test]
-    fn short_overrun_does_not_queue_a_tenant_behind_long_ones() {
-        let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);
-        let overrun_and_acquire = |name: String, length| {
-            let tenant = Tenant::of_database(&name);
-            semaphore.report_overrun(tenant, length);
-            semaphore.acquire(tenant)
-        };
-        let slow = (0..20).map(|number| overrun_and_acquire(number.to_string(), LONG_OVERRUN));
-        let _slow = Vec::from_iter(slow);
-
-        let _other = overrun_and_acquire("other".to_owned(), LONG_OVERRUN / 20);
-        assert_eq!(semaphore.held_by(Tenant::of_database("other")), 1);
+        let granted = Vec::from_iter((0..1000).map_while(overrun_and_acquire));
+        assert_eq!(granted.len(), 2 + super::EXTRA_PERMITS_MAX);
     }
 
     #[test]

@@ -165,9 +165,8 @@ impl ComputeThreads {
         COMPUTATION.with_borrow_mut(|own| {
             let Some(permit) = &own.cpu_permit else { return };
             let now = thread_cpu_time();
-            let unchecked = now.saturating_sub(own.checked_at);
-            if unchecked >= OVERRUN {
-                self.cpu_permits.report_overrun(permit.tenant(), unchecked);
+            if now.saturating_sub(own.checked_at) >= OVERRUN {
+                self.cpu_permits.report_overrun(permit.tenant());
             }
             own.checked_at = now;
         });
