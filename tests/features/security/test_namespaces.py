@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from deployment import PASSWORD, VIEWS, Deployment, Document, secret
+from deployment import PASSWORD, VIEWS, Deployment, Document, grant, on_cluster, secret
 from pymongo.errors import OperationFailure
 
 UNAUTHORIZED, INVALID_NAMESPACE, USER_WRITES_BLOCKED, DUPLICATE_KEY = 13, 73, 371, 11000
+UUID_IN_USE = 40655
 ONE = {"$documents": [{"_id": 1}]}
 
 
@@ -41,6 +42,23 @@ def test_a_source_stage_does_not_open_the_documents(deployment: Deployment, stag
         for source in ("$collStats", "$indexStats", "$planCacheStats"):
             command = aggregate(1, ONE, through(stage, name, {source: {}}))
             assert not deployment.secrets_in(run(deployment.client("statistician")[database], command))
+
+
+def test_a_uuid_does_not_move_a_collection_to_a_readable_name(deployment: Deployment) -> None:
+    root = deployment.root
+    privileges = [on_cluster("applyOps", "useUUID", "forceUUID")]
+    privileges += [grant(database, "moved", ["createCollection", "insert", "find"]) for database in ("app", "other")]
+    root.admin.command("createRole", "mover", privileges=privileges, roles=[])
+    root.admin.command("createUser", "mover", pwd=PASSWORD, roles=["mover"])
+    try:
+        uuid = next(root.app.list_collections(filter={"name": "secret"}))["info"]["uuid"]
+        for database, code in [("app", UNAUTHORIZED), ("other", UUID_IN_USE)]:
+            create = {"op": "c", "ns": f"{database}.$cmd", "ui": uuid, "o": {"create": "moved"}}
+            assert run(deployment.client("mover").admin, {"applyOps": [create]}).get("code") == code
+        assert "secret" in root.app.list_collection_names()
+    finally:
+        root.admin.command("dropUser", "mover")
+        root.admin.command("dropRole", "mover")
 
 
 def test_a_view_of_statistics_does_not_open_the_documents(deployment: Deployment) -> None:

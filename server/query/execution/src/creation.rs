@@ -59,8 +59,7 @@ pub async fn create_collection_within(
         .await
 }
 
-/// Creates a collection with a specific UUID. If a collection already has that UUID, renames it
-/// instead.
+/// Creates a collection with a specific UUID. Fails if a collection of another name has that UUID.
 pub async fn create_with_uuid(
     deadline: &CommitDeadline,
     sequencer: &Sequencer,
@@ -73,15 +72,12 @@ pub async fn create_with_uuid(
             if let Some(existing) = catalog.find(&new.namespace) {
                 return Ok((Vec::new(), Creation::Exists(existing.clone())));
             }
-            let effects = match catalog.collections().find(|other| other.uuid == uuid) {
-                Some(other) => vec![Effect::RenameCollection {
-                    id: other.id,
-                    to: new.namespace.clone(),
-                    drop_target: None,
-                }],
-                None => creation_with_indexes(catalog, uuid, new)?,
-            };
-            Ok((effects, Creation::Created))
+            if catalog.collections().any(|other| other.uuid == uuid) {
+                let message =
+                    format!("the UUID for {} belongs to another collection", new.namespace);
+                return Err(CommandError::location(40_655, message));
+            }
+            Ok((creation_with_indexes(catalog, uuid, new)?, Creation::Created))
         })
         .await
 }

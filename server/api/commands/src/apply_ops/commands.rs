@@ -27,6 +27,31 @@ const COMMANDS: &[(&str, &[Code])] = &[
 ];
 
 pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) -> Result<()> {
+    if let Some(rename) = implied_rename(context, change) {
+        let rename = CatalogOperation { database: change.database, uuid: None, o: rename.as_raw() };
+        run_command(context, &rename).await?;
+    }
+    run_command(context, change).await
+}
+
+/// Returns the rename that a `create` implies if another collection of its database has its UUID. It is authorised and
+/// audited like any other rename.
+fn implied_rename(context: &Context<'_>, change: &CatalogOperation<'_>) -> Option<DocBuf> {
+    let uuid = change.uuid?;
+    let name = change.o.nth(0).filter(|first| first.key() == "create")?.value().as_str()?;
+    let catalog = context.group().documents.catalog();
+    if catalog.find_by_name(change.database, name).is_some() {
+        return None;
+    }
+
+    let source = catalog.collections_of(change.database).find(|source| source.uuid == uuid)?;
+    let mut command = DocBuilder::new();
+    command.append_str("renameCollection", &source.namespace.to_string());
+    command.append_str("to", &format!("{}.{name}", change.database));
+    Some(command.finish())
+}
+
+async fn run_command(context: &Context<'_>, change: &CatalogOperation<'_>) -> Result<()> {
     let name = change.o.nth(0).map_or("", |first| first.key());
     let Some((name, done)) = COMMANDS.iter().find(|(known, _)| *known == name) else {
         return Err(unsupported(format!(

@@ -71,6 +71,16 @@ fn replayed_oplog_reproduces_database() {
 }
 
 #[test]
+fn create_takes_no_collection_from_another_database() {
+    let rig = Rig::new();
+    let create = |namespace| doc! {"op": "c", "ns": namespace, "ui": uuid(7), "o": {"create": "c"}};
+    rig.ok("admin", apply(&[create("db.$cmd")]));
+
+    assert_eq!(rig.rejected("admin", apply(&[create("other.$cmd")])).0, 40_655);
+    assert_eq!(first_batch(&rig.ok("db", doc! {"listCollections": 1})).len(), 1);
+}
+
+#[test]
 fn create_preserves_collection_uuid() {
     let rig = Rig::new();
     let create = |name: &str, id: u8| {

@@ -231,7 +231,7 @@ impl SourceFollower<'_> {
         let Some(Bson::Binary(uuid)) = &definition.uuid else { return create };
 
         // An outdated copy under another name may still have the UUID. `applyOps` would rename that
-        // copy instead of creating a collection, so use a new UUID.
+        // copy or fail, so use a new UUID.
         if self.local.catalog().collections().any(|other| other.uuid == *uuid.bytes) {
             return create;
         }
