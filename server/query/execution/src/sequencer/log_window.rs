@@ -247,7 +247,7 @@ impl LogWindow {
     /// it would get a tiny part of the log.
     fn compensation(&self, tenant: Tenant) -> ApplyCost {
         let foreign = self.oversized.iter().filter(|turn| turn.tenant != tenant);
-        let largest = foreign.map(|turn| turn.cost).max().unwrap_or_default();
+        let largest = foreign.map(|turn| turn.cost).fold(ApplyCost(0), ApplyCost::max);
         // With more than half, two writers could keep each other's turns large.
         ApplyCost(largest.0 / 2).min(QUEUED_COST_MAX)
     }
