@@ -6,6 +6,9 @@
 //! only one for each worker enters Tokio's queue. Other tenants then wait for about one step, whatever
 //! code it runs. A congested tenant still gets all the CPU time that the others leave.
 //!
+//! The workers can be full although no tenant uses much CPU time, because there are many, or the workers get little. Long
+//! steps therefore also add their elapsed time to a shared debt, which makes all tenants congested.
+//!
 //! A step is one poll of a connection's task, so [`WorkerAdmission::run`] covers whatever wakes it. A connection
 //! may also continue without waiting for anything, as with pipelined requests or an exhaust cursor. It therefore
 //! calls [`WorkerAdmission::continue_for`] before each piece of work, which ends the step if necessary.
@@ -43,6 +46,9 @@ const DEBT_FACTOR: u32 = 4;
 const CONGESTED_DEBT: Duration = Duration::from_millis(50);
 const DEBT_MAX: Duration = Duration::from_secs(1);
 
+/// This is small, so that one tenant's first long step affects the others only briefly.
+const SHARED_DEBT_MAX: Duration = Duration::from_millis(100);
+
 /// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
 const BLOCKING_STEP: Duration = Duration::from_millis(100);
 const BLOCKING_PERIOD: Duration = Duration::from_secs(5);
@@ -61,6 +67,9 @@ pub struct WorkerAdmission {
     created: Instant,
     /// When each debt will have drained, in microseconds since `created`.
     drained_at: [AtomicU64; SLOTS],
+    /// The same for the debt of the steps that did not wait for a turn.
+    shared_drained_at: AtomicU64,
+    shared_debt_max: Duration,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
 }
@@ -200,6 +209,8 @@ impl WorkerAdmission {
             blocking_turns: FairSemaphore::new(all_but_one(workers), PermitDuration::TimeSlice),
             created: Instant::now(),
             drained_at: [const { AtomicU64::new(0) }; SLOTS],
+            shared_drained_at: AtomicU64::new(0),
+            shared_debt_max: SHARED_DEBT_MAX,
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
@@ -305,11 +316,12 @@ impl WorkerAdmission {
             return;
         }
 
-        // Concurrent updates may lose a step, which does no harm.
         let uncharged = cpu_time.saturating_sub(step.charged);
-        let debt = (self.debt(step.tenant) + uncharged * DEBT_FACTOR).min(DEBT_MAX);
-        let drained_at = self.created.elapsed() + debt;
-        self.slot(step.tenant).store(drained_at.as_micros() as u64, Ordering::Relaxed);
+        let has_bypassed = step.admitted.is_none() && self.debt(step.tenant) < CONGESTED_DEBT;
+        if has_bypassed && !step.has_left_worker {
+            self.add_debt(&self.shared_drained_at, step.started.elapsed(), self.shared_debt_max);
+        }
+        self.add_debt(self.slot(step.tenant), uncharged, DEBT_MAX);
         STEP.set(Some(Step { charged: cpu_time, ..step }));
 
         if cpu_time >= BLOCKING_STEP && !step.has_left_worker {
@@ -319,8 +331,15 @@ impl WorkerAdmission {
         }
     }
 
+    /// Concurrent updates may lose a step, which does no harm.
+    fn add_debt(&self, drained_at: &AtomicU64, length: Duration, debt_max: Duration) {
+        let debt = (self.time_until(drained_at) + length * DEBT_FACTOR).min(debt_max);
+        drained_at.store((self.created.elapsed() + debt).as_micros() as u64, Ordering::Relaxed);
+    }
+
     fn is_congested(&self, tenant: Tenant) -> bool {
-        self.debt(tenant) >= CONGESTED_DEBT || self.is_blocking(tenant)
+        let debt = self.debt(tenant).max(self.time_until(&self.shared_drained_at));
+        debt >= CONGESTED_DEBT || self.is_blocking(tenant)
     }
 
     fn is_blocking(&self, tenant: Tenant) -> bool {
@@ -347,8 +366,8 @@ impl WorkerAdmission {
 #[cfg(test)]
 mod tests {
     use super::{
-        BLOCKING_STEP, CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WORKERS,
-        WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
+        BLOCKING_STEP, CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP,
+        SHARED_DEBT_MAX, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
@@ -385,7 +404,9 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let _timers = runtime.enter();
 
-        let admission = WorkerAdmission::new(0);
+        // On a busy machine, any step could cause a shared debt.
+        let admission =
+            WorkerAdmission { shared_debt_max: Duration::ZERO, ..WorkerAdmission::new(0) };
         let client = Client::new(1, None);
         let task = pin!(task(&admission, &client));
         let mut admitted = pin!(admission.run(&client, task));
@@ -398,11 +419,39 @@ mod tests {
         let client = Client::new(1, None);
         admission.measure(&client, None, || std::thread::sleep(2 * CONGESTED_DEBT));
         admission.measure(&client, None, || exclude_from_step(|| compute(DEBT_MAX / 4)));
-        assert!(!admission.is_congested(HOSTILE));
+        assert!(admission.debt(HOSTILE) < CONGESTED_DEBT);
 
         admission.measure(&client, None, || compute(DEBT_MAX / 4));
         assert!(admission.is_congested(HOSTILE));
+        std::thread::sleep(SHARED_DEBT_MAX - CONGESTED_DEBT);
         assert!(!admission.is_congested(OTHER));
+    }
+
+    #[test]
+    fn tenants_with_small_shares_are_congested_together() {
+        let admission = WorkerAdmission::new(1);
+        let is_congested_after_step = |number: u32| {
+            let client = Client::new(1, None);
+            client.note_tenant(Tenant::of_database(&number.to_string()));
+            admission.measure(&client, None, || compute(CONGESTED_DEBT / 5));
+            admission.is_congested(OTHER)
+        };
+
+        assert!((0..3000).any(is_congested_after_step));
+    }
+
+    #[test]
+    fn preempted_steps_congest_all_tenants() {
+        let admission = WorkerAdmission::new(1);
+        let is_congested_after_step = |_| {
+            admission.measure(&Client::new(1, None), None, || {
+                compute(10 * LONG_STEP);
+                std::thread::sleep(CONGESTED_DEBT);
+            });
+            admission.is_congested(OTHER)
+        };
+
+        assert!((0..100).any(is_congested_after_step));
     }
 
     #[test]
