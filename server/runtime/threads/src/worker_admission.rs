@@ -7,7 +7,8 @@
 //! code it runs. A congested tenant still gets all the CPU time that the others leave.
 //!
 //! The workers can be full although no tenant uses much CPU time, because there are many, or the workers get little. Long
-//! steps therefore also add their elapsed time to a shared debt, which makes all tenants congested.
+//! steps therefore also add their elapsed time to a shared debt. While that is high, the workers are *busy*, and much
+//! less CPU time makes a tenant congested.
 //!
 //! A step is one poll of a connection's task, so [`WorkerAdmission::run`] covers whatever wakes it. A connection
 //! may also continue without waiting for anything, as with pipelined requests or an exhaust cursor. It therefore
@@ -44,10 +45,11 @@ const EXPENSIVE_ANONYMOUS_STEP: Duration = Duration::from_millis(2);
 /// therefore grows if such steps use more than a quarter of a CPU.
 const DEBT_FACTOR: u32 = 4;
 const CONGESTED_DEBT: Duration = Duration::from_millis(50);
-const DEBT_MAX: Duration = Duration::from_secs(1);
+const DEBT_MAX: Duration = Duration::from_secs(5);
 
-/// This is small, so that one tenant's first long step affects the others only briefly.
-const SHARED_DEBT_MAX: Duration = Duration::from_millis(100);
+/// While the workers are busy, a hundredth of a CPU makes a tenant congested.
+const BUSY_DEBT_FACTOR: u32 = 100;
+const SHARED_DEBT_MAX: Duration = Duration::from_secs(1);
 
 /// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
 const BLOCKING_STEP: Duration = Duration::from_millis(100);
@@ -67,9 +69,8 @@ pub struct WorkerAdmission {
     created: Instant,
     /// When each debt will have drained, in microseconds since `created`.
     drained_at: [AtomicU64; SLOTS],
-    /// The same for the debt of the steps that did not wait for a turn.
+    /// The same for the debt of all long steps together.
     shared_drained_at: AtomicU64,
-    shared_debt_max: Duration,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
 }
@@ -210,7 +211,6 @@ impl WorkerAdmission {
             created: Instant::now(),
             drained_at: [const { AtomicU64::new(0) }; SLOTS],
             shared_drained_at: AtomicU64::new(0),
-            shared_debt_max: SHARED_DEBT_MAX,
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
@@ -317,11 +317,12 @@ impl WorkerAdmission {
         }
 
         let uncharged = cpu_time.saturating_sub(step.charged);
-        let has_bypassed = step.admitted.is_none() && self.debt(step.tenant) < CONGESTED_DEBT;
-        if has_bypassed && !step.has_left_worker {
-            self.add_debt(&self.shared_drained_at, step.started.elapsed(), self.shared_debt_max);
+        let factor = if self.are_workers_busy() { BUSY_DEBT_FACTOR } else { DEBT_FACTOR };
+        self.add_debt(self.slot(step.tenant), uncharged * factor, DEBT_MAX);
+        if !step.has_left_worker {
+            let debt = step.started.elapsed() * DEBT_FACTOR;
+            self.add_debt(&self.shared_drained_at, debt, SHARED_DEBT_MAX);
         }
-        self.add_debt(self.slot(step.tenant), uncharged, DEBT_MAX);
         STEP.set(Some(Step { charged: cpu_time, ..step }));
 
         if cpu_time >= BLOCKING_STEP && !step.has_left_worker {
@@ -332,14 +333,17 @@ impl WorkerAdmission {
     }
 
     /// Concurrent updates may lose a step, which does no harm.
-    fn add_debt(&self, drained_at: &AtomicU64, length: Duration, debt_max: Duration) {
-        let debt = (self.time_until(drained_at) + length * DEBT_FACTOR).min(debt_max);
+    fn add_debt(&self, drained_at: &AtomicU64, added: Duration, debt_max: Duration) {
+        let debt = (self.time_until(drained_at) + added).min(debt_max);
         drained_at.store((self.created.elapsed() + debt).as_micros() as u64, Ordering::Relaxed);
     }
 
+    fn are_workers_busy(&self) -> bool {
+        self.time_until(&self.shared_drained_at) >= CONGESTED_DEBT
+    }
+
     fn is_congested(&self, tenant: Tenant) -> bool {
-        let debt = self.debt(tenant).max(self.time_until(&self.shared_drained_at));
-        debt >= CONGESTED_DEBT || self.is_blocking(tenant)
+        self.debt(tenant) >= CONGESTED_DEBT || self.is_blocking(tenant)
     }
 
     fn is_blocking(&self, tenant: Tenant) -> bool {
@@ -404,9 +408,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let _timers = runtime.enter();
 
-        // On a busy machine, any step could cause a shared debt.
-        let admission =
-            WorkerAdmission { shared_debt_max: Duration::ZERO, ..WorkerAdmission::new(0) };
+        let admission = WorkerAdmission::new(0);
         let client = Client::new(1, None);
         let task = pin!(task(&admission, &client));
         let mut admitted = pin!(admission.run(&client, task));
@@ -417,41 +419,34 @@ mod tests {
     fn only_computing_congests_a_tenant() {
         let admission = WorkerAdmission::new(1);
         let client = Client::new(1, None);
-        admission.measure(&client, None, || std::thread::sleep(2 * CONGESTED_DEBT));
-        admission.measure(&client, None, || exclude_from_step(|| compute(DEBT_MAX / 4)));
-        assert!(admission.debt(HOSTILE) < CONGESTED_DEBT);
+        admission.measure(&client, None, || {
+            std::thread::sleep(2 * CONGESTED_DEBT);
+            exclude_from_step(|| compute(DEBT_MAX / 20));
+        });
+        assert!(!admission.is_congested(HOSTILE));
 
-        admission.measure(&client, None, || compute(DEBT_MAX / 4));
+        admission.measure(&client, None, || compute(DEBT_MAX / 20));
         assert!(admission.is_congested(HOSTILE));
-        std::thread::sleep(SHARED_DEBT_MAX - CONGESTED_DEBT);
         assert!(!admission.is_congested(OTHER));
     }
 
     #[test]
-    fn tenants_with_small_shares_are_congested_together() {
+    fn tenant_with_a_small_share_is_congested_while_the_workers_are_busy() {
         let admission = WorkerAdmission::new(1);
         let is_congested_after_step = |number: u32| {
             let client = Client::new(1, None);
             client.note_tenant(Tenant::of_database(&number.to_string()));
-            admission.measure(&client, None, || compute(CONGESTED_DEBT / 5));
-            admission.is_congested(OTHER)
-        };
-
-        assert!((0..3000).any(is_congested_after_step));
-    }
-
-    #[test]
-    fn preempted_steps_congest_all_tenants() {
-        let admission = WorkerAdmission::new(1);
-        let is_congested_after_step = |_| {
-            admission.measure(&Client::new(1, None), None, || {
-                compute(10 * LONG_STEP);
+            admission.measure(&client, None, || {
+                compute(CONGESTED_DEBT / 10);
+                // As if the step were preempted.
                 std::thread::sleep(CONGESTED_DEBT);
             });
-            admission.is_congested(OTHER)
+            admission.is_congested(client.last_tenant())
         };
 
-        assert!((0..100).any(is_congested_after_step));
+        assert!(!is_congested_after_step(0));
+        assert!((1..100).any(is_congested_after_step));
+        assert!(!admission.is_congested(OTHER));
     }
 
     #[test]
@@ -487,7 +482,7 @@ mod tests {
     #[test]
     fn step_is_charged_once_before_it_hands_off_the_worker() {
         WORKERS.measure(&Client::new(1, None), None, || {
-            compute(DEBT_MAX / 100);
+            compute(DEBT_MAX / 500);
             for _ in 0..100 {
                 hand_off_worker(|| assert!(was_charged(&WORKERS, HOSTILE)));
             }
