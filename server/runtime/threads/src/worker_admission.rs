@@ -370,8 +370,8 @@ impl WorkerAdmission {
 #[cfg(test)]
 mod tests {
     use super::{
-        BLOCKING_STEP, CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP,
-        SHARED_DEBT_MAX, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
+        BLOCKING_STEP, CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WORKERS,
+        WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
