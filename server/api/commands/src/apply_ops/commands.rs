@@ -27,11 +27,18 @@ const COMMANDS: &[(&str, &[Code])] = &[
 ];
 
 pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) -> Result<()> {
+    if let Some(command) = for_time_series(context, change) {
+        return run_command(context, &by_name(change.database, &command)).await;
+    }
     if let Some(rename) = implied_rename(context, change) {
-        let rename = CatalogOperation { database: change.database, uuid: None, o: rename.as_raw() };
-        run_command(context, &rename).await?;
+        run_command(context, &by_name(change.database, &rename)).await?;
     }
     run_command(context, change).await
+}
+
+/// Returns an operation that identifies its collection only by the name in `command`.
+fn by_name<'a>(database: &'a str, command: &'a DocBuf) -> CatalogOperation<'a> {
+    CatalogOperation { database, uuid: None, o: command.as_raw() }
 }
 
 /// Returns the rename that a `create` implies if another collection of its database has its UUID. It is authorised and
@@ -60,13 +67,6 @@ async fn run_command(context: &Context<'_>, change: &CatalogOperation<'_>) -> Re
         )));
     };
     let command = context.server.commands().find(name).ok_or_else(|| unsupported(*name))?;
-    let on_series = for_time_series(context, change, name);
-    let on_series = on_series.as_ref().map(|o| CatalogOperation {
-        database: change.database,
-        uuid: None,
-        o: o.as_raw(),
-    });
-    let change = on_series.as_ref().unwrap_or(change);
     if targets_dropped_collection(context, change, name) {
         return Ok(());
     }
@@ -101,12 +101,10 @@ async fn run_command(context: &Context<'_>, change: &CatalogOperation<'_>) -> Re
 
 /// Rewrites a command on a time series' buckets collection to target the time series by name,
 /// because a dump does not preserve its UUID.
-fn for_time_series(
-    context: &Context<'_>,
-    change: &CatalogOperation<'_>,
-    name: &str,
-) -> Option<DocBuf> {
-    let series = change.o.nth(0)?.value().as_str()?.strip_prefix(SYSTEM_BUCKETS)?;
+fn for_time_series(context: &Context<'_>, change: &CatalogOperation<'_>) -> Option<DocBuf> {
+    let first = change.o.nth(0)?;
+    let name = first.key();
+    let series = first.value().as_str()?.strip_prefix(SYSTEM_BUCKETS)?;
     if name == "create" {
         return Some(change.o.into());
     }

@@ -81,6 +81,19 @@ fn create_takes_no_collection_from_another_database() {
 }
 
 #[test]
+fn create_of_an_existing_time_series_changes_nothing() {
+    let rig = Rig::primary();
+    rig.ok("db", doc! {"create": "series", "timeseries": {"timeField": "t"}});
+    let filter = doc! {"o.create": "system.buckets.series"};
+    let creation = first_batch(&rig.ok("local", doc! {"find": "oplog.rs", "filter": filter}));
+    assert!(creation[0].contains_key("ui"));
+
+    let before = rig.ok("db", doc! {"listCollections": 1});
+    rig.ok("admin", apply(&creation));
+    assert_eq!(first_batch(&rig.ok("db", doc! {"listCollections": 1})), first_batch(&before));
+}
+
+#[test]
 fn create_preserves_collection_uuid() {
     let rig = Rig::new();
     let create = |name: &str, id: u8| {
