@@ -329,7 +329,7 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
 
         with tenant.server.client(username="victim", password="secret", authSource="other") as client:
             client.other.command("ping")
-            assert sum(login.done() for login in logins) < attackers / 2
+            assert sum(login.done() for login in logins) < attackers / 4
         for login in logins:
             login.result()
 

@@ -30,7 +30,16 @@ pub(super) struct LoginAttempt<'a> {
     user: UserName,
     mechanism: &'static str,
     source: LoginSource,
-    is_accepted: bool,
+    state: AttemptState,
+}
+
+#[derive(Clone, Copy)]
+enum AttemptState {
+    /// The attempt holds a token of the login queue.
+    Unverified,
+    /// The credential is valid and the token has been refunded, but the login can still fail.
+    Verified,
+    Accepted,
 }
 
 impl<'a> LoginAttempt<'a> {
@@ -65,7 +74,14 @@ impl<'a> LoginAttempt<'a> {
             }
         }
 
-        Ok(LoginAttempt { security, client, user, mechanism, source, is_accepted: false })
+        let state = AttemptState::Unverified;
+        Ok(LoginAttempt { security, client, user, mechanism, source, state })
+    }
+
+    /// Refunds the token, so that other logins do not wait while this user's roles are resolved.
+    fn mark_verified(&mut self) {
+        self.security.access.logins.lock().refund_token();
+        self.state = AttemptState::Verified;
     }
 
     /// Accepts a verified credential, and returns the user's rights. Fails if the user does not exist
@@ -80,6 +96,7 @@ impl<'a> LoginAttempt<'a> {
         }
 
         self.user = user.clone();
+        self.mark_verified();
 
         // Large roles take long to resolve, and must not use the CPU share of the other logins. The database's own
         // share may be exhausted, so its logins have a separate one.
@@ -100,13 +117,14 @@ impl<'a> LoginAttempt<'a> {
             .filter(|rights| rights.shared.get().admit(peer_addresses(self.client)))
             .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;
 
-        self.is_accepted = true;
+        self.state = AttemptState::Accepted;
         Ok(rights)
     }
 
     /// Accepts the verified credential of a replica set member, whose rights never change.
     pub(super) fn accept_member(mut self) -> LoginRights {
-        self.is_accepted = true;
+        self.mark_verified();
+        self.state = AttemptState::Accepted;
         LoginRights::permanent(MemberKeys::rights())
     }
 
@@ -142,10 +160,14 @@ impl<'a> LoginAttempt<'a> {
 impl Drop for LoginAttempt<'_> {
     fn drop(&mut self) {
         let mut queue = self.security.access.logins.lock();
-        if self.is_accepted {
-            queue.record_success(self.source);
-        } else {
-            queue.record_failure(self.source);
+        match self.state {
+            AttemptState::Accepted => queue.record_success(self.source),
+            AttemptState::Unverified => queue.record_failure(self.source),
+            AttemptState::Verified => {
+                let rate = self.security.parameters.failed_logins_per_second();
+                queue.revoke_refund(rate, Instant::now());
+                queue.record_failure(self.source);
+            }
         }
     }
 }

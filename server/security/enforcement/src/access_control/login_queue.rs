@@ -1,11 +1,11 @@
 //! Limits the rate of failed logins, without rejecting any client. See design record 0025.
 //!
-//! A login takes a token before its credential is verified, and the token is refunded on success.
+//! A login takes a token before its credential is verified, and the token is refunded if it is valid.
 //! The bucket therefore limits only failures. While it is empty, logins wait. An attacker can exploit
 //! any single order, so the queue changes to the next [`QueueOrder`] after each failure. A login waits
 //! at most three times as long as in the order that suits it best.
 //!
-//! **Invariant:** the first waiter is notified after every change, and only it takes tokens. The
+//! **Invariant:** the first waiter is notified after every change, and no other waiter takes tokens. The
 //! queue has at most one entry per connection.
 
 mod familiar_clients;
@@ -57,6 +57,10 @@ fn network(address: IpAddr) -> IpAddr {
         }
         address => address,
     }
+}
+
+fn token_rate(failures_per_second: f64) -> TokenRate {
+    TokenRate { per_second: failures_per_second, burst_seconds: BURST_SECONDS }
 }
 
 /// Identifies a waiting login by its logical time of arrival.
@@ -177,7 +181,7 @@ impl LoginQueue {
         if self.order.first().is_none_or(|first| first.id != id) {
             return LoginTurn::Queued;
         }
-        let rate = TokenRate { per_second: failures_per_second, burst_seconds: BURST_SECONDS };
+        let rate = token_rate(failures_per_second);
         if self.tokens.take(rate, now, false) == TakenToken::Now {
             self.leave(id);
             return LoginTurn::Granted;
@@ -195,11 +199,21 @@ impl LoginQueue {
         }
     }
 
-    /// Refunds the token of a successful login, and makes its source familiar.
-    pub(super) fn record_success(&mut self, source: LoginSource) {
-        self.familiar.insert(source);
+    /// Refunds the token of a login whose credential is valid.
+    pub(super) fn refund_token(&mut self) {
         self.tokens.refund();
         self.notify_first();
+    }
+
+    /// Takes a token for a login that has failed after its refund, unless none is left. A debt would let many slow
+    /// logins block all others by failing together.
+    pub(super) fn revoke_refund(&mut self, failures_per_second: f64, now: Instant) {
+        self.tokens.take(token_rate(failures_per_second), now, false);
+    }
+
+    /// Makes the source of a successful login familiar.
+    pub(super) fn record_success(&mut self, source: LoginSource) {
+        self.familiar.insert(source);
     }
 
     /// Moves the logins that resemble a failed one backwards. This visits all waiters, but runs at

@@ -30,6 +30,7 @@ fn failures_before(
         assert_eq!(queue.poll(first, RATE, now), LoginTurn::Granted);
 
         if pool.remove(&first) {
+            queue.refund_token();
             queue.record_success(source);
         } else {
             queue.record_failure(source);
@@ -61,6 +62,22 @@ fn failures_are_limited_across_addresses_and_disconnects() {
 
     assert_eq!(guesses, 105);
     assert!(queue.waiters.is_empty() && queue.order.is_empty());
+}
+
+#[test]
+fn failures_after_a_refund_take_the_remaining_tokens_but_leave_no_debt() {
+    let mut queue = LoginQueue::default();
+    let now = Instant::now();
+    for _ in 0..100 {
+        let id = queue.join(source(1, 1, 1), Arc::default());
+        assert_eq!(queue.poll(id, RATE, now), LoginTurn::Granted);
+        queue.refund_token();
+    }
+    (0..100).for_each(|_| queue.revoke_refund(RATE, now));
+
+    let id = queue.join(source(0, 0, 0), Arc::default());
+    assert!(matches!(queue.poll(id, RATE, now), LoginTurn::After(_)));
+    assert_eq!(queue.poll(id, RATE, now + TOKEN_INTERVAL), LoginTurn::Granted);
 }
 
 #[test]
