@@ -31,6 +31,11 @@ ROCKSDB_LIB_DIR ?= $(shell PATH="$(PATH)" QUIRE_CACHE="$(QUIRE_CACHE)" QUIRE_TOO
 export ROCKSDB_LIB_DIR
 export ROCKSDB_STATIC := 1
 
+# Cargo ignores the flags in .cargo/config.toml if this variable is set.
+ifneq ($(origin RUSTFLAGS),undefined)
+override export RUSTFLAGS := $(if $(filter tokio_unstable,$(RUSTFLAGS)),,--cfg tokio_unstable) $(RUSTFLAGS)
+endif
+
 # Some ARM kernels use 64 KiB pages, and jemalloc supports no page size above the one it was built for.
 ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE := 16

@@ -55,8 +55,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/runtime/logging/src/writer.rs", 1, "the server log"),
     ("server/runtime/process/src/shutdown.rs", 1, "waits for the end of standard input"),
     ("server/runtime/threads/src/compute_threads.rs", 2, "the scheduler"),
-    ("server/runtime/threads/src/spare_workers.rs", 3, "blocks a spare worker; empty tasks that drain its queue"),
-    ("server/runtime/threads/src/worker_admission.rs", 1, "an empty task that makes another one stealable"),
+    ("server/runtime/threads/src/spare_workers.rs", 2, "blocks a spare worker; an empty task that drains its queue"),
     ("storage/log/src/segments/preallocator.rs", 1, "part of the Raft log, which joins the thread"),
 ];
 

@@ -64,9 +64,8 @@ pub(crate) fn serve(mut settings: Settings) -> Result<(), FatalError> {
     settings.storage.cache_bytes = memory_limit::cache_bytes(&settings);
 
     let runtime = start_runtime(
-        Builder::new_multi_thread()
+        spare_workers::runtime_builder()
             .thread_name("worker")
-            .worker_threads(spare_workers::total_count())
             .max_blocking_threads(quire_threads::disk_waits::BLOCKING_THREADS_MAX),
     )?;
     let http_runtime =

@@ -129,6 +129,27 @@ def test_steps_below_the_stall_threshold_leave_a_worker_free() -> None:
         assert finished_steps() - before < writes * workers // 2
 
 
+def test_many_busy_databases_do_not_delay_another_by_their_connections() -> None:
+    with ExitStack() as held:
+        server = held.enter_context(Server(*TEST_COMMANDS))
+        client = held.enter_context(server.client(socketTimeoutMS=120_000))
+        client.bystander.items.insert_one({})
+
+        # Each database gets only a tenth of a CPU, in steps that are too short to make it congested by themselves.
+        databases = 10 * min(os.cpu_count(), 4)
+        connections = 40 * databases
+        sockets = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(connections)]
+        replies = held.enter_context(selectors.DefaultSelector())
+        for number, connection in enumerate(sockets):
+            connection.sendall(encode({"quireDefect": "spin", "forMillis": 10, "$db": f"hostile{number % databases}"}))
+            replies.register(connection, selectors.EVENT_READ)
+
+        # Count the steps instead of measuring time. In Tokio's queue, the write would wait for hundreds.
+        before = len(replies.select(timeout=0))
+        client.bystander.items.insert_one({})
+        assert len(replies.select(timeout=0)) - before < connections // 5
+
+
 @pytest.mark.tier2
 @pytest.mark.parametrize("databases", [1, 3])
 def test_steps_below_the_stall_threshold_do_not_starve_a_long_computation(databases: int) -> None:

@@ -10,7 +10,7 @@ use std::env;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::time::Duration;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
@@ -33,9 +33,18 @@ pub(crate) fn spare_count() -> usize {
     (2 * cpu_count()).max(SPARES_MIN)
 }
 
-/// Returns the number of workers with which the runtime must be built.
-pub fn total_count() -> usize {
-    active_count() + spare_count()
+/// Returns a builder for a runtime that has spare workers.
+pub fn runtime_builder() -> Builder {
+    builder_with(active_count() + spare_count())
+}
+
+fn builder_with(workers: usize) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(workers);
+
+    // No other worker can steal the task in a worker's LIFO slot, so it would wait for the end of a stall.
+    builder.disable_lifo_slot(); // If you set RUSTFLAGS, add `--cfg tokio_unstable`.
+    builder
 }
 
 /// Returns the number of spare workers that are blocked.
@@ -51,7 +60,7 @@ pub struct SpareWorkers {
 }
 
 impl SpareWorkers {
-    /// Puts the spare workers of a runtime with [`total_count`] workers on standby.
+    /// Puts the spare workers of a runtime from [`runtime_builder`] on standby.
     pub fn start(runtime: Handle) -> SpareWorkers {
         let spares = SpareWorkers { runtime, standby: Mutex::default() };
         spares.set_in_service(0);
@@ -85,29 +94,28 @@ async fn stand_by(released: Receiver<Infallible>) {
 /// Lets the other workers steal all tasks of this thread's worker. Returns whether they did, and this thread still
 /// has the worker. Workers steal only when they are idle.
 fn drain_worker() -> bool {
-    // Tasks that have yielded, and the one that was woken last, cannot be stolen. `block_in_place` moves
-    // them to the run queue, and then takes the worker back unless another thread was faster.
+    // Tasks that have yielded cannot be stolen. `block_in_place` moves them to the run queue, and then takes the
+    // worker back unless another thread was faster.
     block_in_place(|| {});
     if !has_worker() {
         return false;
     }
 
-    // The second task moves the first to the end of the run queue, which also wakes another worker.
+    // This task joins the end of the run queue, which also wakes another worker.
     let (notify_stolen, stolen) = channel();
     tokio::spawn(async move { notify_stolen.send(()) });
-    tokio::spawn(async {});
     stolen.recv_timeout(STEAL_TIMEOUT).is_ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{SpareWorkers, spare_count, standby_count};
+    use super::{SpareWorkers, builder_with, spare_count, standby_count};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc::channel;
     use std::thread;
     use std::time::{Duration, Instant};
-    use tokio::runtime::{Builder, Runtime};
+    use tokio::runtime::Runtime;
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -144,11 +152,21 @@ mod tests {
         }
     }
 
+    #[test]
+    fn task_that_a_stalled_step_has_woken_runs_on_another_worker() {
+        let runtime = builder_with(2).build().unwrap();
+        let stalled = runtime.spawn(async {
+            let (notify, notified) = channel();
+            tokio::spawn(async move { notify.send(()) });
+            notified.recv_timeout(TIMEOUT)
+        });
+        assert_eq!(runtime.block_on(stalled).unwrap(), Ok(()));
+    }
+
     /// One test, because the number of workers on standby is global.
     #[test]
     fn spare_worker_serves_only_while_in_service_and_strands_no_task() {
-        let mut builder = Builder::new_multi_thread();
-        let runtime = builder.worker_threads(1 + spare_count()).enable_time().build().unwrap();
+        let runtime = builder_with(1 + spare_count()).enable_time().build().unwrap();
         let spares = SpareWorkers::start(runtime.handle().clone());
         wait_until(|| standby_count() == spare_count());
 

@@ -6,6 +6,10 @@
 //! only one for each worker enters Tokio's queue. Other tenants then wait for about one step, whatever
 //! code it runs. A congested tenant still gets all the CPU time that the others leave.
 //!
+//! The workers can be full although no tenant uses much CPU time, because there are many, or the workers get little. Long
+//! steps therefore also add their elapsed time to a shared debt. While that is high, the workers are *busy*, and much
+//! less CPU time makes a tenant congested.
+//!
 //! A step is one poll of a connection's task, so [`WorkerAdmission::run`] covers whatever wakes it. A connection
 //! may also continue without waiting for anything, as with pipelined requests or an exhaust cursor. It therefore
 //! calls [`WorkerAdmission::continue_for`] before each piece of work, which ends the step if necessary.
@@ -41,7 +45,11 @@ const EXPENSIVE_ANONYMOUS_STEP: Duration = Duration::from_millis(2);
 /// therefore grows if such steps use more than a quarter of a CPU.
 const DEBT_FACTOR: u32 = 4;
 const CONGESTED_DEBT: Duration = Duration::from_millis(50);
-const DEBT_MAX: Duration = Duration::from_secs(1);
+const DEBT_MAX: Duration = Duration::from_secs(5);
+
+/// While the workers are busy, a hundredth of a CPU makes a tenant congested.
+const BUSY_DEBT_FACTOR: u32 = 100;
+const SHARED_DEBT_MAX: Duration = Duration::from_secs(1);
 
 /// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
 const BLOCKING_STEP: Duration = Duration::from_millis(100);
@@ -61,6 +69,8 @@ pub struct WorkerAdmission {
     created: Instant,
     /// When each debt will have drained, in microseconds since `created`.
     drained_at: [AtomicU64; SLOTS],
+    /// The same for the debt of all long steps together.
+    shared_drained_at: AtomicU64,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
 }
@@ -200,6 +210,7 @@ impl WorkerAdmission {
             blocking_turns: FairSemaphore::new(all_but_one(workers), PermitDuration::TimeSlice),
             created: Instant::now(),
             drained_at: [const { AtomicU64::new(0) }; SLOTS],
+            shared_drained_at: AtomicU64::new(0),
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
@@ -262,14 +273,10 @@ impl WorkerAdmission {
     /// permit that a blocking tenant holds during its step.
     async fn wait_for_turn(&self, client: &Client) -> Result<Option<FairPermit>, Abandoned> {
         drop(wait_in(&self.turns, client).await?);
-        let blocking_turn = match self.is_blocking(client.last_tenant()) {
-            true => Some(wait_in(&self.blocking_turns, client).await?),
-            false => None,
-        };
-
-        // No other worker can steal the task that was woken last. That must not be the next in turn, in case this step stalls.
-        tokio::spawn(async {});
-        Ok(blocking_turn)
+        if !self.is_blocking(client.last_tenant()) {
+            return Ok(None);
+        }
+        wait_in(&self.blocking_turns, client).await.map(Some)
     }
 
     /// Runs `step`, and adds to the debt of the client's tenant if it is long.
@@ -305,11 +312,13 @@ impl WorkerAdmission {
             return;
         }
 
-        // Concurrent updates may lose a step, which does no harm.
         let uncharged = cpu_time.saturating_sub(step.charged);
-        let debt = (self.debt(step.tenant) + uncharged * DEBT_FACTOR).min(DEBT_MAX);
-        let drained_at = self.created.elapsed() + debt;
-        self.slot(step.tenant).store(drained_at.as_micros() as u64, Ordering::Relaxed);
+        let factor = if self.are_workers_busy() { BUSY_DEBT_FACTOR } else { DEBT_FACTOR };
+        self.add_debt(self.slot(step.tenant), uncharged * factor, DEBT_MAX);
+        if !step.has_left_worker {
+            let debt = step.started.elapsed() * DEBT_FACTOR;
+            self.add_debt(&self.shared_drained_at, debt, SHARED_DEBT_MAX);
+        }
         STEP.set(Some(Step { charged: cpu_time, ..step }));
 
         if cpu_time >= BLOCKING_STEP && !step.has_left_worker {
@@ -317,6 +326,16 @@ impl WorkerAdmission {
             self.blocking_until[step.tenant.slot(SLOTS)]
                 .store(until.as_micros() as u64, Ordering::Relaxed);
         }
+    }
+
+    /// Concurrent updates may lose a step, which does no harm.
+    fn add_debt(&self, drained_at: &AtomicU64, added: Duration, debt_max: Duration) {
+        let debt = (self.time_until(drained_at) + added).min(debt_max);
+        drained_at.store((self.created.elapsed() + debt).as_micros() as u64, Ordering::Relaxed);
+    }
+
+    fn are_workers_busy(&self) -> bool {
+        self.time_until(&self.shared_drained_at) >= CONGESTED_DEBT
     }
 
     fn is_congested(&self, tenant: Tenant) -> bool {
@@ -396,12 +415,33 @@ mod tests {
     fn only_computing_congests_a_tenant() {
         let admission = WorkerAdmission::new(1);
         let client = Client::new(1, None);
-        admission.measure(&client, None, || std::thread::sleep(2 * CONGESTED_DEBT));
-        admission.measure(&client, None, || exclude_from_step(|| compute(DEBT_MAX / 4)));
+        admission.measure(&client, None, || {
+            std::thread::sleep(2 * CONGESTED_DEBT);
+            exclude_from_step(|| compute(DEBT_MAX / 20));
+        });
         assert!(!admission.is_congested(HOSTILE));
 
-        admission.measure(&client, None, || compute(DEBT_MAX / 4));
+        admission.measure(&client, None, || compute(DEBT_MAX / 20));
         assert!(admission.is_congested(HOSTILE));
+        assert!(!admission.is_congested(OTHER));
+    }
+
+    #[test]
+    fn tenant_with_a_small_share_is_congested_while_the_workers_are_busy() {
+        let admission = WorkerAdmission::new(1);
+        let is_congested_after_step = |number: u32| {
+            let client = Client::new(1, None);
+            client.note_tenant(Tenant::of_database(&number.to_string()));
+            admission.measure(&client, None, || {
+                compute(CONGESTED_DEBT / 10);
+                // As if the step were preempted.
+                std::thread::sleep(CONGESTED_DEBT);
+            });
+            admission.is_congested(client.last_tenant())
+        };
+
+        assert!(!is_congested_after_step(0));
+        assert!((1..100).any(is_congested_after_step));
         assert!(!admission.is_congested(OTHER));
     }
 
@@ -438,7 +478,7 @@ mod tests {
     #[test]
     fn step_is_charged_once_before_it_hands_off_the_worker() {
         WORKERS.measure(&Client::new(1, None), None, || {
-            compute(DEBT_MAX / 100);
+            compute(DEBT_MAX / 500);
             for _ in 0..100 {
                 hand_off_worker(|| assert!(was_charged(&WORKERS, HOSTILE)));
             }
