@@ -7,8 +7,8 @@ import json
 import time
 import uuid
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from threading import Barrier, Event
 from urllib.error import HTTPError
@@ -296,21 +296,18 @@ def test_user_and_roles_are_read_from_one_snapshot(tenant: Tenant) -> None:
     reader.result()
 
 
-@pytest.mark.tier2
-def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
+def create_large_roles(tenant: Tenant) -> list[str]:
     privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(10_000)]
     roles = [f"role{number}" for number in range(10)]
     for role in roles:
         tenant.root.hostile.command("createRole", role, roles=[], privileges=privileges)
-    # Each attacker has its own user. A login with cached privileges costs nothing, and may finish at any time.
-    attackers = 45
-    users = [f"{USER}{number}" for number in range(attackers)]
-    for user in users:
-        tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=roles)
-    # This user's login needs the compute pool too.
-    tenant.root.other.command("createUser", "victim", pwd="secret", roles=[{"role": role, "db": "hostile"} for role in roles])
+    return roles
 
-    ready = Barrier(attackers + 1, timeout=REPLY_TIMEOUT_SECONDS)
+
+@contextmanager
+def simultaneous_logins(server: Server, users: list[str]) -> Iterator[list[Future[Connection]]]:
+    """Sends the proofs of all logins together, just before the block."""
+    ready = Barrier(len(users) + 1, timeout=REPLY_TIMEOUT_SECONDS)
 
     class SimultaneousConnection(Connection):
         def exchange(self, message: bytes) -> RawBSONDocument:
@@ -318,20 +315,41 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
                 ready.wait()
             return super().exchange(message)
 
-    def log_in_as_attacker(user: str) -> None:
+    with ThreadPoolExecutor(len(users)) as threads:
+        logins = [threads.submit(SimultaneousConnection, server, user) for user in users]
+        ready.wait()
+        yield logins
+
+    for login in logins:
         # The reply has no `done` field if the login is refused for lack of memory.
         with suppress(KeyError):
-            SimultaneousConnection(tenant.server, user).close()
+            login.result().close()
 
-    with ThreadPoolExecutor(attackers) as threads:
-        logins = [threads.submit(log_in_as_attacker, user) for user in users]
-        ready.wait()
 
-        with tenant.server.client(username="victim", password="secret", authSource="other") as client:
-            client.other.command("ping")
-            assert sum(login.done() for login in logins) < attackers / 4
-        for login in logins:
-            login.result()
+@pytest.mark.tier2
+def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
+    roles = create_large_roles(tenant)
+    # Each attacker has its own user. A login with cached privileges costs nothing, and may finish at any time.
+    attackers = [f"{USER}{number}" for number in range(45)]
+    for user in attackers:
+        tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=roles)
+    # This user's login needs the compute pool too.
+    tenant.root.other.command("createUser", "victim", pwd="secret", roles=[{"role": role, "db": "hostile"} for role in roles])
+
+    with (
+        simultaneous_logins(tenant.server, attackers) as logins,
+        tenant.server.client(username="victim", password="secret", authSource="other") as client,
+    ):
+        client.other.command("ping")
+        assert sum(login.done() for login in logins) < len(attackers) / 4
+
+
+@pytest.mark.tier2
+def test_connection_pool_logs_in_with_large_roles(tenant: Tenant) -> None:
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=create_large_roles(tenant))
+
+    with simultaneous_logins(tenant.server, [USER] * 300) as logins:
+        assert [login.exception() for login in logins] == [None] * 300
 
 
 @pytest.mark.tier2

@@ -57,7 +57,8 @@ async fn authenticate(
         return Err(attempt.reject("wrong password"));
     }
 
-    let rights = security.login_operations.run(client, &user, || attempt.accept(&user, None))?;
+    let login = attempt.verified(&user).await;
+    let rights = security.login_operations.run(client, &user, || login.accept(None))?;
     Ok(rights.shared.get())
 }
 

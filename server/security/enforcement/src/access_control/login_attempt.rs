@@ -12,15 +12,22 @@ use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Signal, in_shared_queue, race};
-use quire_memory::Tenant;
+use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_privileges::{LoginRights, MemberKeys, PeerAddresses, RoleName, UserName};
 use quire_query::abort::catch_abort;
 use quire_request::client::Client;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
 /// The length at which the client's text is truncated in the records of a failed login.
 const LOGGED_CHARS_MAX: usize = 512;
+
+/// The number of logins that may resolve roles at the same time. Each needs memory for a copy of the privileges.
+const RESOLUTIONS_MAX: usize = 8;
+
+/// Shares that number between authentication databases. Further logins wait without a thread.
+static RESOLUTIONS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::new(RESOLUTIONS_MAX, PermitDuration::Unbounded));
 
 /// A login whose credential may be verified. It counts as failed unless it is accepted.
 pub(super) struct LoginAttempt<'a> {
@@ -78,52 +85,29 @@ impl<'a> LoginAttempt<'a> {
         Ok(LoginAttempt { security, client, user, mechanism, source, state })
     }
 
-    /// Refunds the token, so that other logins do not wait while this user's roles are resolved.
-    fn mark_verified(&mut self) {
+    /// Records that the credential of `user` is valid, and waits until its roles may be resolved.
+    pub(super) async fn verified(mut self, user: &UserName) -> VerifiedLogin<'a> {
+        self.user = user.clone();
+        if self.security.access.is_member(user) {
+            return VerifiedLogin { attempt: self, permit: None };
+        }
+        self.refund_token();
+
+        // Large roles take long to resolve, and must not delay the logins of other databases. The database's own
+        // share may be exhausted, so its logins have a separate one.
+        let tenant = Tenant::of_database(&user.database).part("logins");
+        let permit = in_shared_queue(RESOLUTIONS.acquire(tenant)).await;
+        VerifiedLogin { attempt: self, permit: Some(permit) }
+    }
+
+    fn refund_token(&mut self) {
         self.security.access.logins.lock().refund_token();
         self.state = AttemptState::Verified;
     }
 
-    /// Accepts a verified credential, and returns the user's rights. Fails if the user does not exist
-    /// or its `authenticationRestrictions` are not met.
-    pub(super) fn accept(
-        mut self,
-        user: &UserName,
-        granted: Option<&[RoleName]>,
-    ) -> Result<LoginRights> {
-        if self.security.access.is_member(user) {
-            return Ok(self.accept_member());
-        }
-
-        self.user = user.clone();
-        self.mark_verified();
-
-        // Large roles take long to resolve, and must not use the CPU share of the other logins. The database's own
-        // share may be exhausted, so its logins have a separate one.
-        let tenant = Tenant::of_database(&user.database).part("logins");
-        let rights = catch_abort(|| tenant.enter(|| current_rights(self.security, user, granted)))
-            .flatten()
-            .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
-        if let Some(rights) = &rights {
-            self.client.note_user_tenant(tenant_of_user(
-                self.security,
-                user,
-                &rights.shared.get(),
-                "admin",
-            ));
-        }
-
-        let rights = rights
-            .filter(|rights| rights.shared.get().admit(peer_addresses(self.client)))
-            .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;
-
-        self.state = AttemptState::Accepted;
-        Ok(rights)
-    }
-
     /// Accepts the verified credential of a replica set member, whose rights never change.
     pub(super) fn accept_member(mut self) -> LoginRights {
-        self.mark_verified();
+        self.refund_token();
         self.state = AttemptState::Accepted;
         LoginRights::permanent(MemberKeys::rights())
     }
@@ -169,6 +153,38 @@ impl Drop for LoginAttempt<'_> {
                 queue.record_failure(self.source);
             }
         }
+    }
+}
+
+/// A login with a valid credential, whose user's roles have yet to be resolved.
+pub(super) struct VerifiedLogin<'a> {
+    attempt: LoginAttempt<'a>,
+    /// The permit to resolve roles. `None` for a replica set member, which has none to resolve.
+    permit: Option<FairPermit>,
+}
+
+impl VerifiedLogin<'_> {
+    /// Returns the user's rights. Fails if the user does not exist or its `authenticationRestrictions` are not met.
+    pub(super) fn accept(self, granted: Option<&[RoleName]>) -> Result<LoginRights> {
+        let VerifiedLogin { mut attempt, permit } = self;
+        let Some(permit) = permit else { return Ok(attempt.accept_member()) };
+        let LoginAttempt { security, client, ref user, .. } = attempt;
+
+        let resolve = || permit.tenant().enter(|| current_rights(security, user, granted));
+        let rights = catch_abort(resolve)
+            .flatten()
+            .inspect_err(|error| attempt.record_failure(error.code(), error.message()))?;
+        if let Some(rights) = &rights {
+            client.note_user_tenant(tenant_of_user(security, user, &rights.shared.get(), "admin"));
+        }
+
+        let is_admitted = |rights: &LoginRights| rights.shared.get().admit(peer_addresses(client));
+        let Some(rights) = rights.filter(is_admitted) else {
+            return Err(attempt.reject("user not found, or authenticationRestrictions not met"));
+        };
+
+        attempt.state = AttemptState::Accepted;
+        Ok(rights)
     }
 }
 
