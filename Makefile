@@ -119,7 +119,7 @@ docs: ## Build the documentation site into ~/.cache/quire/docs
 	mdbook build docs --dest-dir "$(QUIRE_CACHE)/docs"
 
 env: rocksdb ## Print the variables with which plain cargo shares make's tools and cache: eval "$(make -s env)"
-	@for name in PATH QUIRE_CACHE CARGO_TARGET_DIR LIBCLANG_PATH BINDGEN_EXTRA_CLANG_ARGS $${!ROCKSDB_*} $${!JEMALLOC_*}; do \
+	@for name in PATH QUIRE_CACHE CARGO_TARGET_DIR LIBCLANG_PATH BINDGEN_EXTRA_CLANG_ARGS $${!ROCKSDB_*} $${!JEMALLOC_*} $${!RUSTFLAGS*}; do \
 		printf 'export %s=%q\n' "$$name" "$${!name}"; \
 	done
 
