@@ -135,7 +135,7 @@ def test_many_busy_databases_do_not_delay_another_by_their_connections() -> None
         client = held.enter_context(server.client(socketTimeoutMS=120_000))
         client.bystander.items.insert_one({})
 
-        # Each database gets only a tenth of a CPU, in steps that are too short to make it congested by themselves.
+        # Each database gets only a tenth of a CPU.
         databases = 10 * min(os.cpu_count(), 4)
         connections = 40 * databases
         sockets = [held.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(connections)]
@@ -148,6 +148,22 @@ def test_many_busy_databases_do_not_delay_another_by_their_connections() -> None
         before = len(replies.select(timeout=0))
         client.bystander.items.insert_one({})
         assert len(replies.select(timeout=0)) - before < connections // 5
+
+
+def test_database_with_short_steps_gets_an_equal_share() -> None:
+    with ExitStack() as held:
+        server = held.enter_context(Server(*TEST_COMMANDS))
+        replies = held.enter_context(selectors.DefaultSelector())
+        for number in range(4):
+            for connection in send(server, held, {"quireDefect": "spin", "forMillis": 40, "$db": f"hostile{number}"}, 150):
+                replies.register(connection, selectors.EVENT_READ)
+        eventually(lambda: len(replies.select(timeout=0)) > 20, "the first steps to end")
+
+        # These need the CPU time of 10 long steps. With one step for each database in turn, 600 would end first.
+        before = len(replies.select(timeout=0))
+        for connection in send(server, held, {"quireDefect": "spin", "forMillis": 2, "$db": "bystander"}, 200):
+            assert connection.recv(1)
+        assert len(replies.select(timeout=0)) - before < 200 + 8 * os.cpu_count()
 
 
 @pytest.mark.tier2

@@ -6,9 +6,11 @@
 //!
 //! Equal turns are unfair if one tenant's are much longer, because it takes another tenant's permit in each gap between
 //! two turns. The permits of such an *overrunning* tenant therefore do not delay a tenant that holds none. That one gets
-//! an extra permit, and the kernel shares the CPUs between their threads.
+//! an extra permit, and the kernel shares the CPUs between their threads. Where the cost of each turn is measured, the
+//! tenants can be ordered by [`VirtualTime`] instead.
 
 use crate::tenant::Tenant;
+use crate::virtual_time::VirtualTime;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
@@ -37,6 +39,9 @@ pub struct FairSemaphore(Arc<Mutex<State>>);
 struct State {
     duration: PermitDuration,
     permits: usize,
+    /// The number of permits that one tenant may hold.
+    tenant_permits: usize,
+    virtual_time: Option<Arc<VirtualTime>>,
     /// Can exceed `permits` after a resize or an overrun.
     held: usize,
     /// The tenants that hold or wait for a permit.
@@ -50,6 +55,8 @@ struct State {
 }
 
 struct TenantQueue {
+    /// The tenant whose virtual time applies to this queue.
+    payer: Tenant,
     held: usize,
     /// When the tenant arrived or was last granted a permit.
     last_turn: u64,
@@ -68,6 +75,8 @@ impl FairSemaphore {
         let state = State {
             duration,
             permits,
+            tenant_permits: usize::MAX,
+            virtual_time: None,
             held: 0,
             tenants: HashMap::new(),
             clock: 0,
@@ -77,17 +86,41 @@ impl FairSemaphore {
         FairSemaphore(Arc::new(Mutex::new(state)))
     }
 
+    /// Returns a semaphore of which each tenant holds at most one permit.
+    pub fn one_per_tenant(permits: usize) -> FairSemaphore {
+        let semaphore = FairSemaphore::new(permits, PermitDuration::Unbounded);
+        semaphore.0.lock().tenant_permits = 1;
+        semaphore
+    }
+
+    /// Returns a semaphore that serves the tenant with the earliest virtual time first.
+    pub fn ordered_by(virtual_time: Arc<VirtualTime>, permits: usize) -> FairSemaphore {
+        let semaphore = FairSemaphore::new(permits, PermitDuration::TimeSlice);
+        semaphore.0.lock().virtual_time = Some(virtual_time);
+        semaphore
+    }
+
     /// Joins the queue at once, and returns a future for the permit. Dropping it leaves the queue.
     pub fn acquire(&self, tenant: Tenant) -> PendingPermit {
-        self.enqueue(tenant, QueuePosition::Back)
+        self.acquire_for(tenant, tenant)
+    }
+
+    /// Like [`FairSemaphore::acquire`], in one of several queues that share the virtual time of `payer`.
+    pub fn acquire_for(&self, payer: Tenant, queue: Tenant) -> PendingPermit {
+        self.enqueue(payer, queue, QueuePosition::Back)
     }
 
     /// Like [`FairSemaphore::acquire`], but overtakes the tenant's ordinary requests. Other tenants keep their turns.
     pub fn acquire_first(&self, tenant: Tenant) -> PendingPermit {
-        self.enqueue(tenant, QueuePosition::Front)
+        self.enqueue(tenant, tenant, QueuePosition::Front)
     }
 
-    fn enqueue(&self, tenant: Tenant, position_at: fn(u64) -> QueuePosition) -> PendingPermit {
+    fn enqueue(
+        &self,
+        payer: Tenant,
+        tenant: Tenant,
+        position_at: fn(u64) -> QueuePosition,
+    ) -> PendingPermit {
         let mut state = self.0.lock();
         if !state.has_waiters() {
             state.moved_at = Instant::now();
@@ -95,7 +128,8 @@ impl FairSemaphore {
 
         state.clock += 1;
         let position = position_at(state.clock);
-        let empty = TenantQueue { held: 0, last_turn: state.clock, waiting: BTreeMap::new() };
+        let empty =
+            TenantQueue { payer, held: 0, last_turn: state.clock, waiting: BTreeMap::new() };
         let queue = state.tenants.entry(tenant).or_insert(empty);
         queue.waiting.insert(position, Waker::noop().clone());
 
@@ -182,15 +216,22 @@ impl State {
             return None;
         }
 
+        // A tenant gets an extra permit only if it holds none.
+        let tenant_permits = if available > 0 { self.tenant_permits } else { 1 };
         let eligible = self
             .tenants
             .values_mut()
-            .filter(|queue| !queue.waiting.is_empty() && (available > 0 || queue.held == 0));
-        let queue = eligible.min_by_key(|queue| (queue.held, queue.last_turn))?;
+            .filter(|queue| !queue.waiting.is_empty() && queue.held < tenant_permits);
+        let time_of = |payer| self.virtual_time.as_ref().map(|time| time.time_of(payer));
+        let queue =
+            eligible.min_by_key(|queue| (time_of(queue.payer), queue.held, queue.last_turn))?;
         if self.duration == PermitDuration::Unbounded && queue.held >= 3 * available {
             return None;
         }
 
+        if let Some(time) = &self.virtual_time {
+            time.start_turn(queue.payer);
+        }
         self.held += 1;
         self.clock += 1;
         self.moved_at = Instant::now();

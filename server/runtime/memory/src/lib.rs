@@ -7,7 +7,7 @@
 //! | `consumers` | the measured memory of running operations | cancels the largest |
 //! | `unchecked_growth` | steps that cannot be cancelled | runs one at a time |
 //!
-//! [`FairQuota`] and [`FairSemaphore`] share memory and other resources between [`Tenant`]s.
+//! [`FairQuota`], [`FairSemaphore`] and [`VirtualTime`] share memory and other resources between [`Tenant`]s.
 
 mod budget;
 mod consumers;
@@ -17,6 +17,7 @@ mod process;
 mod spills;
 mod tenant;
 pub mod unchecked_growth;
+mod virtual_time;
 
 pub use budget::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryShare, MemoryUser, Overdraft};
 pub use consumers::{MemoryConsumer, MemoryConsumers};
@@ -26,3 +27,4 @@ pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
 pub use quire_allocator::{FragmentationScan, MemoryAccount, ScanScope, unattributed};
 pub use spills::{SpillCounters, SpillCounts, SpillingStage};
 pub use tenant::Tenant;
+pub use virtual_time::VirtualTime;

@@ -2,13 +2,10 @@
 //!
 //! Tokio runs tasks in order of arrival, so a request waits for one step of every task before it. A tenant
 //! with many connections and steps of milliseconds could delay it for seconds. Each step is therefore
-//! measured, and a tenant whose long steps use much CPU time is *congested*: its requests wait here, and
-//! only one for each worker enters Tokio's queue. Other tenants then wait for about one step, whatever
-//! code it runs. A congested tenant still gets all the CPU time that the others leave.
-//!
-//! The workers can be full although no tenant uses much CPU time, because there are many, or the workers get little. Long
-//! steps therefore also add their elapsed time to a shared debt. While that is high, the workers are *busy*, and much
-//! less CPU time makes a tenant congested.
+//! measured. While long steps take much time, the workers are *busy*, and a tenant that has used more than its
+//! share of [`VirtualTime`] is *congested*: its requests wait here, and only one for each worker enters Tokio's
+//! queue. Other tenants then wait for about one step, whatever code it runs. Congested tenants get equal parts
+//! of the CPU time that the others leave.
 //!
 //! A step is one poll of a connection's task, so [`WorkerAdmission::run`] covers whatever wakes it. A connection
 //! may also continue without waiting for anything, as with pipelined requests or an exhaust cursor. It therefore
@@ -22,13 +19,13 @@
 
 use crate::compute_threads::cpu_count;
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
-use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
+use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant, VirtualTime};
 use quire_request::client::{Client, HANG_UP_POLL};
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 use tokio::task::{block_in_place, yield_now};
@@ -41,21 +38,24 @@ const LONG_STEP: Duration = Duration::from_micros(100);
 /// No step of an ordinary login takes this long.
 const EXPENSIVE_ANONYMOUS_STEP: Duration = Duration::from_millis(2);
 
-/// Leaky bucket: a long step adds this multiple of its CPU time to a debt that drains in real time. The debt
-/// therefore grows if such steps use more than a quarter of a CPU.
+/// Leaky bucket: a long step adds this multiple of its duration to a debt that drains in real time. The workers
+/// therefore become busy if such steps together last for over a quarter of the time.
 const DEBT_FACTOR: u32 = 4;
-const CONGESTED_DEBT: Duration = Duration::from_millis(50);
-const DEBT_MAX: Duration = Duration::from_secs(5);
+const BUSY_DEBT: Duration = Duration::from_millis(50);
+const DEBT_MAX: Duration = Duration::from_secs(1);
 
-/// While the workers are busy, a hundredth of a CPU makes a tenant congested.
-const BUSY_DEBT_FACTOR: u32 = 100;
-const SHARED_DEBT_MAX: Duration = Duration::from_secs(1);
+/// How far a tenant can get ahead in virtual time.
+const LEAD_MAX: Duration = Duration::from_secs(1);
+
+/// The same after a step has handed off its worker. The compute pool shares that time, so it must not long delay the
+/// tenant's other requests. It is not free, because the step may have got its worker back.
+const HANDED_OFF_LEAD_MAX: Duration = Duration::from_millis(10);
 
 /// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
 const BLOCKING_STEP: Duration = Duration::from_millis(100);
 const BLOCKING_PERIOD: Duration = Duration::from_secs(5);
 
-/// Tenants that share a slot are congested together, and then take turns.
+/// Tenants that share a slot are blocking together.
 const SLOTS: usize = 4096;
 
 /// Admission to the workers that serve clients.
@@ -63,14 +63,13 @@ pub static WORKERS: LazyLock<WorkerAdmission> = LazyLock::new(|| WorkerAdmission
 
 pub struct WorkerAdmission {
     workers: usize,
+    virtual_time: Arc<VirtualTime>,
     turns: FairSemaphore,
     /// The workers that blocking tenants may occupy.
     blocking_turns: FairSemaphore,
     created: Instant,
-    /// When each debt will have drained, in microseconds since `created`.
-    drained_at: [AtomicU64; SLOTS],
-    /// The same for the debt of all long steps together.
-    shared_drained_at: AtomicU64,
+    /// When the workers' debt will have drained, in microseconds since `created`.
+    drained_at: AtomicU64,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
 }
@@ -94,7 +93,7 @@ struct Step {
     tenant: Tenant,
     /// The congested tenant that was given a turn in this step.
     admitted: Option<Tenant>,
-    /// The CPU time that has already been added to a debt.
+    /// The CPU time that has already been charged.
     charged: Duration,
     has_left_worker: bool,
 }
@@ -172,7 +171,7 @@ fn all_but_one(workers: usize) -> usize {
 
 /// Waits for a permit, unless the client leaves.
 async fn wait_in(queue: &FairSemaphore, client: &Client) -> Result<FairPermit, Abandoned> {
-    let mut queued = queue.acquire(queue_of(client));
+    let mut queued = queue.acquire_for(client.last_tenant(), queue_of(client));
     let permit = loop {
         match timeout(HANG_UP_POLL, &mut queued).await {
             Ok(permit) => break permit,
@@ -204,13 +203,14 @@ impl Drop for BlockingTurn {
 
 impl WorkerAdmission {
     fn new(workers: usize) -> WorkerAdmission {
+        let virtual_time = Arc::new(VirtualTime::default());
         WorkerAdmission {
             workers,
-            turns: FairSemaphore::new(workers, PermitDuration::TimeSlice),
+            turns: FairSemaphore::ordered_by(virtual_time.clone(), workers),
+            virtual_time,
             blocking_turns: FairSemaphore::new(all_but_one(workers), PermitDuration::TimeSlice),
             created: Instant::now(),
-            drained_at: [const { AtomicU64::new(0) }; SLOTS],
-            shared_drained_at: AtomicU64::new(0),
+            drained_at: AtomicU64::new(0),
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
@@ -279,7 +279,7 @@ impl WorkerAdmission {
         wait_in(&self.blocking_turns, client).await.map(Some)
     }
 
-    /// Runs `step`, and adds to the debt of the client's tenant if it is long.
+    /// Runs `step`, and charges the client's tenant if it is long.
     fn measure(&self, client: &Client, admitted: Option<Tenant>, step: impl FnOnce()) {
         let started = Instant::now();
         refresh_reading(started);
@@ -302,7 +302,7 @@ impl WorkerAdmission {
         }
     }
 
-    /// Adds the uncharged CPU time of this thread's step to its tenant's debt, if the step is long.
+    /// Charges the rest of this thread's step to its tenant, if the step is long.
     fn charge_step(&self) {
         let Some(step) = STEP.get().filter(|step| step.started.elapsed() >= LONG_STEP) else {
             return;
@@ -313,11 +313,14 @@ impl WorkerAdmission {
         }
 
         let uncharged = cpu_time.saturating_sub(step.charged);
-        let factor = if self.are_workers_busy() { BUSY_DEBT_FACTOR } else { DEBT_FACTOR };
-        self.add_debt(self.slot(step.tenant), uncharged * factor, DEBT_MAX);
-        if !step.has_left_worker {
-            let debt = step.started.elapsed() * DEBT_FACTOR;
-            self.add_debt(&self.shared_drained_at, debt, SHARED_DEBT_MAX);
+        // A step delays its worker's other tasks also while it is preempted.
+        let (duration, lead_max) = match step.has_left_worker {
+            true => (uncharged, HANDED_OFF_LEAD_MAX),
+            false => (step.started.elapsed(), LEAD_MAX),
+        };
+        self.add_debt(duration * DEBT_FACTOR);
+        if self.are_workers_busy() {
+            self.virtual_time.charge(step.tenant, uncharged, lead_max);
         }
         STEP.set(Some(Step { charged: cpu_time, ..step }));
 
@@ -329,25 +332,22 @@ impl WorkerAdmission {
     }
 
     /// Concurrent updates may lose a step, which does no harm.
-    fn add_debt(&self, drained_at: &AtomicU64, added: Duration, debt_max: Duration) {
-        let debt = (self.time_until(drained_at) + added).min(debt_max);
-        drained_at.store((self.created.elapsed() + debt).as_micros() as u64, Ordering::Relaxed);
+    fn add_debt(&self, added: Duration) {
+        let debt = (self.time_until(&self.drained_at) + added).min(DEBT_MAX);
+        let drained_at = self.created.elapsed() + debt;
+        self.drained_at.store(drained_at.as_micros() as u64, Ordering::Relaxed);
     }
 
     fn are_workers_busy(&self) -> bool {
-        self.time_until(&self.shared_drained_at) >= CONGESTED_DEBT
+        self.time_until(&self.drained_at) >= BUSY_DEBT
     }
 
     fn is_congested(&self, tenant: Tenant) -> bool {
-        self.debt(tenant) >= CONGESTED_DEBT || self.is_blocking(tenant)
+        (self.virtual_time.is_ahead(tenant) && self.are_workers_busy()) || self.is_blocking(tenant)
     }
 
     fn is_blocking(&self, tenant: Tenant) -> bool {
         !self.time_until(&self.blocking_until[tenant.slot(SLOTS)]).is_zero()
-    }
-
-    fn debt(&self, tenant: Tenant) -> Duration {
-        self.time_until(self.slot(tenant))
     }
 
     fn time_until(&self, deadline: &AtomicU64) -> Duration {
@@ -357,17 +357,13 @@ impl WorkerAdmission {
             micros => Duration::from_micros(micros).saturating_sub(self.created.elapsed()),
         }
     }
-
-    fn slot(&self, tenant: Tenant) -> &AtomicU64 {
-        &self.drained_at[tenant.slot(SLOTS)]
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::{
-        BLOCKING_STEP, CONGESTED_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LONG_STEP, WORKERS,
-        WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
+        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, HANDED_OFF_LEAD_MAX,
+        LEAD_MAX, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
@@ -391,12 +387,14 @@ mod tests {
         while thread_cpu_time() < end {}
     }
 
-    fn congest(admission: &WorkerAdmission, tenant: Tenant) {
-        admission.slot(tenant).store(u64::MAX, Ordering::Relaxed);
+    /// Keeps the workers busy until the next long step has been charged, and for a second afterwards.
+    fn make_busy(admission: &WorkerAdmission) {
+        admission.drained_at.store(u64::MAX, Ordering::Relaxed);
     }
 
-    fn was_charged(admission: &WorkerAdmission, tenant: Tenant) -> bool {
-        admission.slot(tenant).load(Ordering::Relaxed) > 0
+    fn congest(admission: &WorkerAdmission, tenant: Tenant) {
+        make_busy(admission);
+        admission.virtual_time.charge(tenant, LEAD_MAX, LEAD_MAX);
     }
 
     /// Returns whether a connection's task finishes although no turn is ever granted.
@@ -415,34 +413,33 @@ mod tests {
     fn only_computing_congests_a_tenant() {
         let admission = WorkerAdmission::new(1);
         let client = Client::new(1, None);
-        admission.measure(&client, None, || {
-            std::thread::sleep(2 * CONGESTED_DEBT);
-            exclude_from_step(|| compute(DEBT_MAX / 20));
-        });
-        assert!(!admission.is_congested(HOSTILE));
+        admission.measure(&client, None, || std::thread::sleep(2 * BUSY_DEBT));
+        admission.measure(&client, None, || exclude_from_step(|| compute(BUSY_DEBT)));
+        assert!(!admission.virtual_time.is_ahead(HOSTILE));
 
-        admission.measure(&client, None, || compute(DEBT_MAX / 20));
-        assert!(admission.is_congested(HOSTILE));
+        admission.measure(&client, None, || compute(DEBT_MAX / 4));
+        assert!(admission.virtual_time.is_ahead(HOSTILE) && admission.is_congested(HOSTILE));
         assert!(!admission.is_congested(OTHER));
     }
 
     #[test]
-    fn tenant_with_a_small_share_is_congested_while_the_workers_are_busy() {
+    fn tenant_is_congested_only_while_the_workers_are_busy() {
         let admission = WorkerAdmission::new(1);
-        let is_congested_after_step = |number: u32| {
-            let client = Client::new(1, None);
-            client.note_tenant(Tenant::of_database(&number.to_string()));
-            admission.measure(&client, None, || {
-                compute(CONGESTED_DEBT / 10);
-                // As if the step were preempted.
-                std::thread::sleep(CONGESTED_DEBT);
-            });
-            admission.is_congested(client.last_tenant())
-        };
+        congest(&admission, HOSTILE);
+        admission.drained_at.store(0, Ordering::Relaxed);
+        assert!(!admission.is_congested(HOSTILE));
+    }
 
-        assert!(!is_congested_after_step(0));
-        assert!((1..100).any(is_congested_after_step));
-        assert!(!admission.is_congested(OTHER));
+    #[test]
+    fn computation_that_has_left_its_worker_is_soon_forgiven() {
+        let admission = WorkerAdmission::new(1);
+        let leave_and_compute = || hand_off_worker(|| compute(20 * HANDED_OFF_LEAD_MAX));
+        admission.measure(&Client::new(1, None), None, leave_and_compute);
+        assert!(admission.virtual_time.is_ahead(HOSTILE));
+
+        admission.virtual_time.charge(OTHER, 3 * HANDED_OFF_LEAD_MAX, LEAD_MAX);
+        drop(admission.turns.acquire(OTHER));
+        assert!(!admission.virtual_time.is_ahead(HOSTILE));
     }
 
     #[test]
@@ -476,13 +473,10 @@ mod tests {
     }
 
     #[test]
-    fn step_is_charged_once_before_it_hands_off_the_worker() {
+    fn step_is_charged_before_it_hands_off_the_worker() {
         WORKERS.measure(&Client::new(1, None), None, || {
-            compute(DEBT_MAX / 500);
-            for _ in 0..100 {
-                hand_off_worker(|| assert!(was_charged(&WORKERS, HOSTILE)));
-            }
-            assert!(WORKERS.debt(HOSTILE) < DEBT_MAX / 2);
+            compute(DEBT_MAX / 4);
+            hand_off_worker(|| assert!(WORKERS.virtual_time.is_ahead(HOSTILE)));
         });
     }
 
@@ -523,11 +517,9 @@ mod tests {
 
     #[test]
     fn work_is_charged_before_the_tenant_changes() {
-        assert!(finishes_without_turn(async |admission, client| {
-            compute(3 * LONG_STEP);
+        assert!(!finishes_without_turn(async |admission, client| {
+            compute(DEBT_MAX / 4);
             admission.continue_for(client, || OTHER).await;
-            assert!(was_charged(admission, HOSTILE));
-            assert!(!was_charged(admission, OTHER));
         }));
     }
 
