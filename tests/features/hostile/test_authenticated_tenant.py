@@ -296,7 +296,7 @@ def test_user_and_roles_are_read_from_one_snapshot(tenant: Tenant) -> None:
     reader.result()
 
 
-def create_large_roles(tenant: Tenant) -> list[str]:
+def create_slow_roles(tenant: Tenant) -> list[str]:
     privileges = [{"resource": {"db": "hostile", "collection": str(number)}, "actions": ["find"]} for number in range(10_000)]
     roles = [f"role{number}" for number in range(10)]
     for role in roles:
@@ -328,7 +328,7 @@ def simultaneous_logins(server: Server, users: list[str]) -> Iterator[list[Futur
 
 @pytest.mark.tier2
 def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
-    roles = create_large_roles(tenant)
+    roles = create_slow_roles(tenant)
     # Each attacker has its own user. A login with cached privileges costs nothing, and may finish at any time.
     attackers = [f"{USER}{number}" for number in range(45)]
     for user in attackers:
@@ -345,8 +345,24 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
 
 
 @pytest.mark.tier2
+def test_cheap_login_overtakes_those_of_its_own_database(tenant: Tenant) -> None:
+    roles = create_slow_roles(tenant)
+    attackers = [f"{USER}{number}" for number in range(20)]
+    for user in attackers:
+        tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=roles)
+    tenant.root.hostile.command("createUser", "victim", pwd="secret", roles=["read"])
+
+    with (
+        simultaneous_logins(tenant.server, attackers) as logins,
+        tenant.server.client(username="victim", password="secret", authSource="hostile") as client,
+    ):
+        client.hostile.command("ping")
+        assert sum(login.done() for login in logins) < len(attackers) / 2
+
+
+@pytest.mark.tier2
 def test_connection_pool_logs_in_with_large_roles(tenant: Tenant) -> None:
-    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=create_large_roles(tenant))
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=create_slow_roles(tenant))
 
     with simultaneous_logins(tenant.server, [USER] * 300) as logins:
         assert [login.exception() for login in logins] == [None] * 300

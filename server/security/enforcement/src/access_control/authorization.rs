@@ -2,6 +2,7 @@
 
 use super::first_user::{current_rights, needs_first_user};
 use super::login_attempt::peer_addresses;
+use super::rights::Effort;
 use crate::SecurityState;
 use quire_bson::{DocBuf, shell_text};
 use quire_errors::{Code, CommandError, Result};
@@ -155,7 +156,7 @@ pub(super) fn rights_of(
     if keeps_cached_rights() {
         return Ok(Some(before));
     }
-    let found = current_rights(security, &user.name, user.granted.as_deref())?;
+    let found = current_rights(security, &user.name, user.granted.as_deref(), Effort::Unlimited)?;
     let is_still_valid = |now: &AccessRights| {
         let is_same = match before.is_expected {
             true => now.is_expected || security.access.expected.is_created_here(),

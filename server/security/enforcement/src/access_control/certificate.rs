@@ -42,7 +42,7 @@ pub async fn log_in_with_certificate(
     }
     let name = UserName::new(&*certificate.subject, EXTERNAL);
     let roles = certificate.roles.clone();
-    let rights = attempt.verified(&name).await.accept(roles.as_deref())?;
+    let rights = attempt.accept(&name, roles.as_deref()).await?;
     let user = LoggedIn::new(name.clone(), X509, roles, rights);
     log_in(security, client, Arc::new(user), is_speculative)?;
     Ok(name)

@@ -3,7 +3,7 @@
 //! Only a primary can write that document, but with MongoDB's Docker image this user initiates the
 //! replica set. A joining member accepts the login until it has replicated the stored users.
 
-use super::rights::{read_user, rights};
+use super::rights::{Effort, read_user, rights};
 use super::sasl::salt;
 use crate::SecurityState;
 use quire_errors::{CommandError, Result};
@@ -77,14 +77,15 @@ pub(super) fn current_rights(
     security: &SecurityState,
     name: &UserName,
     granted: Option<&[RoleName]>,
+    effort: Effort,
 ) -> Result<Option<LoginRights>> {
     let documents = &security.groups.metadata().documents;
     // Read the version first, so that a concurrent change to users or roles triggers another
     // lookup.
     let version = documents.user_data_version();
     let Some(record) = expected_record(security, name)? else {
-        return security.access.rights.lookup(documents, name, granted);
+        return security.access.rights.lookup(documents, name, granted, effort);
     };
-    let expected = AccessRights { is_expected: true, ..rights(&documents.view(), record)? };
+    let expected = AccessRights { is_expected: true, ..rights(&documents.view(), record, effort)? };
     Ok(Some(LoginRights { validated_at: version, shared: SharedRights::fixed(Arc::new(expected)) }))
 }

@@ -3,6 +3,7 @@
 //! Access requires the `serverStatus` privilege. Credentials are sent with each request, and
 //! failures are throttled and logged like any other failed login.
 
+use super::first_user::current_rights;
 use super::login_attempt::LoginAttempt;
 use super::sasl::{credentials, mechanisms_of};
 use crate::SecurityState;
@@ -57,8 +58,12 @@ async fn authenticate(
         return Err(attempt.reject("wrong password"));
     }
 
-    let login = attempt.verified(&user).await;
-    let rights = security.login_operations.run(client, &user, || login.accept(None))?;
+    let look_up = |effort| {
+        security
+            .login_operations
+            .run(client, &user, || current_rights(security, &user, None, effort))
+    };
+    let rights = attempt.accept_with(&user, look_up).await?;
     Ok(rights.shared.get())
 }
 

@@ -5,6 +5,7 @@
 //! the member. The argument is ignored unless the connection is authenticated as a member.
 
 use super::first_user::current_rights;
+use super::rights::Effort;
 use crate::SecurityState;
 use quire_bson::{DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -102,7 +103,7 @@ pub fn impersonate<'a>(
 
     // Look up the user's roles locally, since this member may have applied a revocation that the
     // sender has not.
-    let lookup = || current_rights(security, &name, granted.as_deref());
+    let lookup = || current_rights(security, &name, granted.as_deref(), Effort::Unlimited);
     let found = security.login_operations.run(client, &name, lookup)?;
 
     let dropped = || CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"));

@@ -6,13 +6,14 @@
 use super::authorization::tenant_of_user;
 use super::first_user::current_rights;
 use super::login_queue::{LoginQueue, LoginSource, LoginTurn, WaiterId};
+use super::rights::{Effort, is_in_shared_database};
 use crate::SecurityState;
 use crate::audit::AuditEvent;
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Signal, in_shared_queue, race};
-use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
+use quire_memory::{FairSemaphore, Tenant};
 use quire_privileges::{LoginRights, MemberKeys, PeerAddresses, RoleName, UserName};
 use quire_query::abort::catch_abort;
 use quire_request::client::Client;
@@ -22,12 +23,12 @@ use std::time::Instant;
 /// The length at which the client's text is truncated in the records of a failed login.
 const LOGGED_CHARS_MAX: usize = 512;
 
-/// The number of logins that may resolve roles at the same time. Each needs memory for a copy of the privileges.
-const RESOLUTIONS_MAX: usize = 8;
+/// The number of tenants that may resolve large roles at the same time. Each needs memory for a copy of the privileges.
+const LONG_LOOKUPS_MAX: usize = 64;
 
-/// Shares that number between authentication databases. Further logins wait without a thread.
-static RESOLUTIONS: LazyLock<FairSemaphore> =
-    LazyLock::new(|| FairSemaphore::new(RESOLUTIONS_MAX, PermitDuration::Unbounded));
+/// Further logins wait without a thread. Those of the same user then find the result of the first.
+static LONG_LOOKUPS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::one_per_tenant(LONG_LOOKUPS_MAX));
 
 /// A login whose credential may be verified. It counts as failed unless it is accepted.
 pub(super) struct LoginAttempt<'a> {
@@ -85,19 +86,49 @@ impl<'a> LoginAttempt<'a> {
         Ok(LoginAttempt { security, client, user, mechanism, source, state })
     }
 
-    /// Records that the credential of `user` is valid, and waits until its roles may be resolved.
-    pub(super) async fn verified(mut self, user: &UserName) -> VerifiedLogin<'a> {
-        self.user = user.clone();
+    /// Accepts a verified credential, and returns the user's rights. Fails if the user does not exist
+    /// or its `authenticationRestrictions` are not met.
+    pub(super) async fn accept(
+        self,
+        user: &UserName,
+        granted: Option<&[RoleName]>,
+    ) -> Result<LoginRights> {
+        let security = self.security;
+        self.accept_with(user, |effort| current_rights(security, user, granted, effort)).await
+    }
+
+    /// Like [`LoginAttempt::accept`], for a caller that must start an operation to `look_up` the rights.
+    pub(super) async fn accept_with(
+        mut self,
+        user: &UserName,
+        look_up: impl Fn(Effort) -> Result<Option<LoginRights>>,
+    ) -> Result<LoginRights> {
         if self.security.access.is_member(user) {
-            return VerifiedLogin { attempt: self, permit: None };
+            return Ok(self.accept_member());
         }
+
+        // Other logins must not wait for the token while this user's roles are resolved.
+        self.user = user.clone();
         self.refund_token();
 
-        // Large roles take long to resolve, and must not delay the logins of other databases. The database's own
-        // share may be exhausted, so its logins have a separate one.
-        let tenant = Tenant::of_database(&user.database).part("logins");
-        let permit = in_shared_queue(RESOLUTIONS.acquire(tenant)).await;
-        VerifiedLogin { attempt: self, permit: Some(permit) }
+        let rights = look_up_fairly(user, look_up)
+            .await
+            .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
+        if let Some(rights) = &rights {
+            self.client.note_user_tenant(tenant_of_user(
+                self.security,
+                user,
+                &rights.shared.get(),
+                "admin",
+            ));
+        }
+
+        let rights = rights
+            .filter(|rights| rights.shared.get().admit(peer_addresses(self.client)))
+            .ok_or_else(|| self.reject("user not found, or authenticationRestrictions not met"))?;
+
+        self.state = AttemptState::Accepted;
+        Ok(rights)
     }
 
     fn refund_token(&mut self) {
@@ -156,36 +187,23 @@ impl Drop for LoginAttempt<'_> {
     }
 }
 
-/// A login with a valid credential, whose user's roles have yet to be resolved.
-pub(super) struct VerifiedLogin<'a> {
-    attempt: LoginAttempt<'a>,
-    /// The permit to resolve roles. `None` for a replica set member, which has none to resolve.
-    permit: Option<FairPermit>,
-}
+/// Looks up a user's rights. If that takes long, it first waits for the other long lookups of the same tenant.
+async fn look_up_fairly(
+    user: &UserName,
+    look_up: impl Fn(Effort) -> Result<Option<LoginRights>>,
+) -> Result<Option<LoginRights>> {
+    // The database's own share may be exhausted, so its logins have a separate one.
+    let logins = Tenant::of_database(&user.database).part("logins");
+    let tenant = if is_in_shared_database(user) { logins.part(&user.user) } else { logins };
+    let attempt = |effort| catch_abort(|| tenant.enter(|| look_up(effort))).flatten();
 
-impl VerifiedLogin<'_> {
-    /// Returns the user's rights. Fails if the user does not exist or its `authenticationRestrictions` are not met.
-    pub(super) fn accept(self, granted: Option<&[RoleName]>) -> Result<LoginRights> {
-        let VerifiedLogin { mut attempt, permit } = self;
-        let Some(permit) = permit else { return Ok(attempt.accept_member()) };
-        let LoginAttempt { security, client, ref user, .. } = attempt;
-
-        let resolve = || permit.tenant().enter(|| current_rights(security, user, granted));
-        let rights = catch_abort(resolve)
-            .flatten()
-            .inspect_err(|error| attempt.record_failure(error.code(), error.message()))?;
-        if let Some(rights) = &rights {
-            client.note_user_tenant(tenant_of_user(security, user, &rights.shared.get(), "admin"));
-        }
-
-        let is_admitted = |rights: &LoginRights| rights.shared.get().admit(peer_addresses(client));
-        let Some(rights) = rights.filter(is_admitted) else {
-            return Err(attempt.reject("user not found, or authenticationRestrictions not met"));
-        };
-
-        attempt.state = AttemptState::Accepted;
-        Ok(rights)
+    match attempt(Effort::Short) {
+        Err(error) if error.code() == Code::IngressRequestRateLimitExceeded => {}
+        outcome => return outcome,
     }
+
+    let _permit = in_shared_queue(LONG_LOOKUPS.acquire(tenant)).await;
+    attempt(Effort::Unlimited)
 }
 
 /// Removes a login from the queue if its request is cancelled.

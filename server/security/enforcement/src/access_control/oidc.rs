@@ -134,7 +134,7 @@ async fn log_in_with_token(
     let (name, roles) = provider
         .user_of(&claims)
         .ok_or_else(|| reject("JWT lacks the principal name claim or the authorization claim"))?;
-    let rights = attempt.verified(&name).await.accept(roles.as_deref())?;
+    let rights = attempt.accept(&name, roles.as_deref()).await?;
     let user =
         LoggedIn::new(name, OIDC, roles, rights).with_expiry(claims.expires.saturating_mul(1000));
     let info = claims_to_log(provider, &claims);

@@ -38,6 +38,35 @@ const CACHED_USERS_MAX: usize = 1000;
 /// Larger rights count against the memory share of the user's tenant.
 const UNRESERVED_BYTES_MAX: usize = 128 << 10;
 
+/// Whether a lookup of rights may take long.
+#[derive(Clone, Copy)]
+pub(super) enum Effort {
+    /// The lookup fails instead.
+    Short,
+    Unlimited,
+}
+
+impl Effort {
+    /// A login that leaves a shared queue skips admission control, so it must not stay on its worker for long.
+    fn begin_long_step(self) -> Result<()> {
+        match self {
+            Effort::Short => Err(CommandError::overloaded("resolving these roles takes too long")),
+            Effort::Unlimited => {
+                on_long_step();
+                Ok(())
+            }
+        }
+    }
+
+    /// `started` is the thread's CPU time at the start of the resolution.
+    fn check(self, started: Duration) -> Result<()> {
+        if thread_cpu_time().saturating_sub(started) > SHORT_RESOLUTION_MAX {
+            self.begin_long_step()?;
+        }
+        Ok(())
+    }
+}
+
 /// Values by user name, which are valid for one version of the user and role data.
 struct UserCache<V>(Mutex<(u64, HashMap<UserName, V>)>);
 
@@ -90,6 +119,7 @@ impl RightsCache {
         documents: &Documents,
         name: &UserName,
         granted: Option<&[RoleName]>,
+        effort: Effort,
     ) -> Result<Option<LoginRights>> {
         // Read the version of the user data before the data itself, so that any later change
         // triggers another lookup.
@@ -114,7 +144,7 @@ impl RightsCache {
             }),
             None => stored_user(&view, name)?,
         };
-        let refresh = |user| self.refresh(documents, &view, version, user, granted);
+        let refresh = |user| self.refresh(documents, &view, version, user, granted, effort);
         let found = user.map(refresh).transpose()?;
 
         // A reservation must end with the user's last connection, so the cache may not keep it.
@@ -174,6 +204,7 @@ impl RightsCache {
         version: u64,
         user: UserRecord,
         granted: Option<&[RoleName]>,
+        effort: Effort,
     ) -> Result<Arc<SharedRights>> {
         let unsupervised = || CommandError::internal("cannot resolve roles outside an operation");
         let budget = current_budget().ok_or_else(unsupervised)?;
@@ -191,14 +222,14 @@ impl RightsCache {
         }
 
         let known = shared.get();
-        if are_unchanged(view, &user, &known)? {
+        if are_unchanged(view, &user, &known, effort)? {
             shared.advance(version, known);
             return Ok(shared);
         }
 
         let account = MemoryAccount::current().unwrap_or_default();
         let bytes_before = account.bytes();
-        let mut resolved = account.enter(|| rights(view, user))?;
+        let mut resolved = account.enter(|| rights(view, user, effort))?;
         let bytes = account.bytes().saturating_sub(bytes_before);
 
         // This copy is discarded if another connection was faster.
@@ -213,15 +244,20 @@ impl RightsCache {
     }
 }
 
-/// Returns the database that defines the user. `admin` and `$external` hold the users of all tenants,
-/// so those whose privileges name only one database count for that one.
+/// Returns whether the user is defined in `admin` or `$external`, which hold the users of all tenants.
+pub(super) fn is_in_shared_database(user: &UserName) -> bool {
+    matches!(user.database.as_str(), DATABASE | EXTERNAL)
+}
+
+/// Returns the database that defines the user. If that is shared, a user whose privileges name only one database
+/// counts for that one.
 fn paying_tenant(user: &UserName, rights: &AccessRights) -> Tenant {
     let mut databases =
         rights.privileges.iter().filter_map(|privilege| match &privilege.resource {
             ResourcePattern::Database(name) | ResourcePattern::Collection(name, _) => Some(name),
             _ => None,
         });
-    if matches!(user.database.as_str(), DATABASE | EXTERNAL)
+    if is_in_shared_database(user)
         && let Some(first) = databases.next()
         && databases.all(|database| database == first)
     {
@@ -231,7 +267,12 @@ fn paying_tenant(user: &UserName, rights: &AccessRights) -> Tenant {
 }
 
 /// Returns whether resolving the user's roles would give `known` again. Parses none of them.
-fn are_unchanged(view: &ReadView, user: &UserRecord, known: &AccessRights) -> Result<bool> {
+fn are_unchanged(
+    view: &ReadView,
+    user: &UserRecord,
+    known: &AccessRights,
+    effort: Effort,
+) -> Result<bool> {
     let Some(sources) = &known.sources else { return Ok(false) };
     if known.roles != user.roles || sources.user_restrictions != user.restrictions {
         return Ok(false);
@@ -239,7 +280,7 @@ fn are_unchanged(view: &ReadView, user: &UserRecord, known: &AccessRights) -> Re
 
     let started = thread_cpu_time();
     for (name, revision) in &sources.role_revisions {
-        leave_worker_if_long(started);
+        effort.check(started)?;
         checkpoint()?;
         let stored = look_up(view, ROLES, &name.id(), |_| Ok(()))?;
         if stored.map(|stored| stored.revision) != *revision {
@@ -249,19 +290,12 @@ fn are_unchanged(view: &ReadView, user: &UserRecord, known: &AccessRights) -> Re
     Ok(true)
 }
 
-/// A login that leaves the login queue skips admission control, so it must not stay on its worker for long.
-fn leave_worker_if_long(started: Duration) {
-    if thread_cpu_time().saturating_sub(started) > SHORT_RESOLUTION_MAX {
-        on_long_step();
-    }
-}
-
-pub(super) fn rights(view: &ReadView, user: UserRecord) -> Result<AccessRights> {
+pub(super) fn rights(view: &ReadView, user: UserRecord, effort: Effort) -> Result<AccessRights> {
     let started = thread_cpu_time();
     let mut role_revisions = Vec::new();
     let granted = resolve(&user.roles, &mut |name| {
-        leave_worker_if_long(started);
-        let stored = stored_role(view, name)?;
+        effort.check(started)?;
+        let stored = stored_role(view, name, effort)?;
         role_revisions.push((name.clone(), stored.as_ref().map(|stored| stored.revision)));
         Ok(stored.and_then(|stored| stored.value))
     })?;
@@ -309,15 +343,19 @@ fn stored_user(view: &ReadView, name: &UserName) -> Result<Option<UserRecord>> {
 }
 
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
-    Ok(stored_role(&documents.view(), name)?.and_then(|stored| stored.value))
+    Ok(stored_role(&documents.view(), name, Effort::Unlimited)?.and_then(|stored| stored.value))
 }
 
 /// Reads the document with the role's `_id`. Its value is `None` if it defines another role (see `stored_user`).
-fn stored_role(view: &ReadView, name: &RoleName) -> Result<Option<Stored<Option<RoleRecord>>>> {
+fn stored_role(
+    view: &ReadView,
+    name: &RoleName,
+    effort: Effort,
+) -> Result<Option<Stored<Option<RoleRecord>>>> {
     checkpoint()?;
     look_up(view, ROLES, &name.id(), |role| {
         if role.as_bytes().len() > SHORT_ROLE_BYTES_MAX {
-            on_long_step();
+            effort.begin_long_step()?;
         }
         let record = RoleRecord::read(role)?;
         Ok((record.name == *name).then_some(record))

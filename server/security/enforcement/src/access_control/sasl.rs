@@ -146,7 +146,7 @@ pub async fn proceed(
 
     let attempt = LoginAttempt::begin(security, client, user.clone(), mechanism).await?;
     let signature = answered.verify(payload).map_err(|fault| attempt.reject(&fault.to_string()))?;
-    let rights = attempt.verified(&user).await.accept(None)?;
+    let rights = attempt.accept(&user, None).await?;
 
     let logged_in = Arc::new(LoggedIn::new(user.clone(), mechanism, None, rights));
     if skip_empty_exchange {
