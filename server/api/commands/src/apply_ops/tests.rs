@@ -82,15 +82,19 @@ fn create_takes_no_collection_from_another_database() {
 
 #[test]
 fn create_of_an_existing_time_series_changes_nothing() {
-    let rig = Rig::primary();
-    rig.ok("db", doc! {"create": "series", "timeseries": {"timeField": "t"}});
-    let filter = doc! {"o.create": "system.buckets.series"};
-    let creation = first_batch(&rig.ok("local", doc! {"find": "oplog.rs", "filter": filter}));
-    assert!(creation[0].contains_key("ui"));
+    const BUCKETS: &str = "system.buckets.series";
 
-    let before = rig.ok("db", doc! {"listCollections": 1});
-    rig.ok("admin", apply(&creation));
-    assert_eq!(first_batch(&rig.ok("db", doc! {"listCollections": 1})), first_batch(&before));
+    let rig = Rig::new();
+    rig.ok("db", doc! {"create": "series", "timeseries": {"timeField": "t"}});
+    let list = || first_batch(&rig.ok("db", doc! {"listCollections": 1}));
+    let before = list();
+    let buckets = before.iter().find(|entry| entry.get_str("name").unwrap() == BUCKETS).unwrap();
+
+    let uuid = buckets.get_document("info").unwrap().get("uuid").unwrap();
+    let mut create = doc! {"create": BUCKETS};
+    create.extend(buckets.get_document("options").unwrap().clone());
+    rig.ok("admin", apply(&[doc! {"op": "c", "ns": "db.$cmd", "ui": uuid, "o": create}]));
+    assert_eq!(list(), before);
 }
 
 #[test]

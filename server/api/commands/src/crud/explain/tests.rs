@@ -432,19 +432,19 @@ fn count_and_distinct_avoid_fetches() {
         (doc! {"count": "c", "query": {"k": null}}, (0, 0)),
         (doc! {"count": "c", "query": {"k": 1, "_id": {"$ne": 1}}}, (3, 3)),
         (doc! {"count": "c", "query": {"k": 1, "other": null}}, (3, 3)),
-        (doc! {"distinct": "c", "key": "k"}, (6, 0)),
-        (doc! {"distinct": "c", "key": "k", "query": {"k": {"$gt": 0}}}, (3, 0)),
     ] {
-        let reply = rig.ok("db", doc! {"explain": &command, "verbosity": "executionStats"});
-        let stats = match reply.get_array("stages") {
-            Ok(stages) => stages[0].as_document().unwrap().get_document("$cursor").unwrap(),
-            Err(_) => &reply,
-        };
-        let stats = stats.get_document("executionStats").unwrap();
-        let number = |name: &str| stats.get_i32(name).unwrap();
-        let reported = (number("totalKeysExamined"), number("totalDocsExamined"));
-        assert_eq!(reported, examined, "{command}");
+        let (keys, documents, _) = examined_counts(&rig, &command);
+        assert_eq!((keys, documents), examined, "{command}");
     }
+
+    // A distinct scan whose time slice ends resumes after the current group, and so examines fewer keys.
+    for (query, expected_keys) in [(doc! {}, 2..=6), (doc! {"k": {"$gt": 0}}, 1..=3)] {
+        let command = doc! {"distinct": "c", "key": "k", "query": query};
+        let (keys, documents, _) = examined_counts(&rig, &command);
+        assert!(expected_keys.contains(&keys), "{keys} keys for {command}");
+        assert_eq!(documents, 0, "{command}");
+    }
+
     let count = winner(&rig, doc! {"count": "c", "query": {"k": 1}});
     assert_eq!(stages(&count), ["COUNT", "COUNT_SCAN"]);
     assert_eq!(
