@@ -361,6 +361,20 @@ def test_cheap_login_overtakes_those_of_its_own_database(tenant: Tenant) -> None
 
 
 @pytest.mark.tier2
+def test_handshakes_overtake_the_logins_of_a_large_user(tenant: Tenant) -> None:
+    restrictions = [{"clientSource": ["127.0.0.0/8"] * 256}] * 1000
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=[], authenticationRestrictions=restrictions)
+    tenant.root.other.command("createUser", "victim", pwd="secret", roles=[])
+
+    with (
+        simultaneous_logins(tenant.server, [USER] * 200) as logins,
+        tenant.server.client(username="victim", password="secret", authSource="other") as client,
+    ):
+        client.other.command("ping")
+        assert sum(login.done() for login in logins) < len(logins) / 2
+
+
+@pytest.mark.tier2
 def test_connection_pool_logs_in_with_large_roles(tenant: Tenant) -> None:
     tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=create_slow_roles(tenant))
 

@@ -329,6 +329,17 @@ mod tests {
     }
 
     #[test]
+    fn tenant_at_its_own_limit_does_not_delay_others() {
+        let semaphore = FairSemaphore::one_per_tenant(3);
+        let first = take_all(&semaphore, "a");
+        let waiting = semaphore.acquire(Tenant::of_database("a"));
+        assert_eq!((first.len(), take_all(&semaphore, "b").len()), (1, 1));
+
+        drop(first);
+        assert_eq!(order_of(vec![("a", waiting)]), "a");
+    }
+
+    #[test]
     fn overrunning_tenant_does_not_delay_one_without_a_permit() {
         let (slow, other) = (Tenant::of_database("slow"), Tenant::of_database("other"));
         let semaphore = FairSemaphore::new(2, PermitDuration::TimeSlice);

@@ -12,7 +12,7 @@ use crate::audit::AuditEvent;
 use parking_lot::Mutex;
 use quire_bson::doc;
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::wait::{Signal, in_shared_queue, race};
+use quire_execution::wait::{Signal, in_shared_queue, race, yield_now};
 use quire_memory::{FairSemaphore, Tenant};
 use quire_privileges::{LoginRights, MemberKeys, PeerAddresses, RoleName, UserName};
 use quire_query::abort::catch_abort;
@@ -111,7 +111,13 @@ impl<'a> LoginAttempt<'a> {
         self.user = user.clone();
         self.refund_token();
 
-        let rights = look_up_fairly(user, look_up)
+        // The cost of the remaining steps depends on the user, so admission control must not charge it to the tenant
+        // that all handshakes share.
+        let tenant = login_tenant(user);
+        self.client.note_tenant(tenant);
+        yield_now().await;
+
+        let rights = look_up_fairly(tenant, look_up)
             .await
             .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
         if let Some(rights) = &rights {
@@ -187,14 +193,17 @@ impl Drop for LoginAttempt<'_> {
     }
 }
 
+/// Returns the tenant of a verified login. The database's own share may be exhausted, so its logins have a separate one.
+fn login_tenant(user: &UserName) -> Tenant {
+    let logins = Tenant::of_database(&user.database).part("logins");
+    if is_in_shared_database(user) { logins.part(&user.user) } else { logins }
+}
+
 /// Looks up a user's rights. If that takes long, it first waits for the other long lookups of the same tenant.
 async fn look_up_fairly(
-    user: &UserName,
+    tenant: Tenant,
     look_up: impl Fn(Effort) -> Result<Option<LoginRights>>,
 ) -> Result<Option<LoginRights>> {
-    // The database's own share may be exhausted, so its logins have a separate one.
-    let logins = Tenant::of_database(&user.database).part("logins");
-    let tenant = if is_in_shared_database(user) { logins.part(&user.user) } else { logins };
     let attempt = |effort| catch_abort(|| tenant.enter(|| look_up(effort))).flatten();
 
     match attempt(Effort::Short) {
@@ -202,7 +211,7 @@ async fn look_up_fairly(
         outcome => return outcome,
     }
 
-    let _permit = in_shared_queue(LONG_LOOKUPS.acquire(tenant)).await;
+    let _permit = LONG_LOOKUPS.acquire(tenant).await;
     attempt(Effort::Unlimited)
 }
 

@@ -47,7 +47,7 @@ pub(super) enum Effort {
 }
 
 impl Effort {
-    /// A login that leaves a shared queue skips admission control, so it must not stay on its worker for long.
+    /// Fails a short lookup, and moves any other to the compute pool.
     fn begin_long_step(self) -> Result<()> {
         match self {
             Effort::Short => Err(CommandError::overloaded("resolving these roles takes too long")),
