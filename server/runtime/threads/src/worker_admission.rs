@@ -517,9 +517,11 @@ mod tests {
 
     #[test]
     fn work_is_charged_before_the_tenant_changes() {
-        assert!(!finishes_without_turn(async |admission, client| {
+        assert!(finishes_without_turn(async |admission, client| {
             compute(DEBT_MAX / 4);
             admission.continue_for(client, || OTHER).await;
+            assert!(admission.virtual_time.is_ahead(HOSTILE));
+            assert!(!admission.virtual_time.is_ahead(OTHER));
         }));
     }
 
