@@ -17,7 +17,7 @@
 //! Waiting for one step is too long if code that lacks a checkpoint makes it last most of a second, because a write
 //! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
 
-use crate::compute_threads::cpu_count;
+use crate::compute_threads::{cpu_count, has_worker};
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant, VirtualTime};
 use quire_request::client::{Client, HANG_UP_POLL};
@@ -45,11 +45,11 @@ const BUSY_DEBT: Duration = Duration::from_millis(50);
 const DEBT_MAX: Duration = Duration::from_secs(1);
 
 /// How far a tenant can get ahead in virtual time.
-const LEAD_MAX: Duration = Duration::from_secs(1);
+const LEAD_MAX: Duration = Duration::from_millis(200);
 
-/// The same after a step has handed off its worker. The compute pool shares that time, so it must not long delay the
-/// tenant's other requests. It is not free, because the step may have got its worker back.
-const HANDED_OFF_LEAD_MAX: Duration = Duration::from_millis(10);
+/// The same for work that needs no turn, because another queue schedules it. It makes its tenant congested, but leaves it
+/// first in line. With a longer lead, the tenant's other requests would get no turn for as long as that work continues.
+const UNSCHEDULED_LEAD_MAX: Duration = Duration::from_micros(1);
 
 /// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
 const BLOCKING_STEP: Duration = Duration::from_millis(100);
@@ -91,11 +91,20 @@ struct Step {
     started: Instant,
     /// The tenant whose congestion decided whether the current piece of work could start.
     tenant: Tenant,
-    /// The congested tenant that was given a turn in this step.
-    admitted: Option<Tenant>,
+    admission: Admission,
     /// The CPU time that has already been charged.
     charged: Duration,
     has_left_worker: bool,
+}
+
+/// Why a step was allowed to start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Admission {
+    Uncongested,
+    /// This congested tenant was given a turn.
+    Turn(Tenant),
+    /// The task was woken in a queue that tenants share.
+    SharedQueue,
 }
 
 thread_local! {
@@ -239,10 +248,14 @@ impl WorkerAdmission {
                 Some(waiting) => ready!(waiting.as_mut().poll(cx))?.map(BlockingTurn::begin),
                 None => None,
             };
-            let admitted = turn.take().map(|_| tenant);
+            let admission = match turn.take() {
+                Some(_) => Admission::Turn(tenant),
+                None if pause == PauseReason::SharedQueue => Admission::SharedQueue,
+                None => Admission::Uncongested,
+            };
 
             let mut outcome = Poll::Pending;
-            self.measure(client, admitted, || {
+            self.measure(client, admission, || {
                 pause = run_in_slices(SliceLength::Short, || outcome = task.as_mut().poll(cx));
             });
             outcome.map(Ok)
@@ -266,7 +279,8 @@ impl WorkerAdmission {
     }
 
     fn needs_turn(&self, tenant: Tenant) -> bool {
-        STEP.get().is_some_and(|step| step.admitted != Some(tenant)) && self.is_congested(tenant)
+        STEP.get().is_some_and(|step| step.admission != Admission::Turn(tenant))
+            && self.is_congested(tenant)
     }
 
     /// An ordinary turn ends before the step, which may wait for the disk or leave the worker. Returns the further
@@ -280,14 +294,14 @@ impl WorkerAdmission {
     }
 
     /// Runs `step`, and charges the client's tenant if it is long.
-    fn measure(&self, client: &Client, admitted: Option<Tenant>, step: impl FnOnce()) {
+    fn measure(&self, client: &Client, admission: Admission, step: impl FnOnce()) {
         let started = Instant::now();
         refresh_reading(started);
         let tenant = client.last_tenant();
         STEP.set(Some(Step {
             started,
             tenant,
-            admitted,
+            admission,
             charged: Duration::ZERO,
             has_left_worker: false,
         }));
@@ -314,12 +328,14 @@ impl WorkerAdmission {
 
         let uncharged = cpu_time.saturating_sub(step.charged);
         // A step delays its worker's other tasks also while it is preempted.
-        let (duration, lead_max) = match step.has_left_worker {
-            true => (uncharged, HANDED_OFF_LEAD_MAX),
-            false => (step.started.elapsed(), LEAD_MAX),
-        };
+        let duration = if step.has_left_worker { uncharged } else { step.started.elapsed() };
         self.add_debt(duration * DEBT_FACTOR);
+
         if self.are_workers_busy() {
+            // A step can get its worker back after a hand-off.
+            let is_on_worker = !step.has_left_worker || has_worker();
+            let is_scheduled_here = is_on_worker && step.admission != Admission::SharedQueue;
+            let lead_max = if is_scheduled_here { LEAD_MAX } else { UNSCHEDULED_LEAD_MAX };
             self.virtual_time.charge(step.tenant, uncharged, lead_max);
         }
         STEP.set(Some(Step { charged: cpu_time, ..step }));
@@ -361,6 +377,7 @@ impl WorkerAdmission {
 
 #[cfg(test)]
 mod tests {
+    use super::Admission::{SharedQueue, Uncongested};
     use super::{
         BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, HANDED_OFF_LEAD_MAX,
         LEAD_MAX, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
@@ -413,11 +430,11 @@ mod tests {
     fn only_computing_congests_a_tenant() {
         let admission = WorkerAdmission::new(1);
         let client = Client::new(1, None);
-        admission.measure(&client, None, || std::thread::sleep(2 * BUSY_DEBT));
-        admission.measure(&client, None, || exclude_from_step(|| compute(BUSY_DEBT)));
+        admission.measure(&client, Uncongested, || std::thread::sleep(2 * BUSY_DEBT));
+        admission.measure(&client, Uncongested, || exclude_from_step(|| compute(BUSY_DEBT)));
         assert!(!admission.virtual_time.is_ahead(HOSTILE));
 
-        admission.measure(&client, None, || compute(DEBT_MAX / 4));
+        admission.measure(&client, Uncongested, || compute(DEBT_MAX / 4));
         assert!(admission.virtual_time.is_ahead(HOSTILE) && admission.is_congested(HOSTILE));
         assert!(!admission.is_congested(OTHER));
     }
@@ -431,21 +448,26 @@ mod tests {
     }
 
     #[test]
-    fn computation_that_has_left_its_worker_is_soon_forgiven() {
-        let admission = WorkerAdmission::new(1);
-        let leave_and_compute = || hand_off_worker(|| compute(20 * HANDED_OFF_LEAD_MAX));
-        admission.measure(&Client::new(1, None), None, leave_and_compute);
-        assert!(admission.virtual_time.is_ahead(HOSTILE));
+    fn work_that_needs_no_turn_leaves_its_tenant_first_in_line() {
+        let after_shared_queue: fn() = || compute(BUSY_DEBT);
+        let off_the_worker: fn() = || hand_off_worker(|| compute(BUSY_DEBT));
+        for (admitted, step) in [(SharedQueue, after_shared_queue), (Uncongested, off_the_worker)] {
+            let admission = WorkerAdmission::new(0);
+            make_busy(&admission);
+            admission.measure(&Client::new(1, None), admitted, step);
+            assert!(admission.virtual_time.is_ahead(HOSTILE));
 
-        admission.virtual_time.charge(OTHER, 3 * HANDED_OFF_LEAD_MAX, LEAD_MAX);
-        drop(admission.turns.acquire(OTHER));
-        assert!(!admission.virtual_time.is_ahead(HOSTILE));
+            admission.virtual_time.charge(OTHER, LEAD_MAX, Duration::from_millis(1));
+            let _waiting = [OTHER, HOSTILE].map(|tenant| admission.turns.acquire(tenant));
+            admission.set_spare_turns(1);
+            assert_eq!(admission.turns.held_by(HOSTILE), 1);
+        }
     }
 
     #[test]
     fn only_computing_on_a_worker_makes_a_tenant_blocking() {
         let admission = WorkerAdmission::new(2);
-        let run_step = |step: fn()| admission.measure(&Client::new(1, None), None, step);
+        let run_step = |step: fn()| admission.measure(&Client::new(1, None), Uncongested, step);
         run_step(|| compute(BLOCKING_STEP / 10));
         run_step(|| hand_off_worker(|| compute(2 * BLOCKING_STEP)));
         assert!(!admission.is_blocking(HOSTILE));
@@ -474,7 +496,7 @@ mod tests {
 
     #[test]
     fn step_is_charged_before_it_hands_off_the_worker() {
-        WORKERS.measure(&Client::new(1, None), None, || {
+        WORKERS.measure(&Client::new(1, None), Uncongested, || {
             compute(DEBT_MAX / 4);
             hand_off_worker(|| assert!(WORKERS.virtual_time.is_ahead(HOSTILE)));
         });
@@ -486,7 +508,7 @@ mod tests {
         for (before, after) in [(Tenant::CONNECTING, Tenant::ANONYMOUS_EXPENSIVE), (OTHER, OTHER)] {
             let client = Client::new(1, None);
             client.note_tenant(before);
-            admission.measure(&client, None, || compute(2 * EXPENSIVE_ANONYMOUS_STEP));
+            admission.measure(&client, Uncongested, || compute(2 * EXPENSIVE_ANONYMOUS_STEP));
             assert_eq!(client.last_tenant(), after);
         }
     }

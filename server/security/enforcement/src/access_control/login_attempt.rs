@@ -24,7 +24,7 @@ use std::time::Instant;
 const LOGGED_CHARS_MAX: usize = 512;
 
 /// The number of tenants that may resolve large roles at the same time. Each needs memory for a copy of the privileges.
-const LONG_LOOKUPS_MAX: usize = 64;
+const LONG_LOOKUPS_MAX: usize = 8;
 
 /// Further logins wait without a thread. Those of the same user then find the result of the first.
 static LONG_LOOKUPS: LazyLock<FairSemaphore> =
