@@ -47,9 +47,9 @@ const DEBT_MAX: Duration = Duration::from_secs(1);
 /// How far a tenant can get ahead in virtual time.
 const LEAD_MAX: Duration = Duration::from_millis(200);
 
-/// The same for work that needs no turn, because another queue schedules it. It makes its tenant congested, but leaves it
-/// first in line. With a longer lead, the tenant's other requests would get no turn for as long as that work continues.
-const UNSCHEDULED_LEAD_MAX: Duration = Duration::from_micros(1);
+/// A lead that makes a tenant congested, but leaves it first in line. Work that another queue schedules must not cause a
+/// longer one, or the tenant's other requests would get no turn for as long as that work continues.
+const FIRST_IN_LINE: Duration = Duration::from_micros(1);
 
 /// A step that keeps its worker for this much CPU time makes its tenant blocking, for [`BLOCKING_PERIOD`].
 const BLOCKING_STEP: Duration = Duration::from_millis(100);
@@ -70,6 +70,8 @@ pub struct WorkerAdmission {
     created: Instant,
     /// When the workers' debt will have drained, in microseconds since `created`.
     drained_at: AtomicU64,
+    /// The same for the steps of ordinary unauthenticated clients.
+    handshakes_drained_at: AtomicU64,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
 }
@@ -174,6 +176,11 @@ fn queue_of(client: &Client) -> Tenant {
     }
 }
 
+/// Returns whether the tenant serves ordinary handshakes, which include the drivers' monitoring.
+fn is_handshake(tenant: Tenant) -> bool {
+    matches!(tenant, Tenant::CONNECTING | Tenant::ANONYMOUS)
+}
+
 fn all_but_one(workers: usize) -> usize {
     workers.saturating_sub(1).max(1)
 }
@@ -220,6 +227,7 @@ impl WorkerAdmission {
             blocking_turns: FairSemaphore::new(all_but_one(workers), PermitDuration::TimeSlice),
             created: Instant::now(),
             drained_at: AtomicU64::new(0),
+            handshakes_drained_at: AtomicU64::new(0),
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
@@ -329,14 +337,13 @@ impl WorkerAdmission {
         let uncharged = cpu_time.saturating_sub(step.charged);
         // A step delays its worker's other tasks also while it is preempted.
         let duration = if step.has_left_worker { uncharged } else { step.started.elapsed() };
-        self.add_debt(duration * DEBT_FACTOR);
+        self.add_debt(&self.drained_at, duration);
+        if is_handshake(step.tenant) {
+            self.add_debt(&self.handshakes_drained_at, duration);
+        }
 
         if self.are_workers_busy() {
-            // A step can get its worker back after a hand-off.
-            let is_on_worker = !step.has_left_worker || has_worker();
-            let is_scheduled_here = is_on_worker && step.admission != Admission::SharedQueue;
-            let lead_max = if is_scheduled_here { LEAD_MAX } else { UNSCHEDULED_LEAD_MAX };
-            self.virtual_time.charge(step.tenant, uncharged, lead_max);
+            self.virtual_time.charge(step.tenant, uncharged, self.lead_max_after(step));
         }
         STEP.set(Some(Step { charged: cpu_time, ..step }));
 
@@ -347,11 +354,23 @@ impl WorkerAdmission {
         }
     }
 
+    /// Returns how far `step` may advance its tenant beyond the shared virtual time.
+    fn lead_max_after(&self, step: Step) -> Duration {
+        // A step can get its worker back after a hand-off.
+        let is_on_worker = !step.has_left_worker || has_worker();
+        let is_scheduled_here = is_on_worker && step.admission != Admission::SharedQueue;
+
+        // The clients of all databases depend on handshakes, so these get a quarter of a worker beside any number of them.
+        let is_guaranteed =
+            is_handshake(step.tenant) && self.time_until(&self.handshakes_drained_at) < BUSY_DEBT;
+
+        if is_scheduled_here && !is_guaranteed { LEAD_MAX } else { FIRST_IN_LINE }
+    }
+
     /// Concurrent updates may lose a step, which does no harm.
-    fn add_debt(&self, added: Duration) {
-        let debt = (self.time_until(&self.drained_at) + added).min(DEBT_MAX);
-        let drained_at = self.created.elapsed() + debt;
-        self.drained_at.store(drained_at.as_micros() as u64, Ordering::Relaxed);
+    fn add_debt(&self, drained_at: &AtomicU64, step: Duration) {
+        let debt = (self.time_until(drained_at) + step * DEBT_FACTOR).min(DEBT_MAX);
+        drained_at.store((self.created.elapsed() + debt).as_micros() as u64, Ordering::Relaxed);
     }
 
     fn are_workers_busy(&self) -> bool {
@@ -377,7 +396,7 @@ impl WorkerAdmission {
 
 #[cfg(test)]
 mod tests {
-    use super::Admission::{SharedQueue, Uncongested};
+    use super::Admission::{self, SharedQueue, Uncongested};
     use super::{
         BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, HANDED_OFF_LEAD_MAX,
         LEAD_MAX, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
@@ -412,6 +431,22 @@ mod tests {
     fn congest(admission: &WorkerAdmission, tenant: Tenant) {
         make_busy(admission);
         admission.virtual_time.charge(tenant, LEAD_MAX, LEAD_MAX);
+    }
+
+    /// Returns whether `tenant` gets a turn before one that is a millisecond ahead.
+    fn is_first_in_line_after(tenant: Tenant, admitted: Admission, step: fn()) -> bool {
+        let admission = WorkerAdmission::new(0);
+        let client = Client::new(1, None);
+        client.note_tenant(tenant);
+        make_busy(&admission);
+        admission.measure(&client, admitted, step);
+        assert!(admission.virtual_time.is_ahead(tenant));
+
+        let rival = Tenant::of_database("rival");
+        admission.virtual_time.charge(rival, LEAD_MAX, Duration::from_millis(1));
+        let _waiting = [rival, tenant].map(|waiting| admission.turns.acquire(waiting));
+        admission.set_spare_turns(1);
+        admission.turns.held_by(tenant) == 1
     }
 
     /// Returns whether a connection's task finishes although no turn is ever granted.
@@ -449,19 +484,26 @@ mod tests {
 
     #[test]
     fn work_that_needs_no_turn_leaves_its_tenant_first_in_line() {
-        let after_shared_queue: fn() = || compute(BUSY_DEBT);
-        let off_the_worker: fn() = || hand_off_worker(|| compute(BUSY_DEBT));
-        for (admitted, step) in [(SharedQueue, after_shared_queue), (Uncongested, off_the_worker)] {
-            let admission = WorkerAdmission::new(0);
-            make_busy(&admission);
-            admission.measure(&Client::new(1, None), admitted, step);
-            assert!(admission.virtual_time.is_ahead(HOSTILE));
+        let long_step: fn() = || compute(BUSY_DEBT);
+        assert!(!is_first_in_line_after(OTHER, Uncongested, long_step));
+        assert!(is_first_in_line_after(OTHER, SharedQueue, long_step));
+        assert!(is_first_in_line_after(OTHER, Uncongested, || hand_off_worker(|| compute(
+            BUSY_DEBT
+        ))));
+    }
 
-            admission.virtual_time.charge(OTHER, LEAD_MAX, Duration::from_millis(1));
-            let _waiting = [OTHER, HOSTILE].map(|tenant| admission.turns.acquire(tenant));
-            admission.set_spare_turns(1);
-            assert_eq!(admission.turns.held_by(HOSTILE), 1);
-        }
+    #[test]
+    fn handshakes_stay_first_in_line_within_their_guarantee() {
+        assert!(!is_first_in_line_after(Tenant::ANONYMOUS, Uncongested, || compute(DEBT_MAX / 4)));
+
+        // A step that is preempted can exceed the guarantee.
+        let short_step: fn() = || compute(BUSY_DEBT / 7);
+        assert!(!is_first_in_line_after(OTHER, Uncongested, short_step));
+        assert!((0..1000).any(|_| is_first_in_line_after(
+            Tenant::ANONYMOUS,
+            Uncongested,
+            short_step
+        )));
     }
 
     #[test]
