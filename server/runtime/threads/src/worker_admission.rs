@@ -398,8 +398,8 @@ impl WorkerAdmission {
 mod tests {
     use super::Admission::{self, SharedQueue, Uncongested};
     use super::{
-        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, HANDED_OFF_LEAD_MAX,
-        LEAD_MAX, WORKERS, WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
+        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX, WORKERS,
+        WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
