@@ -75,9 +75,21 @@ impl DiskScheduler for DiskWaits {
             ));
         }
 
+        // A read that keeps its worker must not wait in the queue, where hundreds can be ahead of it.
+        let mut admitted = None;
+        if slot.is_none() && bytes > 0 {
+            admitted = self.large_reads.try_admit(tenant, bytes);
+            if admitted.is_none() {
+                try_abort(CommandError::overloaded(
+                    "too many operations are waiting for large reads; retry later",
+                ));
+            }
+        }
+
+        let wait_in_queue =
+            || (bytes > 0).then(|| self.large_reads.admit(tenant, bytes, abort_if_interrupted));
         let mut admit_and_read = || {
-            let _admitted =
-                (bytes > 0).then(|| self.large_reads.admit(tenant, bytes, abort_if_interrupted));
+            let _admitted = admitted.take().or_else(wait_in_queue);
             read();
         };
         without_cpu(|| {
@@ -156,6 +168,21 @@ mod tests {
             || (1..64).find(|threads| waits.reserve_helper(ValueBound(0), *threads).is_none());
         assert_eq!(hostile.enter(threads_of_one_load), Some(4));
         assert_eq!(other.enter(threads_of_one_load), None);
+    }
+
+    #[test]
+    fn large_read_beyond_the_share_of_threads_does_not_queue() {
+        let waits = DiskWaits::new(None).with_memory(64);
+        let tenant = Tenant::current();
+        let _held = Vec::from_iter(std::iter::from_fn(|| waits.thread_slots.try_acquire(tenant)));
+        let read = || {
+            MemoryAccount::default()
+                .enter(|| catch_abort(|| waits.wait(ValueBound(64), &mut || ())))
+        };
+        assert!(read().is_ok());
+
+        let _running = waits.large_reads.try_admit(tenant, 64).unwrap();
+        assert!(read().is_err());
     }
 
     #[test]
