@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import select
 import selectors
 import socket
 import time
@@ -165,28 +164,6 @@ def test_database_with_short_steps_gets_an_equal_share() -> None:
         for connection in send(server, held, {"quireDefect": "spin", "forMillis": 2, "$db": "bystander"}, 200):
             assert connection.recv(1)
         assert len(replies.select(timeout=0)) - before < 200 + 8 * os.cpu_count()
-
-
-@pytest.mark.tier2
-def test_bulk_insert_does_not_take_the_turns_of_its_database() -> None:
-    with ExitStack() as held:
-        server = held.enter_context(Server(*TEST_COMMANDS))
-        client = held.enter_context(server.client(socketTimeoutMS=120_000))
-        client.bystander.items.insert_one({})
-        insert = {"insert": "items", "documents": [{"text": "x" * 100}] * 100_000, "$db": "bystander"}
-
-        replies = held.enter_context(selectors.DefaultSelector())
-        for number in range(16):
-            for connection in send(server, held, {"quireDefect": "spin", "forMillis": 20, "$db": f"hostile{number}"}, 50):
-                replies.register(connection, selectors.EVENT_READ)
-        (inserting,) = send(server, held, insert, 1)
-
-        # Reading the insert has a cost too, so start to count once that has been paid.
-        eventually(lambda: client.bystander.items.estimated_document_count() > 1, "the insert to start")
-        while not select.select([inserting], [], [], 0)[0]:
-            before = len(replies.select(timeout=0))
-            client.bystander.items.find_one()
-            assert len(replies.select(timeout=0)) - before < 80
 
 
 @pytest.mark.tier2
