@@ -326,6 +326,16 @@ def simultaneous_logins(server: Server, users: list[str]) -> Iterator[list[Futur
             login.result().close()
 
 
+def logins_before_victim(server: Server, attackers: list[str], database: str) -> int:
+    """Returns how many of the attackers' logins end before that of the database's user `victim`, which starts later."""
+    with (
+        simultaneous_logins(server, attackers) as logins,
+        server.client(username="victim", password="secret", authSource=database) as client,
+    ):
+        client[database].command("ping")
+        return sum(login.done() for login in logins)
+
+
 @pytest.mark.tier2
 def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
     roles = create_slow_roles(tenant)
@@ -336,12 +346,7 @@ def test_logins_overtake_those_with_large_roles(tenant: Tenant) -> None:
     # This user's login needs the compute pool too.
     tenant.root.other.command("createUser", "victim", pwd="secret", roles=[{"role": role, "db": "hostile"} for role in roles])
 
-    with (
-        simultaneous_logins(tenant.server, attackers) as logins,
-        tenant.server.client(username="victim", password="secret", authSource="other") as client,
-    ):
-        client.other.command("ping")
-        assert sum(login.done() for login in logins) < len(attackers) / 4
+    assert logins_before_victim(tenant.server, attackers, "other") < len(attackers) / 4
 
 
 @pytest.mark.tier2
@@ -352,12 +357,7 @@ def test_cheap_login_overtakes_those_of_its_own_database(tenant: Tenant) -> None
         tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=roles)
     tenant.root.hostile.command("createUser", "victim", pwd="secret", roles=["read"])
 
-    with (
-        simultaneous_logins(tenant.server, attackers) as logins,
-        tenant.server.client(username="victim", password="secret", authSource="hostile") as client,
-    ):
-        client.hostile.command("ping")
-        assert sum(login.done() for login in logins) < len(attackers) / 2
+    assert logins_before_victim(tenant.server, attackers, "hostile") < len(attackers) / 2
 
 
 @pytest.mark.tier2
@@ -366,12 +366,8 @@ def test_handshakes_overtake_the_logins_of_a_large_user(tenant: Tenant) -> None:
     tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=[], authenticationRestrictions=restrictions)
     tenant.root.other.command("createUser", "victim", pwd="secret", roles=[])
 
-    with (
-        simultaneous_logins(tenant.server, [USER] * 200) as logins,
-        tenant.server.client(username="victim", password="secret", authSource="other") as client,
-    ):
-        client.other.command("ping")
-        assert sum(login.done() for login in logins) < len(logins) / 2
+    attackers = [USER] * 200
+    assert logins_before_victim(tenant.server, attackers, "other") < len(attackers) / 2
 
 
 @pytest.mark.tier2
