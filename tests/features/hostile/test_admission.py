@@ -46,11 +46,11 @@ def connect(server: Server, held: ExitStack, count: int, database: str = "hostil
     return connections
 
 
-def restrict_to_one_cpu(server: Server) -> None:
+def restrict_cpus(server: Server, count: int) -> None:
     """Keeps a large machine from finishing the queued work before the test looks at it."""
     for thread in os.listdir(f"/proc/{server.pid}/task"):
         with suppress(ProcessLookupError):
-            os.sched_setaffinity(int(thread), [min(os.sched_getaffinity(0))])
+            os.sched_setaffinity(int(thread), sorted(os.sched_getaffinity(0))[:count])
 
 
 def send_to_all(connections: list[socket.socket], messages: bytes) -> None:
@@ -151,7 +151,7 @@ def test_closed_connections_with_pipelined_messages_are_limited(database: Docume
     message = op_compressed(op_msg({"ping": 1, "comment": [[None] * 10] * 1000} | database, MORE_TO_COME))
     # All messages must fit into memory: a connection that waits for it notices the disconnect only afterwards.
     with Server("--memoryLimitGB", "4", "--maxConns", "1550") as server, server.client() as client:
-        restrict_to_one_cpu(server)
+        restrict_cpus(server, 1)
         send_and_close(server, spare_connections(client), message * 20)
 
         wait_until_half_are_closed(client)
@@ -161,7 +161,7 @@ def test_closed_connections_with_pipelined_messages_are_limited(database: Docume
 def test_closed_connections_leave_the_queue() -> None:
     with Server(*LIMIT) as server, server.client() as client:
         client.hostile.items.insert_one({"_id": 0, "n": TERMS})
-        restrict_to_one_cpu(server)
+        restrict_cpus(server, 1)
         send_and_close(server, spare_connections(client), encode(QUERY))
 
         wait_until_half_are_closed(client)
@@ -177,7 +177,7 @@ def test_queued_unacknowledged_writes_survive_a_disconnect() -> None:
         count = spare_connections(client) // 4
         readers = connect(server, held, count)
         writers = connect(server, held, count)
-        restrict_to_one_cpu(server)
+        restrict_cpus(server, 1)
 
         send_to_all(readers, slow_to_decode * 2)
         for writer in writers:

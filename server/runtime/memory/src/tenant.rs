@@ -8,6 +8,9 @@ thread_local! {
     static CURRENT: Cell<Tenant> = const { Cell::new(Tenant::ANONYMOUS) };
 }
 
+/// The predefined tenants have the numbers below this one. All others are hashes.
+const PREDEFINED_COUNT: usize = 4;
+
 /// A database, or a client that acts for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tenant(u64);
@@ -51,9 +54,12 @@ impl Tenant {
         matches!(self, Tenant::ANONYMOUS | Tenant::ANONYMOUS_EXPENSIVE | Tenant::CONNECTING)
     }
 
-    /// Returns the tenant's position in a hash table of this size.
+    /// Returns the tenant's position in a hash table of this size. No database shares that of a predefined tenant.
     pub fn slot(self, slots: usize) -> usize {
-        self.0 as usize % slots
+        match (self.0 as usize).checked_sub(PREDEFINED_COUNT) {
+            Some(hash) => PREDEFINED_COUNT + hash % (slots - PREDEFINED_COUNT),
+            None => self.0 as usize,
+        }
     }
 
     /// Returns the tenant for which this thread works, which is [`Tenant::ANONYMOUS`] outside [`Tenant::enter`].

@@ -5,6 +5,9 @@
 //! whatever the length and the number of their steps.
 //!
 //! A tenant that uses less falls behind the shared time, but only by a small credit. It needs no turn while it is behind.
+//!
+//! The clients of all databases depend on handshakes, so an equal share is too little for those. Whatever another tenant
+//! is charged, a fraction of it is refunded to them. Their share then has a lower bound, however many tenants wait.
 
 use crate::tenant::Tenant;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,8 +16,14 @@ use std::time::Duration;
 /// The CPU time that an idle tenant can save.
 const CREDIT_MICROS: u64 = 5000;
 
-/// The cost of a turn itself. A tenant therefore cannot stay first with steps that are too short to be charged.
+/// The cost of waiting for a turn and granting it, which is not part of any step.
 const TURN_MICROS: u64 = 20;
+
+/// The tenants that serve ordinary handshakes, which include the drivers' monitoring.
+const HANDSHAKE_TENANTS: [Tenant; 2] = [Tenant::CONNECTING, Tenant::ANONYMOUS];
+
+/// Beyond an equal share, each of them may use one part of CPU time for this many parts that the other tenants use.
+const HANDSHAKE_DIVISOR: u64 = 4;
 
 /// Tenants that share a slot share their CPU time.
 const SLOTS: usize = 4096;
@@ -40,13 +49,15 @@ impl VirtualTime {
 
     /// Advances the tenant's time by `cpu_time`, but not beyond `lead_max` after the shared time.
     pub fn charge(&self, tenant: Tenant, cpu_time: Duration, lead_max: Duration) {
+        let micros = cpu_time.as_micros() as u64;
         let shared = self.shared.load(Ordering::Relaxed);
         let advance = |own: u64| {
-            let charged = own.max(shared - CREDIT_MICROS) + cpu_time.as_micros() as u64;
+            let charged = own.max(shared - CREDIT_MICROS) + micros;
             let limited = charged.min(shared + lead_max.as_micros() as u64);
             limited.max(own)
         };
         self.slot(tenant).update(Ordering::Relaxed, Ordering::Relaxed, advance);
+        self.refund_handshakes(tenant, micros);
     }
 
     pub(crate) fn time_of(&self, tenant: Tenant) -> u64 {
@@ -57,6 +68,20 @@ impl VirtualTime {
     pub(crate) fn start_turn(&self, tenant: Tenant) {
         let start = self.slot(tenant).fetch_add(TURN_MICROS, Ordering::Relaxed);
         self.shared.fetch_max(start, Ordering::Relaxed);
+        self.refund_handshakes(tenant, TURN_MICROS);
+    }
+
+    /// Moves the handshake tenants back by their part of the time that `charged` has used, up to their credit.
+    fn refund_handshakes(&self, charged: Tenant, micros: u64) {
+        if HANDSHAKE_TENANTS.contains(&charged) {
+            return;
+        }
+
+        let earliest = self.shared.load(Ordering::Relaxed) - CREDIT_MICROS;
+        let refund = |own: u64| own.saturating_sub(micros / HANDSHAKE_DIVISOR).max(earliest);
+        for tenant in HANDSHAKE_TENANTS {
+            self.slot(tenant).update(Ordering::Relaxed, Ordering::Relaxed, refund);
+        }
     }
 
     fn slot(&self, tenant: Tenant) -> &AtomicU64 {
@@ -76,34 +101,85 @@ mod tests {
     const LEAD_MAX: Duration = Duration::from_secs(1);
     const CREDIT: Duration = Duration::from_micros(CREDIT_MICROS);
 
-    #[test]
-    fn waiting_tenants_get_equal_cpu_time() {
+    /// A tenant that always has requests waiting.
+    struct Load {
+        tenant: Tenant,
+        step_micros: u64,
+        requests: usize,
+        queues: usize,
+    }
+
+    impl Load {
+        fn of_database(number: usize, step_micros: u64) -> Load {
+            let tenant = Tenant::of_database(&number.to_string());
+            Load { tenant, step_micros, requests: 3, queues: 1 }
+        }
+    }
+
+    /// Simulates two workers, and returns each load's fraction of the CPU time.
+    fn shares(loads: &[Load], duration: Duration) -> Vec<f64> {
         let time = Arc::new(VirtualTime::default());
         let turns = FairSemaphore::ordered_by(time.clone(), 2);
-
-        // A tenant gains nothing from longer steps, more requests or more queues.
-        let steps = [250, 4000, 90_000].map(Duration::from_micros);
-        let tenant = |number: usize| Tenant::of_database(&number.to_string());
-        let join = |number: usize, queue: usize| {
-            turns.acquire_for(tenant(number), tenant(number).part(&queue.to_string()))
+        let join = |load: usize, request: usize| {
+            let Load { tenant, queues, .. } = loads[load];
+            turns.acquire_for(tenant, tenant.part(&(request % queues).to_string()))
         };
-        let requests = [(0, 0); 5].into_iter().chain([(1, 0); 40]).chain((0..9).map(|n| (2, n)));
-        let mut waiting =
-            Vec::from_iter(requests.map(|(number, queue)| (number, queue, join(number, queue))));
 
-        let mut used = [Duration::ZERO; 3];
-        while used.iter().sum::<Duration>() < Duration::from_secs(6) {
-            for (number, queue, pending) in &mut waiting {
-                let context = &mut Context::from_waker(Waker::noop());
-                let Poll::Ready(turn) = Pin::new(&mut *pending).poll(context) else { continue };
-                drop(turn);
-                time.charge(tenant(*number), steps[*number], LEAD_MAX);
-                used[*number] += steps[*number];
-                *pending = join(*number, *queue);
-            }
+        let mut waiting = Vec::new();
+        for (number, load) in loads.iter().enumerate() {
+            waiting
+                .extend((0..load.requests).map(|request| (number, request, join(number, request))));
         }
 
-        assert!(used.iter().all(|used| (1700..2400).contains(&used.as_millis())), "{used:?}");
+        let mut used = vec![Duration::ZERO; loads.len()];
+        while used.iter().sum::<Duration>() < duration {
+            for (load, request, pending) in &mut waiting {
+                let context = &mut Context::from_waker(Waker::noop());
+                let Poll::Ready(turn) = Pin::new(&mut *pending).poll(context) else { continue };
+
+                let step = Duration::from_micros(loads[*load].step_micros);
+                time.charge(loads[*load].tenant, step, LEAD_MAX);
+                used[*load] += step;
+                *pending = join(*load, *request);
+                drop(turn);
+            }
+        }
+        used.iter().map(|used| used.div_duration_f64(duration)).collect()
+    }
+
+    #[test]
+    fn waiting_tenants_get_equal_cpu_time() {
+        // A tenant gains nothing from longer steps, more requests or more queues.
+        let loads = [
+            Load::of_database(0, 250),
+            Load { requests: 40, ..Load::of_database(1, 4000) },
+            Load { requests: 9, queues: 9, ..Load::of_database(2, 90_000) },
+        ];
+
+        let shares = shares(&loads, Duration::from_secs(6));
+        assert!(shares.iter().all(|share| (0.28..0.4).contains(share)), "{shares:?}");
+    }
+
+    #[test]
+    fn share_of_handshakes_is_bounded_beside_any_number_of_databases() {
+        for (databases, step_micros) in [(1, 4000), (16, 4000), (16, 100), (200, 1000)] {
+            let flood =
+                Load { tenant: Tenant::ANONYMOUS, step_micros: 60, requests: 64, queues: 64 };
+            let others = (0..databases).map(|number| Load::of_database(number, step_micros));
+            let loads = Vec::from_iter([flood].into_iter().chain(others));
+
+            let share = shares(&loads, Duration::from_secs(3))[0];
+            assert!((0.14..0.55).contains(&share), "{share} beside {databases} databases");
+        }
+    }
+
+    #[test]
+    fn no_database_shares_the_time_of_handshakes() {
+        let time = VirtualTime::default();
+        for number in 0..50_000 {
+            time.charge(Tenant::of_database(&number.to_string()), 2 * CREDIT, LEAD_MAX);
+            assert!(!time.is_ahead(Tenant::ANONYMOUS) && !time.is_ahead(Tenant::CONNECTING));
+        }
     }
 
     #[test]

@@ -15,7 +15,7 @@
 //! Computations read that counter as a cheap clock.
 
 use crate::spare_workers::standby_count;
-use crate::worker_admission::{exclude_from_step, hand_off_worker};
+use crate::worker_admission::{exclude_from_step, hand_off_worker, note_cpu_permit};
 use quire_errors::Result;
 use quire_execution::thread_cpu_time;
 use quire_execution::wait::BoxedFuture;
@@ -188,6 +188,7 @@ impl ComputeThreads {
     /// granted a CPU.
     fn wait_for_permit(&self, permit: PendingPermit, check: &dyn Fn() -> Result<()>) -> Result<()> {
         let cpu_permit = hand_off_worker(|| wait(permit, check))?;
+        note_cpu_permit();
         COMPUTATION.with_borrow_mut(|own| {
             own.cpu_permit = Some(cpu_permit);
             own.checked_at = thread_cpu_time();

@@ -17,7 +17,7 @@
 //! Waiting for one step is too long if code that lacks a checkpoint makes it last most of a second, because a write
 //! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
 
-use crate::compute_threads::{cpu_count, has_worker};
+use crate::compute_threads::cpu_count;
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant, VirtualTime};
 use quire_request::client::{Client, HANG_UP_POLL};
@@ -31,8 +31,8 @@ use std::time::{Duration, Instant};
 use tokio::task::{block_in_place, yield_now};
 use tokio::time::timeout;
 
-/// Shorter steps, such as point reads, are ignored, because admission would be much of their cost. Each
-/// connection that repeats them can delay other tenants by this long.
+/// Shorter steps, such as point reads, do not make the workers busy, because admission would be much of their cost. Each
+/// connection that repeats them can then delay other tenants by this long.
 const LONG_STEP: Duration = Duration::from_micros(100);
 
 /// No step of an ordinary login takes this long.
@@ -70,8 +70,6 @@ pub struct WorkerAdmission {
     created: Instant,
     /// When the workers' debt will have drained, in microseconds since `created`.
     drained_at: AtomicU64,
-    /// The same for the steps of ordinary unauthenticated clients.
-    handshakes_drained_at: AtomicU64,
     /// When each tenant stops being blocking, in the same unit.
     blocking_until: [AtomicU64; SLOTS],
 }
@@ -99,13 +97,13 @@ struct Step {
     has_left_worker: bool,
 }
 
-/// Why a step was allowed to start.
+/// Why a step was allowed to start, or to continue.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Admission {
     Uncongested,
     /// This congested tenant was given a turn.
     Turn(Tenant),
-    /// The task was woken in a queue that tenants share.
+    /// The task was woken in a queue that tenants share, such as that for a CPU of the compute pool.
     SharedQueue,
 }
 
@@ -145,6 +143,11 @@ pub(crate) fn exclude_from_step<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Records that the compute pool schedules the rest of the current step.
+pub(crate) fn note_cpu_permit() {
+    STEP.set(STEP.get().map(|step| Step { admission: Admission::SharedQueue, ..step }));
+}
+
 /// Resumes the measurement of a step on drop, also if the excluded work is aborted.
 struct SuspendedStep {
     step: Option<Step>,
@@ -174,11 +177,6 @@ fn queue_of(client: &Client) -> Tenant {
         Some(remote) if tenant.is_anonymous() => tenant.at_address(remote.ip()),
         _ => tenant,
     }
-}
-
-/// Returns whether the tenant serves ordinary handshakes, which include the drivers' monitoring.
-fn is_handshake(tenant: Tenant) -> bool {
-    matches!(tenant, Tenant::CONNECTING | Tenant::ANONYMOUS)
 }
 
 fn all_but_one(workers: usize) -> usize {
@@ -227,7 +225,6 @@ impl WorkerAdmission {
             blocking_turns: FairSemaphore::new(all_but_one(workers), PermitDuration::TimeSlice),
             created: Instant::now(),
             drained_at: AtomicU64::new(0),
-            handshakes_drained_at: AtomicU64::new(0),
             blocking_until: [const { AtomicU64::new(0) }; SLOTS],
         }
     }
@@ -249,6 +246,12 @@ impl WorkerAdmission {
 
         poll_fn(|cx| {
             let tenant = client.last_tenant();
+
+            // Without admission control, any number of short steps can come between two turns. A waiting
+            // task is polled regularly, and then leaves the queue.
+            if turn.is_some() && !self.are_workers_busy() && !self.is_blocking(tenant) {
+                turn = None;
+            }
             if turn.is_none() && pause != PauseReason::SharedQueue && self.is_congested(tenant) {
                 turn = Some(Box::pin(self.wait_for_turn(client)));
             }
@@ -301,7 +304,7 @@ impl WorkerAdmission {
         wait_in(&self.blocking_turns, client).await.map(Some)
     }
 
-    /// Runs `step`, and charges the client's tenant if it is long.
+    /// Runs `step`, and charges the client's tenant.
     fn measure(&self, client: &Client, admission: Admission, step: impl FnOnce()) {
         let started = Instant::now();
         refresh_reading(started);
@@ -324,28 +327,28 @@ impl WorkerAdmission {
         }
     }
 
-    /// Charges the rest of this thread's step to its tenant, if the step is long.
+    /// Charges the rest of this thread's step to its tenant, if the workers are busy.
     fn charge_step(&self) {
-        let Some(step) = STEP.get().filter(|step| step.started.elapsed() >= LONG_STEP) else {
-            return;
-        };
-        let cpu_time = cpu_time_since(step.started);
-        if cpu_time < LONG_STEP {
-            return;
-        }
+        let Some(step) = STEP.get() else { return };
 
+        // The CPU clock needs a system call. A short step has not been preempted, so its duration suffices.
+        let elapsed = step.started.elapsed();
+        let cpu_time = if elapsed < LONG_STEP { elapsed } else { cpu_time_since(step.started) };
         let uncharged = cpu_time.saturating_sub(step.charged);
-        // A step delays its worker's other tasks also while it is preempted.
-        let duration = if step.has_left_worker { uncharged } else { step.started.elapsed() };
-        self.add_debt(&self.drained_at, duration);
-        if is_handshake(step.tenant) {
-            self.add_debt(&self.handshakes_drained_at, duration);
+        STEP.set(Some(Step { charged: step.charged + uncharged, ..step }));
+
+        if cpu_time >= LONG_STEP {
+            // A step delays its worker's other tasks also while it is preempted.
+            self.add_debt(if step.has_left_worker { uncharged } else { elapsed });
         }
 
         if self.are_workers_busy() {
-            self.virtual_time.charge(step.tenant, uncharged, self.lead_max_after(step));
+            let lead_max = match step.admission {
+                Admission::Uncongested | Admission::Turn(_) => LEAD_MAX,
+                Admission::SharedQueue => FIRST_IN_LINE,
+            };
+            self.virtual_time.charge(step.tenant, uncharged, lead_max);
         }
-        STEP.set(Some(Step { charged: cpu_time, ..step }));
 
         if cpu_time >= BLOCKING_STEP && !step.has_left_worker {
             let until = self.created.elapsed() + BLOCKING_PERIOD;
@@ -354,23 +357,11 @@ impl WorkerAdmission {
         }
     }
 
-    /// Returns how far `step` may advance its tenant beyond the shared virtual time.
-    fn lead_max_after(&self, step: Step) -> Duration {
-        // A step can get its worker back after a hand-off.
-        let is_on_worker = !step.has_left_worker || has_worker();
-        let is_scheduled_here = is_on_worker && step.admission != Admission::SharedQueue;
-
-        // The clients of all databases depend on handshakes, so these get a quarter of a worker beside any number of them.
-        let is_guaranteed =
-            is_handshake(step.tenant) && self.time_until(&self.handshakes_drained_at) < BUSY_DEBT;
-
-        if is_scheduled_here && !is_guaranteed { LEAD_MAX } else { FIRST_IN_LINE }
-    }
-
     /// Concurrent updates may lose a step, which does no harm.
-    fn add_debt(&self, drained_at: &AtomicU64, step: Duration) {
-        let debt = (self.time_until(drained_at) + step * DEBT_FACTOR).min(DEBT_MAX);
-        drained_at.store((self.created.elapsed() + debt).as_micros() as u64, Ordering::Relaxed);
+    fn add_debt(&self, step: Duration) {
+        let debt = (self.time_until(&self.drained_at) + step * DEBT_FACTOR).min(DEBT_MAX);
+        let drained_at = self.created.elapsed() + debt;
+        self.drained_at.store(drained_at.as_micros() as u64, Ordering::Relaxed);
     }
 
     fn are_workers_busy(&self) -> bool {
@@ -398,8 +389,8 @@ impl WorkerAdmission {
 mod tests {
     use super::Admission::{self, SharedQueue, Uncongested};
     use super::{
-        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX, WORKERS,
-        WorkerAdmission, exclude_from_step, hand_off_worker, queue_of,
+        BLOCKING_STEP, BUSY_DEBT, DEBT_MAX, EXPENSIVE_ANONYMOUS_STEP, LEAD_MAX, LONG_STEP, WORKERS,
+        WorkerAdmission, exclude_from_step, hand_off_worker, note_cpu_permit, queue_of,
     };
     use quire_execution::thread_cpu_time;
     use quire_execution::wait::in_shared_queue;
@@ -433,8 +424,9 @@ mod tests {
         admission.virtual_time.charge(tenant, LEAD_MAX, LEAD_MAX);
     }
 
-    /// Returns whether `tenant` gets a turn before one that is a millisecond ahead.
-    fn is_first_in_line_after(tenant: Tenant, admitted: Admission, step: fn()) -> bool {
+    /// Returns whether the step's tenant gets a turn before one that is a millisecond ahead.
+    fn is_first_in_line_after(admitted: Admission, step: fn()) -> bool {
+        let tenant = OTHER;
         let admission = WorkerAdmission::new(0);
         let client = Client::new(1, None);
         client.note_tenant(tenant);
@@ -483,27 +475,33 @@ mod tests {
     }
 
     #[test]
-    fn work_that_needs_no_turn_leaves_its_tenant_first_in_line() {
+    fn only_work_that_another_queue_schedules_leaves_its_tenant_first_in_line() {
         let long_step: fn() = || compute(BUSY_DEBT);
-        assert!(!is_first_in_line_after(OTHER, Uncongested, long_step));
-        assert!(is_first_in_line_after(OTHER, SharedQueue, long_step));
-        assert!(is_first_in_line_after(OTHER, Uncongested, || hand_off_worker(|| compute(
-            BUSY_DEBT
-        ))));
+        assert!(!is_first_in_line_after(Uncongested, long_step));
+        assert!(is_first_in_line_after(SharedQueue, long_step));
+
+        let after_disk_wait: fn() = || {
+            hand_off_worker(|| ());
+            compute(BUSY_DEBT);
+        };
+        assert!(!is_first_in_line_after(Uncongested, after_disk_wait));
+
+        let in_compute_pool: fn() = || {
+            hand_off_worker(note_cpu_permit);
+            compute(BUSY_DEBT);
+        };
+        assert!(is_first_in_line_after(Uncongested, in_compute_pool));
     }
 
     #[test]
-    fn handshakes_stay_first_in_line_within_their_guarantee() {
-        assert!(!is_first_in_line_after(Tenant::ANONYMOUS, Uncongested, || compute(DEBT_MAX / 4)));
-
-        // A step that is preempted can exceed the guarantee.
-        let short_step: fn() = || compute(BUSY_DEBT / 7);
-        assert!(!is_first_in_line_after(OTHER, Uncongested, short_step));
-        assert!((0..1000).any(|_| is_first_in_line_after(
-            Tenant::ANONYMOUS,
-            Uncongested,
-            short_step
-        )));
+    fn short_steps_count_while_the_workers_are_busy() {
+        let admission = WorkerAdmission::new(1);
+        let client = Client::new(1, None);
+        for _ in 0..1000 {
+            make_busy(&admission);
+            admission.measure(&client, Uncongested, || compute(LONG_STEP / 4));
+        }
+        assert!(admission.virtual_time.is_ahead(HOSTILE));
     }
 
     #[test]
@@ -614,6 +612,23 @@ mod tests {
             congest(admission, HOSTILE);
             yield_now().await;
         }));
+    }
+
+    #[test]
+    fn request_leaves_the_queue_when_the_workers_are_no_longer_busy() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let _timers = runtime.enter();
+
+        let admission = WorkerAdmission::new(0);
+        congest(&admission, HOSTILE);
+        let client = Client::new(1, None);
+        let task = pin!(async {});
+        let mut admitted = pin!(admission.run(&client, task));
+        let mut poll = || admitted.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        assert!(poll().is_pending());
+
+        admission.drained_at.store(0, Ordering::Relaxed);
+        assert!(poll().is_ready());
     }
 
     #[test]
