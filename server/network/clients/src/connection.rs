@@ -121,6 +121,8 @@ pub(crate) struct ServedConnection<S> {
     held: Option<Request>,
     /// The rate at which to send the next reply, if a test has throttled it.
     pace: Option<Box<ReplyPace>>,
+    /// Whether the latest request was read under the limits for unauthenticated clients.
+    was_unauthenticated: bool,
 }
 
 impl<S: Socket> ServedConnection<S> {
@@ -153,6 +155,7 @@ impl<S: Socket> ServedConnection<S> {
             idle_timer: None,
             held: None,
             pace: None,
+            was_unauthenticated: false,
         }
     }
 
@@ -300,12 +303,15 @@ impl<S: Socket> ServedConnection<S> {
         let Some(bounds) = pre_auth_limits(self.server.security(), &self.client, was_answered)
         else {
             // A client that has just logged in leaves the queue of the other logins.
-            if was_answered && self.client.last_tenant().is_anonymous() {
+            let has_logged_in = std::mem::take(&mut self.was_unauthenticated);
+            if has_logged_in || (was_answered && self.client.last_tenant().is_anonymous()) {
                 let tenant = self.default_tenant();
                 WORKERS.continue_for(&self.client, || tenant).await;
             }
             return self.request_within(self.limits()).await;
         };
+        self.was_unauthenticated = true;
+
         // The future is boxed, so that it does not enlarge the tasks of authenticated connections.
         let request = Box::pin(self.next_pre_auth_request(bounds));
         tokio::time::timeout(bounds.idle_timeout, request)

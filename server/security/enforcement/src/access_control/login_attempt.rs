@@ -2,6 +2,7 @@
 //!
 //! An authentication mechanism can obtain a user's rights, or report a failure, only through a
 //! [`LoginAttempt`]. Every mechanism is therefore throttled by the login queue, logged and audited.
+//! An attempt that is dropped without a result, as when its operation is cancelled, is recorded as a failure too.
 
 use super::authorization::tenant_of_user;
 use super::first_user::current_rights;
@@ -15,9 +16,9 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{Signal, in_shared_queue, race, yield_now};
 use quire_memory::{FairSemaphore, Tenant};
 use quire_privileges::{LoginRights, MemberKeys, PeerAddresses, RoleName, UserName};
-use quire_query::abort::catch_abort;
+use quire_query::abort::{AbortShield, catch_abort};
 use quire_request::client::Client;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Instant;
 
 /// The length at which the client's text is truncated in the records of a failed login.
@@ -39,6 +40,8 @@ pub(super) struct LoginAttempt<'a> {
     mechanism: &'static str,
     source: LoginSource,
     state: AttemptState,
+    /// Why the login has failed, for the record that is written on drop.
+    failure: OnceLock<CommandError>,
 }
 
 #[derive(Clone, Copy)]
@@ -83,7 +86,15 @@ impl<'a> LoginAttempt<'a> {
         }
 
         let state = AttemptState::Unverified;
-        Ok(LoginAttempt { security, client, user, mechanism, source, state })
+        Ok(LoginAttempt {
+            security,
+            client,
+            user,
+            mechanism,
+            source,
+            state,
+            failure: OnceLock::new(),
+        })
     }
 
     /// Accepts a verified credential, and returns the user's rights. Fails if the user does not exist
@@ -111,15 +122,10 @@ impl<'a> LoginAttempt<'a> {
         self.user = user.clone();
         self.refund_token();
 
-        // The cost of the remaining steps depends on the user, so admission control must not charge it to the tenant
-        // that all handshakes share.
-        let tenant = login_tenant(user);
-        self.client.note_tenant(tenant);
-        yield_now().await;
-
-        let rights = look_up_fairly(tenant, look_up)
+        continue_as_verified(self.client, user).await;
+        let rights = look_up_fairly(login_tenant(user), look_up)
             .await
-            .inspect_err(|error| self.record_failure(error.code(), error.message()))?;
+            .inspect_err(|error| self.note_failure(error.code(), error.message()))?;
         if let Some(rights) = &rights {
             self.client.note_user_tenant(tenant_of_user(
                 self.security,
@@ -149,17 +155,27 @@ impl<'a> LoginAttempt<'a> {
         LoginRights::permanent(MemberKeys::rights())
     }
 
-    /// Records a failure, and returns a generic error that does not reveal the reason.
+    /// Fails the attempt, and returns a generic error that does not reveal the reason.
     pub(super) fn reject(&self, reason: &str) -> CommandError {
-        self.record_failure(Code::AuthenticationFailed, reason);
+        self.note_failure(Code::AuthenticationFailed, reason);
         CommandError::new(Code::AuthenticationFailed, "Authentication failed.")
     }
 
-    /// Logs and audits a failure.
-    fn record_failure(&self, code: Code, reason: &str) {
+    fn note_failure(&self, code: Code, reason: &str) {
+        self.failure
+            .get_or_init(|| CommandError::new(code, format!("{reason:.LOGGED_CHARS_MAX$}")));
+    }
+
+    /// Logs and audits the failure.
+    fn report_failure(&self) {
+        // This runs in a destructor, possibly during an abort.
+        let _shield = AbortShield::raise();
+        let interrupted = || CommandError::new(Code::Interrupted, "the login was interrupted");
+        let failure = self.failure.get_or_init(interrupted);
+
         let user = format!("{:.LOGGED_CHARS_MAX$}", self.user.user);
         let db = format!("{:.LOGGED_CHARS_MAX$}", self.user.database);
-        let result = code.number();
+        let result = failure.code().number();
         tracing::info!(
             target: "ACCESS",
             id = 5_286_307,
@@ -168,7 +184,7 @@ impl<'a> LoginAttempt<'a> {
             mechanism = self.mechanism,
             user,
             db,
-            error = format!("{reason:.LOGGED_CHARS_MAX$}"),
+            error = failure.message(),
             result,
             "Failed to authenticate"
         );
@@ -180,6 +196,10 @@ impl<'a> LoginAttempt<'a> {
 
 impl Drop for LoginAttempt<'_> {
     fn drop(&mut self) {
+        if !matches!(self.state, AttemptState::Accepted) {
+            self.report_failure();
+        }
+
         let mut queue = self.security.access.logins.lock();
         match self.state {
             AttemptState::Accepted => queue.record_success(self.source),
@@ -193,13 +213,20 @@ impl Drop for LoginAttempt<'_> {
     }
 }
 
+/// Moves the rest of a request to the tenant of the user's logins. Its cost depends on the user, so admission control
+/// must not charge it to the tenant that all handshakes share.
+pub(super) async fn continue_as_verified(client: &Client, user: &UserName) {
+    client.note_tenant(login_tenant(user));
+    yield_now().await;
+}
+
 /// Returns the tenant of a verified login. The database's own share may be exhausted, so its logins have a separate one.
 fn login_tenant(user: &UserName) -> Tenant {
     let logins = Tenant::of_database(&user.database).part("logins");
     if is_in_shared_database(user) { logins.part(&user.user) } else { logins }
 }
 
-/// Looks up a user's rights. If that takes long, it first waits for the other long lookups of the same tenant.
+/// Looks up a user's rights. If that takes long or is refused for overload, it first waits for the tenant's other such lookups.
 async fn look_up_fairly(
     tenant: Tenant,
     look_up: impl Fn(Effort) -> Result<Option<LoginRights>>,

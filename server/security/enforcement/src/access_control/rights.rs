@@ -23,8 +23,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Parsing a larger role takes milliseconds.
-const SHORT_ROLE_BYTES_MAX: usize = 64 << 10;
+/// Parsing a larger user or role takes milliseconds.
+const SHORT_DOCUMENT_BYTES_MAX: usize = 64 << 10;
 
 const SHORT_RESOLUTION_MAX: Duration = Duration::from_millis(1);
 
@@ -56,6 +56,14 @@ impl Effort {
                 Ok(())
             }
         }
+    }
+
+    /// Must be called before a user or role is parsed.
+    fn check_size(self, document: RawDoc<'_>) -> Result<()> {
+        if document.as_bytes().len() > SHORT_DOCUMENT_BYTES_MAX {
+            self.begin_long_step()?;
+        }
+        Ok(())
     }
 
     /// `started` is the thread's CPU time at the start of the resolution.
@@ -142,7 +150,7 @@ impl RightsCache {
                 roles: roles.to_vec(),
                 restrictions: Restrictions::default(),
             }),
-            None => stored_user(&view, name)?,
+            None => stored_user(&view, name, effort)?,
         };
         let refresh = |user| self.refresh(documents, &view, version, user, granted, effort);
         let found = user.map(refresh).transpose()?;
@@ -332,11 +340,16 @@ fn role_document(name: &RoleName) -> Bson {
 }
 
 pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRecord>> {
-    stored_user(&documents.view(), name)
+    stored_user(&documents.view(), name, Effort::Unlimited)
 }
 
-fn stored_user(view: &ReadView, name: &UserName) -> Result<Option<UserRecord>> {
-    let record = look_up(view, USERS, &name.id(), UserRecord::read)?.map(|stored| stored.value);
+fn stored_user(view: &ReadView, name: &UserName, effort: Effort) -> Result<Option<UserRecord>> {
+    let stored = look_up(view, USERS, &name.id(), |user| {
+        effort.check_size(user)?;
+        UserRecord::read(user)
+    })?;
+    let record = stored.map(|stored| stored.value);
+
     // Check the name as well as the `_id`, since user `a.b` of database `c` and user `b` of a
     // database `c.a` would have the same `_id`.
     Ok(record.filter(|record| record.name == *name))
@@ -354,9 +367,7 @@ fn stored_role(
 ) -> Result<Option<Stored<Option<RoleRecord>>>> {
     checkpoint()?;
     look_up(view, ROLES, &name.id(), |role| {
-        if role.as_bytes().len() > SHORT_ROLE_BYTES_MAX {
-            effort.begin_long_step()?;
-        }
+        effort.check_size(role)?;
         let record = RoleRecord::read(role)?;
         Ok((record.name == *name).then_some(record))
     })

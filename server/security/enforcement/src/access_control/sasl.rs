@@ -5,7 +5,7 @@
 //! one until the last step.
 
 use super::first_user::expected_record;
-use super::login_attempt::{LoginAttempt, reject_login};
+use super::login_attempt::{LoginAttempt, continue_as_verified, reject_login};
 use super::oidc;
 use crate::SecurityState;
 use crate::audit::AuditEvent;
@@ -135,6 +135,7 @@ pub async fn proceed(
     let answered = match step {
         SaslStep::Proof(answered) => answered,
         SaslStep::Last(logged_in) => {
+            continue_as_verified(client, &user).await;
             log_in(security, client, logged_in, is_speculative)?;
             return Ok(SaslReply { conversation, done: true, payload: Vec::new() });
         }
