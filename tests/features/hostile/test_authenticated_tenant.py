@@ -4,23 +4,25 @@ from __future__ import annotations
 
 import base64
 import json
+import socket
 import time
 import uuid
 from collections.abc import Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from threading import Barrier, Event
 from urllib.error import HTTPError
 
 import pytest
-from attacker import PASSWORD, REPLY_TIMEOUT_SECONDS, USER, Connection
+from attacker import PASSWORD, REPLY_TIMEOUT_SECONDS, USER, Connection, encode, read_reply
 from bson import Binary
 from bson.raw_bson import RawBSONDocument
 from observers import LIMIT, TOLERATED_MIB, Bystander, memory_mib
 from operands import Document
 from pymongo.database import Database
 from pymongo.errors import OperationFailure, PyMongoError
+from test_admission import SUM, restrict_cpus, send_to_all
 from test_mechanisms import endless, endless_loop, running, spare_connections
 from test_retained_memory import evictions, fill_caches, growing_branches
 
@@ -304,6 +306,11 @@ def create_slow_roles(tenant: Tenant) -> list[str]:
     return roles
 
 
+def enlarge_user(tenant: Tenant, name: str, fields: Document) -> None:
+    """Exceeds the size limit of the user management commands, as an imported user can."""
+    assert tenant.root.admin["system.users"].update_one({"user": name}, {"$set": fields}).modified_count == 1
+
+
 @contextmanager
 def simultaneous_logins(server: Server, users: list[str]) -> Iterator[list[Future[Connection]]]:
     """Sends the proofs of all logins together, just before the block."""
@@ -363,11 +370,62 @@ def test_cheap_login_overtakes_those_of_its_own_database(tenant: Tenant) -> None
 @pytest.mark.tier2
 def test_handshakes_overtake_the_logins_of_a_large_user(tenant: Tenant) -> None:
     restrictions = [{"clientSource": ["127.0.0.0/8"] * 256}] * 1000
-    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=[], authenticationRestrictions=restrictions)
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=[])
+    enlarge_user(tenant, USER, {"authenticationRestrictions": restrictions})
     tenant.root.other.command("createUser", "victim", pwd="secret", roles=[])
 
     attackers = [USER] * 200
     assert logins_before_victim(tenant.server, attackers, "other") < len(attackers) / 2
+
+
+@pytest.mark.tier2
+def test_killed_logins_are_audited(tenant: Tenant, tmp_path: Path) -> None:
+    roles = create_slow_roles(tenant)
+    users = [f"{USER}{number}" for number in range(20)]
+    for user in users:
+        tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=roles)
+
+    def kill_logins() -> bool:
+        for operation in tenant.root.admin.command("currentOp", **{"command.saslContinue": {"$exists": True}})["inprog"]:
+            tenant.root.admin.command("killOp", op=operation["opid"])
+        return all(login.done() for login in logins)
+
+    with simultaneous_logins(tenant.server, users) as logins:
+        # The other proofs have been verified by then.
+        wait(logins, return_when=FIRST_COMPLETED)
+        eventually(kill_logins, "the logins to end")
+    assert any(login.exception() for login in logins)
+
+    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    audited = [record["param"]["user"] for record in records if record["atype"] == "authenticate" and record["param"]["db"] == "hostile"]
+    assert sorted(audited) == sorted(users)
+
+
+@pytest.mark.tier2
+def test_handshakes_keep_their_share_beside_many_busy_databases(tenant: Tenant) -> None:
+    databases = [f"busy{number}" for number in range(128)]
+    tenant.root.hostile.command("createUser", USER, pwd=PASSWORD, roles=[{"role": "readWrite", "db": name} for name in databases])
+    query = {"aggregate": 1, "cursor": {}, "pipeline": [{"$documents": [{"n": 5000}]}, {"$project": {"sum": SUM}}]}
+
+    def cpu_seconds_for_handshakes() -> float:
+        before = tenant.server.cpu_seconds()
+        for _ in range(20):
+            send_to_all(monitors, encode({"hello": 1, "comment": "x" * 7000}))
+            assert all(read_reply(replies)["ok"] for replies in streams)
+        return tenant.server.cpu_seconds() - before
+
+    restrict_cpus(tenant.server, 2)
+    with ExitStack() as held:
+        monitors = [held.enter_context(socket.create_connection(("127.0.0.1", tenant.server.port))) for _ in range(500)]
+        streams = [held.enter_context(monitor.makefile("rb")) for monitor in monitors]
+        alone = cpu_seconds_for_handshakes()
+
+        # An equal share would be 1/129.
+        busy = [held.enter_context(closing(Connection(tenant.server))) for _ in databases]
+        for connection, name in zip(busy, databases, strict=True):
+            for _ in range(200):
+                connection.send(query | {"$db": name})
+        assert cpu_seconds_for_handshakes() < 25 * alone
 
 
 @pytest.mark.tier2
@@ -405,7 +463,7 @@ def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path
 
 
 def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path: Path) -> None:
-    roles = [f"{number:010000}" for number in range(20)]
+    roles = [f"{number:010000}" for number in range(12)]
     for role in roles:
         tenant.root.hostile.command("createRole", role, roles=[], privileges=[])
     with pytest.raises(OperationFailure, match="not authorized"):
@@ -413,7 +471,7 @@ def test_audit_events_list_a_bounded_part_of_the_roles(tenant: Tenant, tmp_path:
 
     records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
     (denied,) = [record for record in records if record["atype"] == "authCheck"]
-    assert (len(denied["roles"]), denied["omittedRoles"]) == (3, 17)
+    assert (len(denied["roles"]), denied["omittedRoles"]) == (3, 9)
 
 
 def test_long_password_is_not_normalised(tenant: Tenant) -> None:
@@ -423,7 +481,8 @@ def test_long_password_is_not_normalised(tenant: Tenant) -> None:
 
 
 def test_handshakes_do_not_read_a_large_user_again(tenant: Tenant) -> None:
-    tenant.root.hostile.command("createUser", "a.b", pwd="secret", roles=[], customData={"text": "x" * 15_000_000})
+    tenant.root.hostile.command("createUser", "a.b", pwd="secret", roles=[])
+    enlarge_user(tenant, "a.b", {"customData": {"text": "x" * 15_000_000}})
 
     def cost(database: str, user: str) -> float:
         before = tenant.server.cpu_seconds()

@@ -24,6 +24,7 @@ impl Context<'_> {
             )?,
             multi: false,
             upsert: true,
+            validate: None,
         };
         let writer = self.internal_writer(&namespace, &constants, false);
         writes::update(&writer, &statement).await.map(drop)

@@ -68,7 +68,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         document.append_doc("customData", custom);
     }
     document.append_array("roles", |list| append_role_names(list, &roles));
-    match Principals::Users.insert(context, &document.finish()).await? {
+    let document = document.finish();
+    stored::check_user_size(document.as_raw())?;
+
+    match Principals::Users.insert(context, &document).await? {
         true => Ok(Reply::ok()),
         false => Err(CommandError::location(51003, format!("User \"{name}\" already exists"))),
     }

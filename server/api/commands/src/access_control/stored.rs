@@ -19,10 +19,20 @@ const DATABASE: &str = "admin";
 /// Maximum total size of the users or roles returned in one reply.
 const RESULT_BYTES_MAX: usize = 16 << 20;
 
+/// Any client can make the server read a user's document, so that must be cheap. Only imported users can be larger.
+const USER_BYTES_MAX: usize = 128 << 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Principals {
     Users,
     Roles,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    Update,
+    /// Replaces one document with an imported one.
+    Import,
 }
 
 impl Principals {
@@ -53,7 +63,7 @@ impl Principals {
         filter: &Document,
         change: &Document,
     ) -> Result<u64> {
-        self.change(context, filter, change, true).await
+        self.change(context, filter, change, Change::Update).await
     }
 
     pub async fn replace(
@@ -62,7 +72,7 @@ impl Principals {
         filter: &Document,
         document: &Document,
     ) -> Result<u64> {
-        self.change(context, filter, document, false).await
+        self.change(context, filter, document, Change::Import).await
     }
 
     async fn change(
@@ -70,8 +80,9 @@ impl Principals {
         context: &Context<'_>,
         filter: &Document,
         change: &Document,
-        multi: bool,
+        kind: Change,
     ) -> Result<u64> {
+        let multi = kind == Change::Update;
         let namespace = namespace(DATABASE, self.collection())?;
         let constants = context.constants(None, ValueOrder::BYTES)?;
         let (filter, change) = (DocBuf::from(filter), DocBuf::from(change));
@@ -82,6 +93,10 @@ impl Principals {
             update: Update::parse(update, &constants, options)?,
             multi,
             upsert: false,
+            validate: match (self, kind) {
+                (Principals::Users, Change::Update) => Some(check_user_growth),
+                (Principals::Roles, _) | (_, Change::Import) => None,
+            },
         };
         let writer = context.principals_writer(&namespace, &constants)?;
         Ok(writes::update(&writer, &statement).await?.matched)
@@ -104,6 +119,25 @@ impl Principals {
     ) -> Result<Vec<DocBuf>> {
         documents_of(context, self.collection(), predicate)
     }
+}
+
+pub fn check_user_size(user: RawDoc<'_>) -> Result<()> {
+    let bytes = user.as_bytes().len();
+    if bytes <= USER_BYTES_MAX {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the user's document would have {bytes} bytes, but the limit is {USER_BYTES_MAX}; \
+         store less customData, or move its roles and authenticationRestrictions into a role"
+    );
+    Err(CommandError::new(Code::BSONObjectTooLarge, message))
+}
+
+/// An imported user beyond the limit can still lose a role or change its password.
+fn check_user_growth(before: RawDoc<'_>, after: RawDoc<'_>) -> Result<()> {
+    let has_grown = after.as_bytes().len() > before.as_bytes().len();
+    if has_grown { check_user_size(after) } else { Ok(()) }
 }
 
 pub fn documents_of(

@@ -64,7 +64,7 @@ pub(super) async fn apply(
     }
     let upsert = row.kind == RowOperationKind::Insert || row.upserts || options.upserts;
     let update = Update::from_oplog(row.o, &constants)?;
-    let statement = UpdateStatement { selection, update, multi: false, upsert };
+    let statement = UpdateStatement { selection, update, multi: false, upsert, validate: None };
     let updated = writes::update(&writer, &statement).await;
     let updated = updated.map_err(|error| context.redact_error(namespace, error))?;
     if updated.matched == 0 && updated.upserted.is_none() {

@@ -177,7 +177,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             let options = UpdateOptions { array_filters: request.array_filters, multi: false };
             let update = Update::parse(update, &constants, options)?;
             let upsert = request.upsert;
-            let statement = UpdateStatement { selection, update, multi: false, upsert };
+            let statement =
+                UpdateStatement { selection, update, multi: false, upsert, validate: None };
             writes::find_and_modify(&writer, &statement).await?
         }
         None => writes::find_and_remove(&writer, &selection).await?,

@@ -99,6 +99,7 @@ impl<'a> UpdateArguments<'a> {
             selection: Selection::parse(self.filter, self.sort, self.hint, &constants)?,
             multi: self.multi,
             upsert: self.upsert,
+            validate: None,
         })
     }
 

@@ -18,6 +18,8 @@ pub struct UpdateStatement {
     pub update: Update,
     pub multi: bool,
     pub upsert: bool,
+    /// A further check of each change, which is atomic with the write.
+    pub validate: Option<fn(before: RawDoc<'_>, after: RawDoc<'_>) -> Result<()>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -56,6 +58,9 @@ impl Editor for UpdateEditor<'_> {
         };
         check_oplog_size(&doc)?;
         check_measurement(collection, doc.as_raw())?;
+        if let Some(validate) = self.statement.validate {
+            validate(before, doc.as_raw())?;
+        }
         if !self.writer.bypass_validation {
             rules.validate(collection, Some(before), doc.as_raw(), self.writer.constants)?;
         }

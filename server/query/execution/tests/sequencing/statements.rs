@@ -95,7 +95,13 @@ impl Statement {
         let changing = |selection, multi| {
             let options = UpdateOptions { array_filters: None, multi };
             let update = Update::parse(set, &constants, options)?;
-            Ok::<_, CommandError>(UpdateStatement { selection, update, multi, upsert: false })
+            Ok::<_, CommandError>(UpdateStatement {
+                selection,
+                update,
+                multi,
+                upsert: false,
+                validate: None,
+            })
         };
         let output = match self {
             Statement::Update { multi } => {

@@ -323,3 +323,53 @@ fn unauthenticated_cluster_time_is_ignored() {
     assert!(heard(&root));
     assert!(!heard(&rig.connect()));
 }
+
+#[test]
+fn user_management_commands_limit_the_size_of_a_user() {
+    const TOO_LARGE: i32 = 10334;
+
+    let (_, root) = secured();
+    let data = |kib: usize| doc! { "text": "x".repeat(kib << 10) };
+    let restrictions = vec![doc! { "clientSource": vec!["127.0.0.0/8"; 100] }; 20];
+    let long_role = "r".repeat(40 << 10);
+    root.ok("db", doc! { "createRole": &long_role, "roles": [], "privileges": [] });
+
+    let create =
+        |kib| doc! { "createUser": "u", "pwd": "p", "roles": ["read"], "customData": data(kib) };
+    assert_eq!(code(&root, create(128)), TOO_LARGE);
+    root.ok("db", create(100));
+
+    // Each of these is small enough by itself.
+    for growth in [
+        doc! { "updateUser": "u", "authenticationRestrictions": restrictions },
+        doc! { "updateUser": "u", "roles": [&long_role] },
+        doc! { "grantRolesToUser": "u", "roles": [&long_role] },
+    ] {
+        assert_eq!(code(&root, growth), TOO_LARGE);
+    }
+    root.ok("db", doc! { "updateUser": "u", "customData": data(127) });
+}
+
+#[test]
+fn imported_user_beyond_the_size_limit_can_change_but_not_grow() {
+    let (_, root) = secured();
+    connect(&root, "u", &["read", "dbAdmin"]);
+    let mut user =
+        first_batch(&root.ok("admin", doc! { "find": "system.users", "filter": { "user": "u" } }))
+            .remove(0);
+    user.insert("customData", doc! { "text": "x".repeat(1 << 20) });
+    root.ok("admin", doc! { "insert": "tempusers", "documents": [user] });
+
+    let merge = doc! { "_mergeAuthzCollections": 1, "tempUsersCollection": "admin.tempusers", "db": "admin" };
+    root.ok("admin", doc! { "dropUser": "u" });
+    root.ok("admin", merge);
+
+    let roles = [doc! { "role": "dbAdmin", "db": "db" }];
+    root.ok("admin", doc! { "revokeRolesFromUser": "u", "roles": roles.to_vec() });
+    root.ok("admin", doc! { "updateUser": "u", "pwd": "new" });
+    root.connect_as("u", "new").ok("db", doc! { "find": "c" });
+    assert_eq!(
+        root.rejected("admin", doc! { "grantRolesToUser": "u", "roles": roles.to_vec() }).0,
+        10334
+    );
+}

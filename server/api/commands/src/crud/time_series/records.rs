@@ -189,7 +189,8 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         };
         let document = self.document(bucket_id, record.applied.as_raw(), record.pending.as_ref());
         let update = Update::from_oplog(document.as_raw(), self.authorized.constants)?;
-        let statement = UpdateStatement { selection, update, multi: false, upsert: true };
+        let statement =
+            UpdateStatement { selection, update, multi: false, upsert: true, validate: None };
         writes::update(&self.writer(), &statement).await.map(drop)
     }
 }

@@ -202,6 +202,7 @@ impl Merge {
             update,
             multi: false,
             upsert: !has_stages && *when_not_matched == WhenNotMatched::Insert,
+            validate: None,
         })
     }
 
