@@ -63,9 +63,9 @@ class Connection:
     def __init__(self, server: Server, user: str = USER, completes_login: bool = True) -> None:
         self._socket = socket.create_connection(("127.0.0.1", server.port), REPLY_TIMEOUT_SECONDS)
         self._input = self._socket.makefile("rb")
-        self._log_in(user, completes_login)
+        self.log_in(user, completes_login)
 
-    def _log_in(self, user: str, completes: bool) -> None:
+    def log_in(self, user: str, completes: bool) -> None:
         """SCRAM-SHA-256, as in RFC 7677. An incomplete login lacks only the final empty message."""
         first = f"n={user},r=nonce"
         start = {"mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode(), "options": {"skipEmptyExchange": completes}}

@@ -447,6 +447,31 @@ def test_login_with_a_large_role_succeeds_while_its_database_is_overloaded(tenan
         database.command("ping")
 
 
+@pytest.mark.parametrize("ending", ["disconnect", "restart", "wrong conversation", "second user"])
+def test_login_that_only_confirms_the_password_is_audited(tenant: Tenant, tmp_path: Path, ending: str) -> None:
+    for user in [USER, "first"]:
+        tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=[])
+
+    def results() -> list[int]:
+        records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+        return [record["result"] for record in records if record["atype"] == "authenticate" and record["param"]["user"] == USER]
+
+    with closing(Connection(tenant.server, "first")) as connection:
+        connection.log_in(USER, completes=False)
+        match ending:
+            case "disconnect":
+                connection.close()
+            case "restart":
+                connection.run({"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=other,r=nonce"})
+            case "wrong conversation":
+                connection.run({"saslContinue": 1, "conversationId": 2, "payload": b""})
+            case "second user":
+                connection.run({"saslContinue": 1, "conversationId": 1, "payload": b""})
+        eventually(results, "the audit event")
+
+    assert results() == [5626701 if ending == "second user" else 337]
+
+
 def test_audit_events_do_not_expand_their_command(tenant: Tenant, tmp_path: Path) -> None:
     database = tenant.new_user("owner", ["dbOwner"])
     database.client.admin.command("bulkWrite", ops=[{"insert": 0, "document": {}}], nsInfo=[{"ns": "hostile.new"}] * 1000)

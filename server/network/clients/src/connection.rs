@@ -27,7 +27,7 @@ use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
 use quire_sasl::Zeroize;
-use quire_security::access_control::{pre_auth_limits, tenant_of};
+use quire_security::access_control::{abandon_conversation, pre_auth_limits, tenant_of};
 use quire_server_state::Server;
 use quire_threads::large_messages::{run_codec, work_on};
 use quire_threads::worker_admission::{Abandoned, WORKERS};
@@ -167,7 +167,10 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     pub(crate) async fn serve(mut self) -> CloseReason {
-        match self.serve_requests().await {
+        let outcome = self.serve_requests().await;
+        abandon_conversation(self.server.security(), &self.client);
+
+        match outcome {
             Ok((links, first)) => Box::pin(self.hand_over(&links, &first)).await,
             Err(ended) => ended,
         }

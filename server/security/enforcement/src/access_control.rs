@@ -37,4 +37,4 @@ pub use ownership::{adopt_session, is_owner, own_digest, owner, session_of};
 pub use pre_auth::{PreAuthLimits, is_login, may_log_connection, pre_auth_limits};
 pub use provider_keys::ProviderKeys;
 pub use rights::{read_role, read_user};
-pub use sasl::{SaslMessage, SaslReply, begin, mechanisms_of, proceed, salt};
+pub use sasl::{SaslMessage, SaslReply, abandon_conversation, begin, mechanisms_of, proceed, salt};

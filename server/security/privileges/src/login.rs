@@ -120,7 +120,6 @@ impl LoginState {
     }
 
     pub fn log_out(&self) -> Option<Arc<LoggedIn>> {
-        *self.conversation.lock() = None;
         self.current.lock().take()
     }
 }

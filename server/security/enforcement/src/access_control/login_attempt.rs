@@ -162,42 +162,16 @@ impl<'a> LoginAttempt<'a> {
     }
 
     fn note_failure(&self, code: Code, reason: &str) {
-        self.failure
-            .get_or_init(|| CommandError::new(code, format!("{reason:.LOGGED_CHARS_MAX$}")));
-    }
-
-    /// Logs and audits the failure.
-    fn report_failure(&self) {
-        // This runs in a destructor, possibly during an abort.
-        let _shield = AbortShield::raise();
-        let interrupted = || CommandError::new(Code::Interrupted, "the login was interrupted");
-        let failure = self.failure.get_or_init(interrupted);
-
-        let user = format!("{:.LOGGED_CHARS_MAX$}", self.user.user);
-        let db = format!("{:.LOGGED_CHARS_MAX$}", self.user.database);
-        let result = failure.code().number();
-        tracing::info!(
-            target: "ACCESS",
-            id = 5_286_307,
-            ctx = self.client.name(),
-            client = self.client.remote_text(),
-            mechanism = self.mechanism,
-            user,
-            db,
-            error = failure.message(),
-            result,
-            "Failed to authenticate"
-        );
-
-        let param = doc! { "user": user, "db": db, "mechanism": self.mechanism };
-        self.security.audit(Some(self.client), AuditEvent { kind: "authenticate", param, result });
+        self.failure.get_or_init(|| CommandError::new(code, reason.to_owned()));
     }
 }
 
 impl Drop for LoginAttempt<'_> {
     fn drop(&mut self) {
         if !matches!(self.state, AttemptState::Accepted) {
-            self.report_failure();
+            let interrupted = || CommandError::new(Code::Interrupted, "the login was interrupted");
+            let failure = self.failure.get_or_init(interrupted);
+            report_failure(self.security, self.client, &self.user, self.mechanism, failure);
         }
 
         let mut queue = self.security.access.logins.lock();
@@ -211,6 +185,35 @@ impl Drop for LoginAttempt<'_> {
             }
         }
     }
+}
+
+/// Logs and audits a failed login. It is never aborted, so a destructor may call it.
+pub(super) fn report_failure(
+    security: &SecurityState,
+    client: &Client,
+    claimed: &UserName,
+    mechanism: &'static str,
+    failure: &CommandError,
+) {
+    let _shield = AbortShield::raise();
+    let user = format!("{:.LOGGED_CHARS_MAX$}", claimed.user);
+    let db = format!("{:.LOGGED_CHARS_MAX$}", claimed.database);
+    let result = failure.code().number();
+    tracing::info!(
+        target: "ACCESS",
+        id = 5_286_307,
+        ctx = client.name(),
+        client = client.remote_text(),
+        mechanism,
+        user,
+        db,
+        error = format!("{:.LOGGED_CHARS_MAX$}", failure.message()),
+        result,
+        "Failed to authenticate"
+    );
+
+    let param = doc! { "user": user, "db": db, "mechanism": mechanism };
+    security.audit(Some(client), AuditEvent { kind: "authenticate", param, result });
 }
 
 /// Moves the rest of a request to the tenant of the user's logins. Its cost depends on the user, so admission control

@@ -5,7 +5,7 @@
 //! one until the last step.
 
 use super::first_user::expected_record;
-use super::login_attempt::{LoginAttempt, continue_as_verified, reject_login};
+use super::login_attempt::{LoginAttempt, continue_as_verified, reject_login, report_failure};
 use super::oidc;
 use crate::SecurityState;
 use crate::audit::AuditEvent;
@@ -74,7 +74,8 @@ pub async fn begin(
     client: &Client,
     message: &SaslMessage<'_>,
 ) -> Result<SaslReply> {
-    *client.login.conversation.lock() = None;
+    abandon_conversation(security, client);
+
     // The conversation keeps this name, and speculative authentication can choose any.
     if message.database.len() > DATABASE_BYTES_MAX {
         let reason = format!("the authentication database name exceeds {DATABASE_BYTES_MAX} bytes");
@@ -125,17 +126,24 @@ pub async fn proceed(
     conversation: i32,
     payload: &[u8],
 ) -> Result<SaslReply> {
-    let begun = client.login.conversation.lock().take();
-    let begun = begun.ok_or_else(|| protocol_error("No SASL session state found"))?;
+    let missing = || protocol_error("No SASL session state found");
+
+    // The client keeps its conversation during this wait, so that a cancellation cannot lose the record of the login.
+    let pending = client.login.conversation.lock().as_deref().map(verified_user);
+    if let Some(user) = pending.ok_or_else(missing)? {
+        continue_as_verified(client, &user).await;
+    }
     if conversation != CONVERSATION_ID {
+        abandon_conversation(security, client);
         return Err(protocol_error("sasl: Mismatched conversation id"));
     }
+
+    let begun = client.login.conversation.lock().take().ok_or_else(missing)?;
     let SaslConversation { user, mechanism, step, skips_last: skip_empty_exchange, is_speculative } =
         *begun;
     let answered = match step {
         SaslStep::Proof(answered) => answered,
         SaslStep::Last(logged_in) => {
-            continue_as_verified(client, &user).await;
             log_in(security, client, logged_in, is_speculative)?;
             return Ok(SaslReply { conversation, done: true, payload: Vec::new() });
         }
@@ -164,6 +172,21 @@ pub async fn proceed(
         *client.login.conversation.lock() = Some(Box::new(last));
     }
     Ok(SaslReply { conversation, done: skip_empty_exchange, payload: signature })
+}
+
+/// Ends the client's conversation. If the client has learnt that its
+/// credential is valid, the incomplete login is recorded as a failure.
+pub fn abandon_conversation(security: &SecurityState, client: &Client) {
+    let Some(conversation) = client.login.conversation.lock().take() else { return };
+    if let Some(user) = verified_user(&conversation) {
+        let failure = CommandError::new(Code::AuthenticationAbandoned, "the login was abandoned");
+        report_failure(security, client, &user, conversation.mechanism, &failure);
+    }
+}
+
+/// Returns the user, if only the final empty message is missing.
+fn verified_user(conversation: &SaslConversation) -> Option<UserName> {
+    matches!(conversation.step, SaslStep::Last(_)).then(|| conversation.user.clone())
 }
 
 fn protocol_error(text: &str) -> CommandError {
@@ -248,7 +271,9 @@ pub(super) fn log_in_with_info(
             }
         };
         let message = format!("{words} authenticated as: {}", before.name);
-        return Err(CommandError::location(code, message));
+        let failure = CommandError::location(code, message);
+        report_failure(security, client, &user.name, user.mechanism, &failure);
+        return Err(failure);
     }
     let is_member = MemberKeys::is_name(&user.name);
     tracing::info!(
