@@ -236,11 +236,12 @@ def test_forwarded_requests_are_small_and_limited_in_number(has_user_id: bool) -
         roles = [{"role": f"{number:020000}", "db": "hostile"} for number in range(20)]
         for role in roles:
             root.hostile.command("createRole", role["role"], roles=[], privileges=[])
-        secondary = create_replicated_owner(cluster, roles)
-        if not has_user_id:
-            # Dumps of old MongoDB versions contain such users.
-            root.admin.system.users.update_one({"user": USER}, {"$unset": {"userId": 1}})
-            eventually(lambda: "userId" not in cluster.direct(secondary).admin.system.users.find_one({"user": USER}), "the user is updated")
+        secondary = create_replicated_owner(cluster, [])
+
+        # Only imported users can be this large. Those from old MongoDB versions have no id.
+        change = {"$push": {"roles": {"$each": roles}}} | ({} if has_user_id else {"$unset": {"userId": 1}})
+        root.admin.system.users.update_one({"user": USER}, change)
+        eventually(lambda: cluster.direct(secondary).admin.system.users.find_one({"roles": roles[0]}), "the user is updated")
 
         connections = [held.enter_context(closing(Connection(secondary))) for _ in range(100)]
         before = root.admin.command("serverStatus")
