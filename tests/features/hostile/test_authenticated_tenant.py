@@ -448,7 +448,7 @@ def test_login_with_a_large_role_succeeds_while_its_database_is_overloaded(tenan
         database.command("ping")
 
 
-@pytest.mark.parametrize("ending", ["disconnect", "restart", "wrong conversation", "second user"])
+@pytest.mark.parametrize("ending", ["disconnect", "shutdown", "new login", "wrong conversation", "second user"])
 def test_login_that_only_confirms_the_password_is_audited(tenant: Tenant, tmp_path: Path, ending: str) -> None:
     for user in [USER, "first"]:
         tenant.root.hostile.command("createUser", user, pwd=PASSWORD, roles=[])
@@ -462,7 +462,11 @@ def test_login_that_only_confirms_the_password_is_audited(tenant: Tenant, tmp_pa
         match ending:
             case "disconnect":
                 connection.close()
-            case "restart":
+            case "shutdown":
+                tenant.server.stop()
+                tenant.server.start()
+                eventually(lambda: tenant.root.admin.command("ping"), "the client to reconnect")
+            case "new login":
                 connection.run({"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": b"n,,n=other,r=nonce"})
             case "wrong conversation":
                 connection.run({"saslContinue": 1, "conversationId": 2, "payload": b""})

@@ -125,6 +125,18 @@ pub(crate) struct ServedConnection<S> {
     was_unauthenticated: bool,
 }
 
+/// Records the client's incomplete login on drop, if it has one. The server closes a connection by dropping its future.
+struct IncompleteLogin {
+    server: Arc<Server>,
+    client: Arc<Client>,
+}
+
+impl Drop for IncompleteLogin {
+    fn drop(&mut self) {
+        abandon_conversation(self.server.security(), &self.client);
+    }
+}
+
 impl<S: Socket> ServedConnection<S> {
     pub(crate) fn new(
         stream: S,
@@ -167,10 +179,8 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     pub(crate) async fn serve(mut self) -> CloseReason {
-        let outcome = self.serve_requests().await;
-        abandon_conversation(self.server.security(), &self.client);
-
-        match outcome {
+        let _login = IncompleteLogin { server: self.server.clone(), client: self.client.clone() };
+        match self.serve_requests().await {
             Ok((links, first)) => Box::pin(self.hand_over(&links, &first)).await,
             Err(ended) => ended,
         }
