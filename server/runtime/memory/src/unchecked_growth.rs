@@ -7,6 +7,9 @@
 //!
 //! A waiting thread can hold any lock, including one that the holder of the turn needs. The holder
 //! therefore loses its turn when the kernel reports that it sleeps.
+//!
+//! Hundreds of threads can want a turn, and a thread cannot hand off its Tokio worker inside the allocator. Threads without
+//! a worker therefore pass a queue first, so that a worker competes with only one of them.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -24,7 +27,12 @@ const CHECK_EVERY: Duration = Duration::from_millis(4);
 static TURN: Mutex<Option<GrowthTurn>> = Mutex::new(None);
 static TURN_ENDED: Condvar = Condvar::new();
 
+/// Held by the one thread without a worker that waits for the turn itself.
+static QUEUE: Mutex<()> = Mutex::new(());
+
 thread_local! {
+    static HAS_WORKER: Cell<bool> = const { Cell::new(true) };
+
     /// When this thread's turn started, which also identifies it.
     static OWN_TURN: Cell<Option<Instant>> = const { Cell::new(None) };
 }
@@ -57,12 +65,21 @@ fn is_asleep(thread_stat: &File) -> bool {
     thread_stat.read_at(&mut start, 0).is_ok() && start.windows(4).any(|text| text == b") S ")
 }
 
+/// Records whether other connections depend on this thread.
+#[inline]
+pub fn set_has_worker(has_worker: bool) {
+    HAS_WORKER.set(has_worker);
+}
+
 /// Waits for the turn. Runs inside the allocator, so it must not allocate. A thread that has lost its
 /// turn finishes its step without waiting again.
 pub fn take_turn() {
     if OWN_TURN.get().is_some() {
         return;
     }
+
+    let wait_in_queue = || QUEUE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _first_in_queue = (!HAS_WORKER.get()).then(wait_in_queue);
 
     let mut turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     while let Some(other) = turn.as_mut() {
@@ -91,12 +108,32 @@ pub fn end_turn() {
 
 #[cfg(test)]
 mod tests {
-    use super::is_asleep;
+    use super::{QUEUE, end_turn, is_asleep, set_has_worker, take_turn};
     use parking_lot::Mutex;
     use std::fs::File;
     use std::sync::mpsc::channel;
     use std::thread;
     use std::time::{Duration, Instant};
+
+    #[test]
+    fn worker_overtakes_the_queue() {
+        let start = |has_worker| {
+            thread::spawn(move || {
+                set_has_worker(has_worker);
+                take_turn();
+                end_turn();
+            })
+        };
+
+        let first_in_queue = QUEUE.lock().unwrap();
+        let queued = start(false);
+        start(true).join().unwrap();
+        thread::sleep(Duration::from_millis(50));
+        assert!(!queued.is_finished());
+
+        drop(first_in_queue);
+        queued.join().unwrap();
+    }
 
     #[test]
     fn only_a_blocked_thread_is_asleep() {
