@@ -19,7 +19,6 @@ use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::IndexEntry;
 use crate::open::read_applied;
-use quire_allocator::ExternalMemory;
 use quire_engine::{
     Direction, EngineError, EntryVisitor, KeyRange, Prefetcher, Read, ScanProgressVisitor,
     ValueBound,
@@ -49,13 +48,18 @@ pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 /// scan.
 pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
-/// Decodes a borrowed row. If it is large, the memory limit can abort the reader before it copies the row.
+/// Lets the memory limit abort the reader of a large borrowed value, before it copies or keeps that value.
 #[inline]
-fn decode_row(value: &[u8]) -> Option<Row<'_>> {
+fn check_borrowed(value: &[u8]) {
     const LARGE_BYTES: usize = 1 << 20;
     if value.len() >= LARGE_BYTES {
         quire_bson::call_decode_hook();
     }
+}
+
+#[inline]
+fn decode_row(value: &[u8]) -> Option<Row<'_>> {
+    check_borrowed(value);
     Row::decode(value)
 }
 
@@ -127,6 +131,7 @@ impl ReadView {
         self.catalog.collection(collection).map_or(usize::MAX, |found| found.rows_per_fetch())
     }
 
+    /// Every read of a collection's rows must enter this bound, even if it uses only their keys.
     fn value_bound(&self, collection: CollectionId) -> ValueBound {
         self.catalog.collection(collection).map_or(ValueBound(0), |found| found.value_bound())
     }
@@ -185,7 +190,6 @@ impl ReadView {
         let full = prefixed_range(Key::rows_of(collection.0), collection.0, range);
         let mut outcome = Ok(());
         let mut visit_stored = |key: &[u8], value: &[u8]| {
-            let _pinned = ExternalMemory::borrowed(value.len());
             let row_key = without_id(key);
             match decode_row(value) {
                 Some(row) => visit(row_key, row),
@@ -211,10 +215,7 @@ impl ReadView {
     ) -> Result<(), EngineError> {
         let full = prefixed_range(Key::rows_of(collection.0), collection.0, range);
         let rows = space(KeySpace::Rows);
-        let mut visit_stored = |key: &[u8], value: &[u8]| {
-            let _pinned = ExternalMemory::borrowed(value.len());
-            visit(without_id(key), value)
-        };
+        let mut visit_stored = |key: &[u8], value: &[u8]| visit(without_id(key), value);
 
         let _bound = self.value_bound(collection).enter();
         self.reader.scan_with_progress(
@@ -275,10 +276,12 @@ impl ReadView {
                     .iter()
                     .map(|range| prefixed_range(Key::rows_of(id), id, range))
                     .collect();
-                let mut visit_row = |key: &[u8], _: &[u8]| {
+                let mut visit_row = |key: &[u8], value: &[u8]| {
+                    check_borrowed(value);
                     let row_key = without_id(key);
                     visit(IndexEntry { key: row_key, fields: row_key, row_key, types: &[] })
                 };
+                let _bound = self.value_bound(index.collection).enter();
                 self.scan_full(KeySpace::Rows, full, direction, &mut visit_row, pass)
             }
             IndexStorage::Entries => self.scan_entries(index, ranges, direction, visit, pass),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 import resource
+import selectors
 import socket
 import statistics
 import struct
@@ -1089,6 +1090,65 @@ def test_cold_reads_of_large_documents_take_turns(server: Server, client: Client
         reads = [{"find": "items", "filter": {"_id": number}, "projection": {"text": 0}} for number in range(70)]
         for connection in [send_without_reading(server, held, read) for read in reads]:
             connection.recv(1)
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("delay_millis", [0, 10])
+@pytest.mark.parametrize(
+    "options",
+    [{}, {"clusteredIndex": {"key": {"_id": 1}, "unique": True}}, {"timeseries": {"timeField": "time", "metaField": "series"}}],
+    ids=["ordinary", "clustered", "time_series"],
+)
+def test_every_access_path_limits_reads_of_large_documents(server: Server, client: Client, options: Document, delay_millis: int) -> None:
+    text = os.urandom(7_000_000).hex()
+    items = client.hostile.create_collection("items", **options)
+    items.create_index("series")
+    for number in range(20):
+        items.insert_one({"_id": number, "series": number, "time": datetime(2020, 1, 1), "text": text})
+    client.admin.command("fsync")
+    if delay_millis:
+        client.admin.command("configureFailPoint", "quireDisk", mode="alwaysOn", data={"target": "reads", "action": "delay", "delayMS": delay_millis})
+
+    def pipelines(number: int) -> list[list[Document]]:
+        return [
+            [{"$match": {"time": {"$gte": datetime(2019, 1, 1)}}}, {"$limit": 3}, {"$group": {"_id": "$series"}}],
+            [{"$match": {"series": number}}, {"$project": {"time": 1}}],
+            [{"$match": {"_id": {"$gte": number, "$lt": number + 2}}}, {"$count": "n"}],
+            [{"$sort": {"time": -1}}, {"$limit": 1}, {"$project": {"time": 1}}],
+            [{"$sample": {"size": 1}}, {"$project": {"time": 1}}],
+        ]
+
+    for same_path in zip(*(pipelines(number % 20) for number in range(300)), strict=True):
+        with ExitStack() as held:
+            requests = [{"aggregate": "items", "pipeline": pipeline, "cursor": {}, "maxTimeMS": 3000} for pipeline in same_path]
+            for connection in [send_without_reading(server, held, request) for request in requests]:
+                assert connection.recv(1)
+        assert memory_mib(server) <= TOLERATED_MIB, same_path[0]
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("document_bytes", [120_000, 3_000_000, 14_000_000])
+@pytest.mark.parametrize("hint", [{"$natural": 1}, {"number": 1}], ids=["scan", "fetch"])
+def test_sustained_reads_of_uncached_documents_stay_within_the_limit(server: Server, client: Client, document_bytes: int, hint: Document) -> None:
+    count = 600_000_000 // document_bytes
+    text = os.urandom(document_bytes // 2).hex()
+    client.hostile.items.create_index("number")
+    for number in range(count):
+        client.hostile.items.insert_one({"number": number, "text": text})
+    client.admin.command("fsync")
+
+    def request(connection: int) -> Document:
+        return {"find": "items", "filter": {"number": {"$gte": connection * 37 % count}, "missing": 1}, "hint": hint}
+
+    with ExitStack() as held, selectors.DefaultSelector() as replies:
+        for number in range(min(2000, spare_connections(client))):
+            replies.register(send_without_reading(server, held, request(number)), selectors.EVENT_READ, number)
+
+        end = time.monotonic() + 12
+        while time.monotonic() < end:
+            for ready, _ in replies.select(timeout=1):
+                assert ready.fileobj.recv(MIB)
+                ready.fileobj.sendall(encode(request(ready.data)))
 
 
 @pytest.mark.tier2

@@ -7,7 +7,8 @@ mod large_reads;
 
 use crate::compute_threads::without_cpu;
 use crate::worker_admission::hand_off_worker;
-use large_reads::LargeReads;
+pub(crate) use large_reads::release_retained_read;
+use large_reads::{AdmittedRead, LargeReads};
 use quire_engine::{DiskScheduler, ValueBound};
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
@@ -63,38 +64,50 @@ impl DiskWaits {
     pub fn with_bucket(self, has_bucket: bool) -> DiskWaits {
         DiskWaits { has_bucket, ..self }
     }
+
+    fn wait_for_admission(&self, tenant: Tenant, bytes: usize) -> Option<AdmittedRead> {
+        (bytes > 0).then(|| self.large_reads.admit(tenant, bytes, abort_if_interrupted))
+    }
+
+    /// Reads for a tenant that has used up its threads. The thread keeps its worker, so the operation is aborted
+    /// if it would wait for a bucket or in the queue. It waits only if it cannot be aborted.
+    fn read_without_slot(&self, tenant: Tenant, bytes: usize, read: &mut dyn FnMut()) {
+        let refuse = |awaited: &str| {
+            let message = format!("too many operations are waiting for {awaited}; retry later");
+            try_abort(CommandError::overloaded(message));
+        };
+        if self.has_bucket {
+            refuse("object storage");
+        }
+
+        let admitted = if bytes > 0 { self.large_reads.try_admit(tenant, bytes) } else { None };
+        if bytes > 0 && admitted.is_none() {
+            refuse("large reads");
+        }
+
+        without_cpu(|| {
+            let _admitted = admitted.or_else(|| self.wait_for_admission(tenant, bytes));
+            read();
+        });
+    }
 }
 
 impl DiskScheduler for DiskWaits {
     fn wait(&self, ValueBound(bytes): ValueBound, read: &mut dyn FnMut()) {
+        release_retained_read();
         let tenant = Tenant::current();
-        let slot = self.thread_slots.try_acquire(tenant);
-        if slot.is_none() && self.has_bucket {
-            try_abort(CommandError::overloaded(
-                "too many operations are waiting for object storage; retry later",
-            ));
-        }
-
-        // A read that keeps its worker must not wait in the queue, where hundreds can be ahead of it.
-        let mut admitted = None;
-        if slot.is_none() && bytes > 0 {
-            admitted = self.large_reads.try_admit(tenant, bytes);
-            if admitted.is_none() {
-                try_abort(CommandError::overloaded(
-                    "too many operations are waiting for large reads; retry later",
-                ));
-            }
-        }
-
-        let wait_in_queue =
-            || (bytes > 0).then(|| self.large_reads.admit(tenant, bytes, abort_if_interrupted));
-        let mut admit_and_read = || {
-            let _admitted = admitted.take().or_else(wait_in_queue);
-            read();
+        let Some(_slot) = self.thread_slots.try_acquire(tenant) else {
+            return self.read_without_slot(tenant, bytes, read);
         };
-        without_cpu(|| {
-            if slot.is_some() { hand_off_worker(admit_and_read) } else { admit_and_read() }
-        });
+
+        let admit_and_read = || {
+            let admitted = self.wait_for_admission(tenant, bytes);
+            read();
+            if let Some(admitted) = admitted {
+                admitted.retain();
+            }
+        };
+        without_cpu(|| hand_off_worker(admit_and_read));
     }
 
     /// A tenant's readers divide its threads evenly. Otherwise many readers would start and end helpers at a

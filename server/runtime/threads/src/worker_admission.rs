@@ -17,8 +17,10 @@
 //! Waiting for one step is too long if code that lacks a checkpoint makes it last most of a second, because a write
 //! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
 
-use crate::compute_threads::cpu_count;
+use crate::compute_threads::{cpu_count, has_worker};
+use crate::disk_waits::release_retained_read;
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
+use quire_memory::unchecked_growth::set_has_worker;
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant, VirtualTime};
 use quire_request::client::{Client, HANG_UP_POLL};
 use std::cell::Cell;
@@ -134,7 +136,13 @@ pub(crate) fn hand_off_worker<T>(work: impl FnOnce() -> T) -> T {
     WORKERS.charge_step();
     STEP.set(STEP.get().map(|step| Step { has_left_worker: true, ..step }));
     BLOCKING_TURN.set(None);
-    block_in_place(work)
+    release_retained_read();
+
+    set_has_worker(false);
+    let result = block_in_place(work);
+    // Tokio gives the worker back if no other thread has taken it yet.
+    set_has_worker(has_worker());
+    result
 }
 
 /// Runs `work`, which has left the worker and is scheduled fairly, without counting it for the current step.
@@ -308,6 +316,7 @@ impl WorkerAdmission {
     fn measure(&self, client: &Client, admission: Admission, step: impl FnOnce()) {
         let started = Instant::now();
         refresh_reading(started);
+        set_has_worker(true);
         let tenant = client.last_tenant();
         STEP.set(Some(Step {
             started,
@@ -317,6 +326,7 @@ impl WorkerAdmission {
             has_left_worker: false,
         }));
         step();
+        release_retained_read();
 
         attribute_step(client.last_tenant());
         self.charge_step();

@@ -1,7 +1,7 @@
 //! Time series scans that expose column blocks, so that a query can skip a block by its summary or
 //! decode only some of its fields.
 
-use super::{ReadView, VisitSkipped, corrupt_row, prefixed_range, without_id};
+use super::{ReadView, VisitSkipped, corrupt_row, decode_row, prefixed_range, without_id};
 use crate::CollectionId;
 use crate::engine_keys::key_range;
 use crate::layers::{KeyLayer, TOMBSTONE};
@@ -63,7 +63,7 @@ impl<'a> Measurements<'a> {
                 let header = BlockHeader::read(value).map_err(|why| corrupt_block(key, why))?;
                 Content::Block(header, value)
             }
-            false => Content::Row(Row::decode(value).ok_or_else(|| corrupt_row(collection, key))?),
+            false => Content::Row(decode_row(value).ok_or_else(|| corrupt_row(collection, key))?),
         };
         Measurements::new(collection, without_id(key), content)
     }
@@ -157,6 +157,8 @@ impl ReadView {
             true => pass(without_id(key)),
             false => offer(Measurements::of_stored(collection, key, value)),
         };
+
+        let _bound = self.value_bound(collection).enter();
         let mut flow = ControlFlow::Continue(());
         if let (Some(after), Direction::Backward) = (after, direction) {
             // A block is stored under its last key, so the block that contains the position lies

@@ -50,9 +50,11 @@ pub(crate) struct ColumnBlockReader {
     recent: Arc<DecodedBlockCache>,
 }
 
-/// The result of a point lookup: a single entry, or the block that may contain the key.
+/// The result of a point lookup.
 enum Found {
-    Single(Vec<u8>),
+    /// The entry is stored by itself, and has been visited.
+    Single,
+    /// This block may contain the key.
     InBlock(Arc<ColumnBlock>),
 }
 
@@ -77,7 +79,13 @@ impl ColumnBlockReader {
     }
 
     /// Looks up `key`. A block is stored under its last entry's key, so this seeks forward.
-    fn find(&self, layer: KeyLayer, key: &[u8]) -> EngineResult<Option<Found>> {
+    /// An entry outside a block can be large, so it is visited in place.
+    fn find(
+        &self,
+        layer: KeyLayer,
+        key: &[u8],
+        visit_single: &mut dyn FnMut(&[u8]),
+    ) -> EngineResult<Option<Found>> {
         let all = layer.range();
         let following = KeyRange { lower: Bound::Included(key), upper: all.bounds().1 };
         let mut found = Ok(None);
@@ -90,7 +98,8 @@ impl ColumnBlockReader {
                     let block = self.decode_block(next, value, Bound::Included(key));
                     found = block.map(|block| block.map(Found::InBlock));
                 } else if next == key {
-                    found = Ok(Some(Found::Single(value.to_vec())));
+                    visit_single(value);
+                    found = Ok(Some(Found::Single));
                 }
                 ControlFlow::Break(())
             },
@@ -209,16 +218,11 @@ impl Read for ColumnBlockReader {
             return Ok(change.value.is_some());
         }
 
-        let found = self.find(layer, key)?;
-        let value = match &found {
-            Some(Found::Single(value)) => Some(value.as_slice()),
-            Some(Found::InBlock(block)) => block.find(key),
-            None => None,
-        };
-        if let Some(value) = value {
-            visit(value);
+        match self.find(layer, key, visit)? {
+            Some(Found::Single) => Ok(true),
+            Some(Found::InBlock(block)) => Ok(block.find(key).map(visit).is_some()),
+            None => Ok(false),
         }
-        Ok(value.is_some())
     }
 
     fn get_many(
@@ -241,12 +245,18 @@ impl Read for ColumnBlockReader {
                 visit(position, Some(value));
                 continue;
             }
+
+            let visit_single = &mut |value: &[u8]| visit(position, Some(value));
             let found = match block_layer(&self.block_layers, space, key) {
-                Some(layer) => self.find(layer, key)?,
-                None => self.stored.reader().get(space, key)?.map(Found::Single),
+                Some(layer) => self.find(layer, key, visit_single)?,
+                None => self
+                    .stored
+                    .reader()
+                    .get_with(space, key, visit_single)?
+                    .then_some(Found::Single),
             };
             match found {
-                Some(Found::Single(value)) => visit(position, Some(&value)),
+                Some(Found::Single) => {}
                 Some(Found::InBlock(block)) => {
                     visit(position, block.find(key));
                     last = Some(block);

@@ -13,6 +13,7 @@ use super::errors::{is_cache_miss, skipped_too_many, to_engine_error};
 use super::tombstone_scan::{SKIPPED_MAX, lower_key, upper_key};
 use crate::cold_reads::{CacheMiss, Prefetcher, check_may_wait};
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
+use quire_allocator::ExternalMemory;
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::{Bound, RangeBounds};
 
@@ -148,6 +149,7 @@ fn walk(
         if !is_in(&end, key) {
             return Ok(RangeEnd::Passed);
         }
+        let _pinned = ExternalMemory::borrowed(value.len());
         if visit(key, value).is_break() {
             return Ok(RangeEnd::Last);
         }

@@ -16,6 +16,7 @@ use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressV
 use quire_allocator::ExternalMemory;
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
 use std::sync::{Arc, OnceLock};
+use std::{slice, vec};
 
 /// Keys per `MultiGet` call: enough for RocksDB to read blocks in parallel, few enough that the
 /// pinned blocks are a small part of the cache.
@@ -88,16 +89,17 @@ impl Snapshot {
             let unknown =
                 keys.iter().zip(&answers).filter(|(_, it)| matches!(it, PageLookupResult::Unknown));
             let missed: Vec<&[u8]> = unknown.map(|(key, _)| *key).collect();
-            let stored = store.look_up_batch(reads, space, &missed)?;
-            let _pinned = charge_batch(&stored);
-            let mut stored = stored.into_iter();
+            let mut stored = BatchLookup::start(store, reads, space, &missed)?;
             for (answer, position) in answers.into_iter().zip(first..) {
-                if let PageLookupResult::Known(value) = answer {
-                    visit(position, value);
-                } else if let Some(value) = stored.next() {
-                    visit(position, value.as_deref());
+                match answer {
+                    PageLookupResult::Known(value) => visit(position, value),
+                    PageLookupResult::Unknown => {
+                        stored.visit_next(|value| visit(position, value))?;
+                    }
                 }
             }
+            drop(stored);
+
             lookup.record_misses(&missed, &|range, direction, visit| {
                 // Building a page is optional, so it does not wait for a slow disk.
                 let snapshot = &self.borrow_dependent().snapshot;
@@ -130,13 +132,12 @@ impl Store {
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
         self.family(space)?;
-        let mut position = 0;
-        for keys in keys.chunks(MULTI_GET_BATCH_SIZE) {
-            let values = self.look_up_batch(reads, space, keys)?;
-            let _pinned = charge_batch(&values);
-            for value in values {
-                visit(position, value.as_deref());
-                position += 1;
+        for (keys, first) in
+            keys.chunks(MULTI_GET_BATCH_SIZE).zip((0..).step_by(MULTI_GET_BATCH_SIZE))
+        {
+            let mut stored = BatchLookup::start(self, reads, space, keys)?;
+            for position in first..first + keys.len() {
+                stored.visit_next(|value| visit(position, value))?;
             }
         }
         Ok(())
@@ -163,7 +164,8 @@ impl Store {
         self.disk.wait(ValueBound::current(), read).map_err(to_engine_error)
     }
 
-    /// Returns the values of `keys`, in order. Several keys need the options of a snapshot.
+    /// Returns the values of `keys`, in order. Several keys need the options of a snapshot. If some need a slow
+    /// disk, only loads them into the cache and returns no values, because a waiting thread must not pin any.
     ///
     /// RocksDB's `MultiGet` reads data blocks from disk even with cache-only options, so it can
     /// neither detect nor avoid a wait. One key of each batch is looked up alone, as a sample.
@@ -186,14 +188,17 @@ impl Store {
                 return Ok(values);
             }
         }
+
         let (cached, misses): (Vec<_>, _) =
-            cache_only(|| keys.iter().map(|key| self.look_up(reads, space, key).ok()).collect());
+            cache_only(|| keys.iter().map(|key| self.look_up(reads, space, key)).collect());
+        if misses.is_empty() {
+            return cached.into_iter().collect();
+        }
+
+        drop(cached);
         check_may_wait(&misses)?;
         self.load(&misses);
-        let values = cached.into_iter().zip(keys);
-        values
-            .map(|(cached, key)| cached.map_or_else(|| self.look_up(reads, space, key), Ok))
-            .collect()
+        Ok(Vec::new())
     }
 
     /// Runs a `MultiGet` and returns the values in request order. Keys are sorted here because
@@ -225,8 +230,49 @@ impl Store {
     }
 }
 
-fn charge_batch(values: &[Option<DBPinnableSlice<'_>>]) -> Option<ExternalMemory> {
-    ExternalMemory::borrowed(values.iter().flatten().map(|value| value.len()).sum())
+/// The lookup of a batch of keys, whose values are visited in order.
+struct BatchLookup<'a> {
+    store: &'a Store,
+    reads: &'a LookupOptions,
+    space: Space,
+    keys: slice::Iter<'a, &'a [u8]>,
+    /// Empty if each key is looked up when it is visited.
+    values: vec::IntoIter<Option<DBPinnableSlice<'a>>>,
+    _pinned: Option<ExternalMemory>,
+}
+
+impl<'a> BatchLookup<'a> {
+    fn start(
+        store: &'a Store,
+        reads: &'a LookupOptions,
+        space: Space,
+        keys: &'a [&'a [u8]],
+    ) -> EngineResult<BatchLookup<'a>> {
+        let values = store.look_up_batch(reads, space, keys)?;
+        let bytes = values.iter().flatten().map(|value| value.len()).sum();
+        let _pinned = ExternalMemory::borrowed(bytes);
+        Ok(BatchLookup {
+            store,
+            reads,
+            space,
+            keys: keys.iter(),
+            values: values.into_iter(),
+            _pinned,
+        })
+    }
+
+    fn visit_next(&mut self, mut visit: impl FnMut(Option<&[u8]>)) -> EngineResult<()> {
+        let Some(key) = self.keys.next() else { return Ok(()) };
+        if let Some(value) = self.values.next() {
+            visit(value.as_deref());
+        } else if !self
+            .store
+            .get_with(self.reads, self.space, key, &mut |value| visit(Some(value)))?
+        {
+            visit(None);
+        }
+        Ok(())
+    }
 }
 
 pub(super) fn successor(key: &[u8]) -> Vec<u8> {

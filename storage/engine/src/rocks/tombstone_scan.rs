@@ -24,7 +24,7 @@ use super::read::successor;
 use crate::cold_reads::{ValueBound, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
-use quire_allocator::infallible;
+use quire_allocator::{ExternalMemory, infallible};
 use quire_file_hook::{SeekEnd, partial_seek};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::{Bound, ControlFlow};
@@ -299,6 +299,7 @@ fn visit_all(
 ) -> EngineResult<(PassEnd, Option<Vec<u8>>)> {
     let mut last = None;
     while let Some((key, value)) = entries.item() {
+        let _pinned = ExternalMemory::borrowed(value.len());
         if visit(key, value).is_break() {
             return Ok((PassEnd::Stopped, last));
         }

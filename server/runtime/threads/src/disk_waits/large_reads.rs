@@ -7,10 +7,16 @@
 //! A scan needs many reads in a row, and a turn takes long if only one read fits. One *spare* read may therefore
 //! exceed the limit, for a tenant that would otherwise wait for a tenant with at least twice its recent read time.
 //! Tenants that keep the queue full have similar read times, and so leave the spare read to the others.
+//!
+//! After a read, its thread has neither a worker nor a CPU permit, so nothing else limits the number of such threads.
+//! Each can hold a value that the memory limit has not seen yet, or load another if the disk appears fast again.
+//! A thread therefore *retains* its admission until it waits again or ends its step. A retained admission expires,
+//! because its thread can stall, or block on a lock whose holder is in the queue.
 
 use parking_lot::{Condvar, Mutex};
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant};
 use quire_tasks::block_until;
+use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,8 +24,20 @@ use std::time::{Duration, Instant};
 /// How often a waiting read checks for interruption, and for the spare read.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
+const RETAINED_FOR: Duration = Duration::from_millis(100);
+
 const READ_TIME_HALF_LIFE: Duration = Duration::from_secs(5);
 const READ_TIME_NEGLIGIBLE: Duration = Duration::from_millis(1);
+
+thread_local! {
+    static RETAINED: Cell<Option<AdmittedRead>> = const { Cell::new(None) };
+}
+
+/// Releases the admission of this thread's last read. Call it before the thread waits or turns to other work.
+#[inline]
+pub(crate) fn release_retained_read() {
+    RETAINED.set(None);
+}
 
 pub(super) struct LargeReads {
     bytes_max: usize,
@@ -44,6 +62,14 @@ struct SizeClass {
 struct RunningRead {
     tenant: Tenant,
     started: Instant,
+    /// Set once the read has ended, if its thread retains the admission.
+    expires: Option<Instant>,
+}
+
+impl RunningRead {
+    fn start(tenant: Tenant) -> RunningRead {
+        RunningRead { tenant, started: Instant::now(), expires: None }
+    }
 }
 
 impl Default for SizeClass {
@@ -151,7 +177,7 @@ impl LargeReads {
     }
 
     fn try_spare(self: &Arc<Self>, tenant: Tenant, size: usize) -> Option<AdmittedRead> {
-        let read = RunningRead { tenant, started: Instant::now() };
+        let read = RunningRead::start(tenant);
         if !self.by_size.lock().get(&size)?.may_use_spare(tenant, read.started) {
             return None;
         }
@@ -167,15 +193,33 @@ impl LargeReads {
         tenant: Tenant,
         size: usize,
     ) -> Option<AdmittedRead> {
+        let read = RunningRead::start(tenant);
+        for class in by_size.values_mut() {
+            class.running.retain(|other| other.expires.is_none_or(|end| end > read.started));
+        }
+
         let total: usize = by_size.iter().map(|(size, class)| size * class.running.len()).sum();
         let class = by_size.entry(size).or_default();
         if !class.running.is_empty() && total + 2 * size > self.bytes_max {
             return None;
         }
 
-        let read = RunningRead { tenant, started: Instant::now() };
         class.running.push(read);
         Some(AdmittedRead { reads: self.clone(), read, size, spare: None })
+    }
+}
+
+impl AdmittedRead {
+    /// Keeps the admission until [`release_retained_read`], or until it expires. The spare read is released at once.
+    pub(super) fn retain(mut self) {
+        let mut by_size = self.reads.by_size.lock();
+        let running = &mut by_size.entry(self.size).or_default().running;
+        let Some(read) = running.iter_mut().find(|read| **read == self.read) else { return };
+        read.expires = Some(Instant::now() + RETAINED_FOR);
+        self.read = *read;
+        drop(by_size);
+
+        RETAINED.set(Some(self));
     }
 }
 
@@ -184,7 +228,8 @@ impl Drop for AdmittedRead {
         let now = Instant::now();
         let mut by_size = self.reads.by_size.lock();
         let class = by_size.entry(self.size).or_default();
-        class.record_read(self.read.tenant, now - self.read.started, now);
+        let ended = self.read.expires.map_or(now, |expires| expires.min(now));
+        class.record_read(self.read.tenant, ended - self.read.started, now);
         if self.spare.is_some() {
             return;
         }
@@ -198,7 +243,7 @@ impl Drop for AdmittedRead {
 
 #[cfg(test)]
 mod tests {
-    use super::{LargeReads, RunningRead, SizeClass, Tenant};
+    use super::{LargeReads, RETAINED_FOR, RunningRead, SizeClass, Tenant, release_retained_read};
     use parking_lot::Mutex;
     use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
     use std::sync::{Barrier, Once};
@@ -247,6 +292,29 @@ mod tests {
     }
 
     #[test]
+    fn retained_admission_lasts_until_it_is_released() {
+        let reads = LargeReads::new(16);
+        let admit = || reads.try_admit(Tenant::ANONYMOUS, 16);
+
+        let started = Instant::now();
+        admit().unwrap().retain();
+        assert!(admit().is_none() || started.elapsed() >= RETAINED_FOR);
+
+        release_retained_read();
+        assert!(admit().is_some());
+    }
+
+    #[test]
+    fn retained_admission_expires() {
+        let reads = LargeReads::new(16);
+        reads.try_admit(Tenant::ANONYMOUS, 16).unwrap().retain();
+        let _next = reads.admit(Tenant::ANONYMOUS, 16, || ());
+
+        release_retained_read();
+        assert!(reads.try_admit(Tenant::ANONYMOUS, 16).is_none());
+    }
+
+    #[test]
     fn only_one_read_of_another_tenant_exceeds_the_limit() {
         let [hostile, other, third] = ["a", "b", "c"].map(Tenant::of_database);
         let reads = LargeReads::new(16);
@@ -265,7 +333,7 @@ mod tests {
         let [first, second, light] = ["a", "b", "c"].map(Tenant::of_database);
         let mut class = SizeClass::default();
         let now = class.decayed_at;
-        class.running.push(RunningRead { tenant: first, started: now });
+        class.running.push(RunningRead { tenant: first, started: now, expires: None });
         for (tenant, millis) in [(first, 900), (second, 700), (light, 30), (light, 40)] {
             class.record_read(tenant, Duration::from_millis(millis), now);
         }

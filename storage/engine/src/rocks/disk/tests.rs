@@ -6,9 +6,10 @@ use crate::{
     RocksEngine, RocksOptions, Space, ValueBound, cache_only, prefetch, prefetch_with_priority,
 };
 use quire_allocator::MemoryAccount;
+use rocksdb::Cache;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -24,12 +25,16 @@ struct SlowDisk {
     reads: AtomicUsize,
     together: AtomicUsize,
     largest_bound: AtomicUsize,
+    cache: OnceLock<Cache>,
+    most_pinned_bytes: AtomicUsize,
 }
 
 impl DiskScheduler for SlowDisk {
     fn wait(&self, bound: ValueBound, read: &mut dyn FnMut()) {
         self.largest_bound.fetch_max(bound.0, SeqCst);
         self.waits.fetch_add(1, SeqCst);
+        self.most_pinned_bytes
+            .fetch_max(self.cache.get().map_or(0, Cache::get_pinned_usage), SeqCst);
         read();
     }
 
@@ -120,6 +125,18 @@ fn only_misses_on_slow_disk_wait() {
     assert!(waits >= 10, "the engine must notice that the disk is slow: {waits}");
     check_get_many(&engine, (0..20).map(|n| n * 100));
     assert_eq!((disk.waits.load(SeqCst), disk.reads.load(SeqCst)), (waits, 20));
+}
+
+#[test]
+fn waiting_lookup_pins_no_values() {
+    let disk = Arc::new(SlowDisk::default());
+    let (engine, _directory) = cold_engine(Some(&disk));
+    check_get_many(&engine, (0..KEYS).step_by(2 * APART));
+    let idle_bytes = engine.store.cache.get_pinned_usage();
+
+    disk.cache.get_or_init(|| engine.store.cache.clone());
+    check_get_many(&engine, (0..KEYS).step_by(APART));
+    assert_eq!(disk.most_pinned_bytes.load(SeqCst), idle_bytes);
 }
 
 #[test]
