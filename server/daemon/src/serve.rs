@@ -272,14 +272,14 @@ fn open_stores(
     };
 
     let storage = &settings.storage;
+    let reader_bytes = memory_limit::reader_bytes(settings);
     if let Some(backup) = &storage.queryable_backup {
-        return Ok((Stores::open_backup(storage, backup, clock)?, None));
+        return Ok((Stores::open_backup(storage, backup, reader_bytes, clock)?, None));
     }
 
-    let reader_bytes = Some(memory_limit::reader_bytes(settings));
     let stores = Stores::open(
         storage,
-        reader_bytes,
+        Some(reader_bytes),
         start_mode,
         clock,
         points.as_ref(),

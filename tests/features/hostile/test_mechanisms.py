@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
+from pathlib import Path
 
 import pytest
 from attacker import encode, read_reply
@@ -1126,16 +1127,19 @@ def test_every_access_path_limits_reads_of_large_documents(server: Server, clien
         assert memory_mib(server) <= TOLERATED_MIB, same_path[0]
 
 
-@pytest.mark.tier2
-@pytest.mark.parametrize("document_bytes", [120_000, 3_000_000, 14_000_000])
-@pytest.mark.parametrize("hint", [{"$natural": 1}, {"number": 1}], ids=["scan", "fetch"])
-def test_sustained_reads_of_uncached_documents_stay_within_the_limit(server: Server, client: Client, document_bytes: int, hint: Document) -> None:
+def insert_more_than_fits(client: Client, document_bytes: int) -> int:
+    """Inserts numbered documents that together exceed the memory limit, and returns their number."""
     count = 600_000_000 // document_bytes
     text = os.urandom(document_bytes // 2).hex()
     client.hostile.items.create_index("number")
     for number in range(count):
         client.hostile.items.insert_one({"number": number, "text": text})
     client.admin.command("fsync")
+    return count
+
+
+def read_on_many_connections(server: Server, client: Client, count: int, hint: Document) -> None:
+    """Repeats queries that start at different documents of `insert_more_than_fits`, and match none."""
 
     def request(connection: int) -> Document:
         return {"find": "items", "filter": {"number": {"$gte": connection * 37 % count}, "missing": 1}, "hint": hint}
@@ -1149,6 +1153,29 @@ def test_sustained_reads_of_uncached_documents_stay_within_the_limit(server: Ser
             for ready, _ in replies.select(timeout=1):
                 assert ready.fileobj.recv(MIB)
                 ready.fileobj.sendall(encode(request(ready.data)))
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("document_bytes", [120_000, 3_000_000, 14_000_000])
+@pytest.mark.parametrize("hint", [{"$natural": 1}, {"number": 1}], ids=["scan", "fetch"])
+def test_sustained_reads_of_uncached_documents_stay_within_the_limit(server: Server, client: Client, document_bytes: int, hint: Document) -> None:
+    count = insert_more_than_fits(client, document_bytes)
+    read_on_many_connections(server, client, count, hint)
+
+
+@pytest.mark.tier2
+@pytest.mark.parametrize("document_bytes", [50_000, 14_000_000])
+def test_reads_of_a_queryable_backup_stay_within_the_limit(tmp_path: Path, document_bytes: int) -> None:
+    backup = ("--backupUrl", str(tmp_path))
+    with Server(*backup) as source, source.client() as client:
+        count = insert_more_than_fits(client, document_bytes)
+        client.other.items.insert_one({})
+        eventually(lambda: client.admin.command("quireBackup"), "a base backup")
+
+    with Server("--queryableBackupMode", *backup, *LIMIT) as server, server.client(retryReads=False) as client:
+        with repeating(client.other.items.find_one):
+            read_on_many_connections(server, client, count, {"number": 1})
+        assert memory_mib(server) <= TOLERATED_MIB
 
 
 @pytest.mark.tier2

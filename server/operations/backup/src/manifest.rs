@@ -166,6 +166,14 @@ pub(crate) struct StoredChunk {
     /// Omitted if the key is long, and in backups from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_key: Option<QualifiedKey>,
+    /// The uncompressed size, which lets a reader limit the memory of its downloads.
+    #[serde(default = "unrecorded_chunk_bytes")]
+    pub bytes: usize,
+}
+
+/// Older backups do not record the size, so assume a document of the maximum size.
+fn unrecorded_chunk_bytes() -> usize {
+    16 << 20
 }
 
 /// A storage key with its key space, ordered as in a base backup: by space, then by key. It is
@@ -444,7 +452,7 @@ mod tests {
 
     #[test]
     fn first_keys_and_damaged_segments_are_stored_as_arrays() {
-        let stored = r#"{"object":"chunks/a","hash":7,"first_key":[1,[2,3]]}"#;
+        let stored = r#"{"object":"chunks/a","hash":7,"first_key":[1,[2,3]],"bytes":4}"#;
         let chunk: StoredChunk = serde_json::from_str(stored).unwrap();
         assert_eq!(serde_json::to_string(&chunk).unwrap(), stored);
 

@@ -81,10 +81,12 @@ impl Stores {
     pub fn open_backup(
         storage: &Storage,
         backup: &QueryableBackupSettings,
+        reader_bytes: usize,
         clock: Arc<dyn Clock>,
     ) -> Result<Stores, FatalError> {
         let log = open_log(None, StartMode::Standalone, LogIndex::ZERO, None)?;
-        let (directory, data) = queryable_backup::open(storage, backup, log.as_ref())?;
+        let (directory, data) =
+            queryable_backup::open(storage, backup, reader_bytes, log.as_ref())?;
         let group = start_group(open_documents(data)?, log, clock, |log, machine| {
             let options = ReplicaOptions { node: new_node_id(), ..ReplicaOptions::default() };
             Replica::join(log, machine, options, ReplicaContext::default())

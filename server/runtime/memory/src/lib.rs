@@ -24,7 +24,9 @@ pub use consumers::{MemoryConsumer, MemoryConsumers};
 pub use fair_quota::{FairQuota, QuotaClaim};
 pub use fair_semaphore::{FairPermit, FairSemaphore, PendingPermit, PermitDuration};
 pub use process::{ChildMemory, MemoryPressure, MemoryProbe, ProcessMemory};
-pub use quire_allocator::{FragmentationScan, MemoryAccount, ScanScope, unattributed};
+pub use quire_allocator::{
+    ExternalMemory, FragmentationScan, MemoryAccount, ScanScope, unattributed,
+};
 pub use spills::{SpillCounters, SpillCounts, SpillingStage};
 pub use tenant::Tenant;
 pub use virtual_time::VirtualTime;

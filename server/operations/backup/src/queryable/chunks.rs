@@ -1,7 +1,8 @@
 //! Random access to a base backup in the bucket.
 //!
 //! The chunks of a base backup form one sorted table, and their first keys are its sparse index. A
-//! read finds its chunks by binary search, and downloads them into an LRU cache.
+//! read finds its chunks by binary search, and downloads them into an LRU cache. The disk scheduler limits
+//! the memory of the downloads, and a reader is charged for its current chunk, which the cache may evict.
 
 use crate::manifest::{QualifiedKey, StoredChunk};
 use crate::parallel::for_each_ordered;
@@ -13,7 +14,7 @@ use quire_engine::{
     BatchOperation, Direction, DiskScheduler, EngineError, EngineResult, EntryVisitor, Space,
     ValueBound,
 };
-use quire_memory::unattributed;
+use quire_memory::{ExternalMemory, unattributed};
 use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
@@ -33,6 +34,8 @@ pub(super) struct BaseReader {
 /// The metadata of one chunk, which stays in memory whether or not the chunk is cached.
 struct ChunkHandle {
     object: String,
+    /// The memory of a download, during which the content exists twice.
+    download_bound: ValueBound,
     /// The chunk's first key. If the backup does not record it, it is read from the chunk on
     /// demand.
     first_key: OnceLock<QualifiedKey>,
@@ -43,7 +46,13 @@ struct ChunkHandle {
 impl ChunkHandle {
     fn new(stored: StoredChunk) -> ChunkHandle {
         let first_key = stored.first_key.map_or_else(OnceLock::new, OnceLock::from);
-        ChunkHandle { object: stored.object, first_key, download_lock: Mutex::new(()) }
+        let download_bound = ValueBound(stored.bytes.saturating_mul(2));
+        ChunkHandle {
+            object: stored.object,
+            download_bound,
+            first_key,
+            download_lock: Mutex::new(()),
+        }
     }
 }
 
@@ -78,6 +87,7 @@ impl BaseReader {
             }
 
             let chunk = self.chunk(number, readahead)?;
+            let _pinned = ExternalMemory::borrowed(decoded_bytes(&chunk));
             let positions = seek(&chunk, range.start)?..seek(&chunk, range.end)?;
             for position in in_direction(positions, direction) {
                 let entry = entry_at(&chunk, position)?;
@@ -122,29 +132,40 @@ impl BaseReader {
 
         // Download through the disk scheduler, so that the wait does not stall other async tasks.
         let mut outcome = Err(BackupError::Interrupted);
-        self.scheduler
-            .wait(ValueBound(0), &mut || outcome = self.download_with_readahead(number, readahead));
+        let mut download = || outcome = self.download_with_readahead(number, readahead);
+        self.scheduler.wait(self.handles[number].download_bound, &mut download);
         outcome.map_err(engine_error)
     }
 
     /// Downloads the chunk `wanted`, and in parallel prefetches the next few chunks in the
-    /// direction of `readahead`. Failures to prefetch are ignored.
+    /// direction of `readahead`, as far as the scheduler allows. Failures to prefetch are ignored.
     fn download_with_readahead(
         &self,
         wanted: usize,
         readahead: Option<Direction>,
     ) -> BackupResult<Arc<BaseChunk>> {
-        let threads = self.repository.threads;
-        let numbers = match readahead {
-            None => wanted..wanted + 1,
-            Some(Direction::Forward) => wanted..self.handles.len().min(wanted + threads),
-            Some(Direction::Backward) => (wanted + 1).saturating_sub(threads)..wanted + 1,
+        let following = match readahead {
+            None => in_direction(0..0, Direction::Forward),
+            Some(Direction::Forward) => {
+                in_direction(wanted + 1..self.handles.len(), Direction::Forward)
+            }
+            Some(Direction::Backward) => in_direction(0..wanted, Direction::Backward),
         };
-        debug_assert!(numbers.contains(&wanted));
+
+        let mut numbers = vec![wanted];
+        let mut reservations = Vec::new();
+        for number in following.take(self.repository.threads - 1) {
+            let bound = self.handles[number].download_bound;
+            let Some(reservation) = self.scheduler.reserve_helper(bound, numbers.len()) else {
+                break;
+            };
+            reservations.push(reservation);
+            numbers.push(number);
+        }
 
         let mut wanted_outcome = Err(BackupError::Interrupted);
         let download = |number| Ok((number, self.download(number)));
-        for_each_ordered(threads, numbers, download, |(number, outcome)| {
+        for_each_ordered(numbers.len(), numbers.into_iter(), download, |(number, outcome)| {
             if number == wanted {
                 wanted_outcome = outcome;
             }
@@ -163,10 +184,13 @@ impl BaseReader {
 
         // The cache has its own limit, and belongs to no tenant.
         let chunk = Arc::new(unattributed(|| self.repository.read_chunk(&handle.object))?);
-        let bytes = chunk.batch().bytes() + chunk.batch().len() * ENTRY_OVERHEAD_BYTES;
-        self.cache.insert(number, chunk.clone(), bytes);
+        self.cache.insert(number, chunk.clone(), decoded_bytes(&chunk));
         Ok(chunk)
     }
+}
+
+fn decoded_bytes(chunk: &BaseChunk) -> usize {
+    chunk.batch().bytes() + chunk.batch().len() * ENTRY_OVERHEAD_BYTES
 }
 
 fn engine_error(error: BackupError) -> EngineError {

@@ -140,34 +140,27 @@ struct StoredSnapshot {
     bytes: u64,
 }
 
-/// A chunk in the bucket, with its uncompressed size.
-struct SizedChunk {
-    chunk: StoredChunk,
-    bytes: u64,
-}
-
 impl ChunkUploader<'_> {
     fn store_all(&self, export: &mut BaseExport) -> BackupResult<StoredSnapshot> {
         let mut snapshot = StoredSnapshot::default();
         let store = |content: Result<Vec<u8>, _>| self.store(&content?);
 
-        for_each_ordered(self.service.repository.threads, export, store, |stored| {
-            snapshot.chunks.push(stored.chunk);
-            snapshot.bytes += stored.bytes;
+        for_each_ordered(self.service.repository.threads, export, store, |chunk| {
+            snapshot.bytes += chunk.bytes as u64;
+            snapshot.chunks.push(chunk);
             self.service.merge_segments(self.token)
         })?;
         Ok(snapshot)
     }
 
-    fn store(&self, content: &[u8]) -> BackupResult<SizedChunk> {
+    fn store(&self, content: &[u8]) -> BackupResult<StoredChunk> {
         let hash = content_hash(content);
         let object = self.find_or_upload(hash, content)?;
         let first_key = BaseChunk::first_key(content)
             .filter(|(_, key)| key.len() <= FIRST_KEY_BYTES_MAX)
             .map(|(space, key)| QualifiedKey::new(space, key));
 
-        let chunk = StoredChunk { object, hash, first_key };
-        Ok(SizedChunk { chunk, bytes: content.len() as u64 })
+        Ok(StoredChunk { object, hash, first_key, bytes: content.len() })
     }
 
     /// Returns the name of an object with this content, and uploads one if none is known.
