@@ -36,6 +36,7 @@ const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/operations/tiering/src/membership.rs", 1, "one attempt to seed, which Raft requests"),
     ("server/runtime/threads/src/blocking_work.rs", 2, "the blocking work of a command"),
     ("server/runtime/threads/src/client_probe.rs", 3, "empty tasks that show whether the workers run; a fail point"),
+    ("storage/file_hook/src/opening_reads.rs", 1, "one download for a compaction"),
     ("storage/documents/src/snapshot/export.rs", 1, "reads ahead for an export, which joins the thread"),
 
     // Listeners and connections, which end with their sockets.

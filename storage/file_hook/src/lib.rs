@@ -14,11 +14,14 @@
 //!   the other files its `rocksdb_options_t` and `rocksdb_iterator_t`. Compare these with `db/c.cc` when upgrading RocksDB.
 
 mod block_cache;
+mod opening_reads;
 mod partial_seek;
 
 pub use block_cache::evict_excess_blocks;
+pub use opening_reads::{with_opening_downloads, without_opening_downloads};
 pub use partial_seek::{SeekEnd, partial_seek};
 
+use opening_reads::OpeningReader;
 use quire_allocator::infallible;
 use std::ffi::{CStr, OsStr, c_char, c_void};
 use std::io;
@@ -56,7 +59,7 @@ pub enum TableRead {
 }
 
 type Files = Arc<dyn TableFiles>;
-type Reader = Box<dyn TableReader>;
+type Reader = OpeningReader;
 
 #[repr(C)]
 struct Outcome {
@@ -110,7 +113,8 @@ unsafe extern "C" fn open(
 ) -> Option<Box<Reader>> {
     // SAFETY: `path` is the `c_str()` of a string that outlives this call.
     let path = to_path(unsafe { CStr::from_ptr(path) });
-    infallible(|| outcome.record(files.open(path)).map(Box::new))
+    let wrap = |reader| Box::new(OpeningReader::new(path, reader));
+    infallible(|| outcome.record(files.open(path)).map(wrap))
 }
 
 unsafe extern "C" fn notify(

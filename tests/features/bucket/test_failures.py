@@ -98,6 +98,27 @@ def test_members_keep_their_data_if_all_are_damaged(s3, url):
         assert_equal_states(cluster)
 
 
+def test_readers_of_an_unopened_file_block_no_other_client(s3, url):
+    with Server(*flags(url, 4)[:-1]) as server, server.client(retryReads=False) as client, ThreadPoolExecutor(64) as threads:
+        client.shop.large.insert_many({"_id": number, "payload": os.urandom(1_000_000)} for number in range(50))
+        settle(client)
+        server.stop()
+        server.start()
+        eventually(lambda: client.admin.command("ping"), "the client to reconnect")
+        client.shop.large.find_one({"_id": {"$gt": 3, "$lt": 4}})
+
+        def waiting_reads() -> int:
+            return len(client.admin.command({"currentOp": 1, "command.find": "large"})["inprog"])
+
+        # The server can list each read only if the earlier ones have left it a thread.
+        with s3.outage(hangs=True):
+            reads = []
+            while len(reads) < 16:
+                reads.append(threads.submit(client.shop.large.find_one, {"_id": 3}))
+                eventually(lambda: waiting_reads() == len(reads) or reads[0].done(), "the read to start")
+            assert not reads[0].done()
+
+
 def test_missing_object_is_restored_from_the_cache(s3, url):
     with Server(*flags(url, 100)[:-1]) as server, server.client() as client:
         fill(client)

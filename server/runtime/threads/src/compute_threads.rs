@@ -14,7 +14,7 @@
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
 
-use crate::disk_waits::release_retained_read;
+use crate::large_reads::release_retained_read;
 use crate::spare_workers::standby_count;
 use crate::worker_admission::{exclude_from_step, hand_off_worker, note_cpu_permit};
 use quire_errors::Result;

@@ -3,12 +3,9 @@
 //! A read is synchronous, so its request keeps its thread. The thread's Tokio worker moves to
 //! another thread for the wait, and the request gives up its CPU permit.
 
-mod large_reads;
-
 use crate::compute_threads::without_cpu;
+use crate::large_reads::{AdmittedRead, LargeReads, release_retained_read};
 use crate::worker_admission::hand_off_worker;
-pub(crate) use large_reads::release_retained_read;
-use large_reads::{AdmittedRead, LargeReads};
 use quire_engine::{DiskScheduler, ValueBound};
 use quire_errors::CommandError;
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};

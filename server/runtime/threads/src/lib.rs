@@ -12,6 +12,7 @@ pub mod compute_threads;
 mod database_tasks;
 pub mod disk_waits;
 pub mod large_messages;
+mod large_reads;
 pub mod resource_monitor;
 mod search_tasks;
 pub mod spare_workers;

@@ -18,7 +18,7 @@
 //! is woken several times. Such a step marks its tenant as *blocking*, and blocking tenants leave one worker free.
 
 use crate::compute_threads::{cpu_count, has_worker};
-use crate::disk_waits::release_retained_read;
+use crate::large_reads::release_retained_read;
 use quire_execution::{PauseReason, SliceLength, run_in_slices, thread_cpu_time};
 use quire_memory::unchecked_growth::set_has_worker;
 use quire_memory::{FairPermit, FairSemaphore, PermitDuration, Tenant, VirtualTime};

@@ -13,6 +13,7 @@ use crate::cold_reads::{CacheMiss, DiskScheduler, Prefetcher, ValueBound};
 use crate::{Direction, EngineError, KeyRange, Space, TableFiles};
 use parking_lot::Mutex;
 use quire_allocator::MemoryAccount;
+use quire_file_hook::with_opening_downloads;
 use rocksdb::{ReadOptions, ReadTier};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -118,13 +119,13 @@ impl DiskMonitor {
         self.is_slow() && (self.waiting.load(Relaxed) > 0 || idle() < micros(PREFETCH_FOR))
     }
 
-    /// Runs one read that has missed the cache, and records its duration.
-    pub(super) fn measure<T>(&self, read: impl FnOnce() -> T) -> T {
-        let Some(scheduler) = &self.scheduler else { return read() };
+    /// Runs one read that has missed the cache, and records its duration. The read may be repeated.
+    pub(super) fn measure<T>(&self, read: impl FnMut() -> T) -> T {
+        let Some(scheduler) = &self.scheduler else { return with_opening_downloads(read) };
 
         let started = Instant::now();
         scheduler.before_read();
-        let result = read();
+        let result = with_opening_downloads(read);
         let ended = Instant::now();
         let sample = micros(ended - started).min(SAMPLE_MICROS_MAX);
         // Concurrent updates may lose a sample, which does no harm.
@@ -234,7 +235,7 @@ impl Store {
     fn load_in_parallel(&self, mut misses: &[&CacheMiss]) -> Option<EngineError> {
         let failure = OnceLock::new();
         let at_tombstones = Mutex::new(Vec::new());
-        let load = |miss: &&CacheMiss| match self.load_one(skipping(SKIPPED_MAX), miss) {
+        let load = |miss: &&CacheMiss| match self.load_one(|| skipping(SKIPPED_MAX), miss) {
             Some(error) if skipped_too_many(&error) => at_tombstones.lock().push((*miss).clone()),
             Some(error) => {
                 failure.get_or_init(|| error);
@@ -275,7 +276,8 @@ impl Store {
 
         // If the step has ended at a failed read, this one reports it.
         let rest = CacheMiss::of_range(*space, keys.as_range(), *direction, false);
-        let failure = self.disk.wait(*value_bound, || self.load_one(skipping(SKIPPED_MAX), &rest));
+        let failure =
+            self.disk.wait(*value_bound, || self.load_one(|| skipping(SKIPPED_MAX), &rest));
         failure.filter(|error| !skipped_too_many(error))
     }
 
@@ -300,19 +302,23 @@ impl Store {
     /// Loads one miss into the block cache, and returns the failure, if any.
     pub(super) fn load_one(
         &self,
-        mut reads: ReadOptions,
+        options: impl Fn() -> ReadOptions,
         miss: &CacheMiss,
     ) -> Option<rocksdb::Error> {
-        let bytes = match miss {
-            // RocksDB has no readahead for backward scans.
-            CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
-                reads.set_readahead_size(READAHEAD_BYTES);
-                READAHEAD_BYTES
-            }
-            CacheMiss::Range { .. } | CacheMiss::Key { .. } => 0,
+        let load = || {
+            let mut reads = options();
+            let bytes = match miss {
+                // RocksDB has no readahead for backward scans.
+                CacheMiss::Range { is_sequential: true, direction: Direction::Forward, .. } => {
+                    reads.set_readahead_size(READAHEAD_BYTES);
+                    READAHEAD_BYTES
+                }
+                CacheMiss::Range { .. } | CacheMiss::Key { .. } => 0,
+            };
+            self.touch(reads, miss, bytes)
         };
 
-        self.disk.measure(|| self.touch(reads, miss, bytes)).err()
+        self.disk.measure(load).err()
     }
 
     /// Reads a key, or the first entry of a range and about `bytes` more, and discards the data.

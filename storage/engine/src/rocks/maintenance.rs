@@ -6,6 +6,7 @@ use super::{Store, families, tuning};
 use crate::{
     CompactionBacklog, EngineError, EngineResult, EngineStats, KeyRange, Space, ValueBound,
 };
+use quire_file_hook::with_opening_downloads;
 use rocksdb::{
     BottommostLevelCompaction, CStrLike, Cache, ColumnFamily, CompactOptions, DB, Range,
     ReadOptions, properties,
@@ -41,8 +42,8 @@ impl Store {
             Bound::Included(key) | Bound::Excluded(key) => key,
             Bound::Unbounded => END_OF_SPACE,
         };
-        let estimate =
-            || self.db.get_approximate_sizes_cf(family, &[Range::new(from, to)]).iter().sum();
+        let sizes = || self.db.get_approximate_sizes_cf(family, &[Range::new(from, to)]);
+        let estimate = || with_opening_downloads(sizes).iter().sum();
         let in_files: u64 = if self.disk.needs_prefetching() {
             self.disk.wait(ValueBound(0), estimate)
         } else {

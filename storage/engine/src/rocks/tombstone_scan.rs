@@ -25,7 +25,7 @@ use crate::cold_reads::{ValueBound, check_may_wait};
 use crate::read_restriction::assert_readable;
 use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use quire_allocator::{ExternalMemory, infallible};
-use quire_file_hook::{SeekEnd, partial_seek};
+use quire_file_hook::{SeekEnd, partial_seek, with_opening_downloads, without_opening_downloads};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ReadOptions};
 use std::ops::{Bound, ControlFlow};
 use std::time::Instant;
@@ -134,7 +134,8 @@ impl Store {
         let mut entries = self.iterator(self.disk.cache_only(options(limit)), scan, range)?;
         let (mut last, mut has_loaded) = (None, false);
         loop {
-            let (end, reached) = visit_all(entries, direction, visit)?;
+            let (end, reached) =
+                without_opening_downloads(|| visit_all(entries, direction, visit))?;
             let has_advanced = reached.is_some();
             last = reached.or(last);
             if end != PassEnd::Missed {
@@ -157,7 +158,7 @@ impl Store {
                 self.disk.wait(miss.value_bound(), || with_disk(cold_limit))?
             } else {
                 // Only load the data during the wait, because the visitor needs a CPU.
-                self.disk.wait(miss.value_bound(), || self.load_one(options(cold_limit), &miss));
+                self.disk.wait(miss.value_bound(), || self.load_one(|| options(cold_limit), &miss));
                 self.iterator(self.disk.cache_only(options(limit)), scan, rest)?
             };
             has_loaded = true;
@@ -196,7 +197,9 @@ impl Store {
             let started = Instant::now();
             loop {
                 let before = keys.clone();
-                advance(keys, self.seek(options(), SKIPPED_MAX, scan, &before), direction);
+                let end =
+                    with_opening_downloads(|| self.seek(options(), SKIPPED_MAX, scan, &before));
+                advance(keys, end, direction);
                 // Consecutive seeks overlap, and together must load all that a cache-only step needs.
                 skipped += SKIPPED_MAX / 2;
 

@@ -2,14 +2,21 @@
 
 use super::{LOAD_STEP, LOAD_THREADS_MAX, SAMPLE_MICROS_MAX, SLOW_MICROS};
 use crate::{
-    Batch, Direction, DiskScheduler, Durability, Engine, EngineResult, KeyRange, Overlay, Read,
-    RocksEngine, RocksOptions, Space, ValueBound, cache_only, prefetch, prefetch_with_priority,
+    Batch, Direction, DiskScheduler, Durability, Engine, EngineResult, KeyRange, LARGE_VALUE_BYTES,
+    Overlay, Read, RocksEngine, RocksOptions, Space, TableFiles, TableRead, TableReader,
+    ValueBound, cache_only, prefetch, prefetch_with_priority,
 };
 use quire_allocator::MemoryAccount;
 use rocksdb::Cache;
+use std::fs::File;
+use std::io;
 use std::ops::ControlFlow;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::mpsc;
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -344,5 +351,109 @@ fn prefetch_crosses_a_cold_run() {
 
         prefetch(&engine, || drop(first()));
         assert_eq!(cache_only(first).0.unwrap(), [key(KEYS / 2)]);
+    }
+}
+
+/// Table files that are never local. Calls `during_download`, once it is set, in each other read.
+#[derive(Clone, Default)]
+struct RemoteFiles {
+    during_download: Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>,
+}
+
+struct RemoteFile {
+    files: RemoteFiles,
+    content: File,
+}
+
+impl TableFiles for RemoteFiles {
+    fn open(&self, path: &Path) -> io::Result<Box<dyn TableReader>> {
+        Ok(Box::new(RemoteFile { files: self.clone(), content: File::open(path)? }))
+    }
+
+    fn add(&self, _: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn remove(&self, _: &Path) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn has_remote_data(&self) -> bool {
+        true
+    }
+}
+
+impl TableReader for RemoteFile {
+    fn read(&self, offset: u64, buffer: &mut [u8], kind: TableRead) -> io::Result<usize> {
+        if kind == TableRead::LocalOnly {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        if let Some(during_download) = self.files.during_download.get() {
+            during_download();
+        }
+        self.content.read_at(buffer, offset)
+    }
+}
+
+/// Returns a store with one SST and one blob file in each space, of which RocksDB has opened only a few.
+fn engine_with_unopened_files(files: &RemoteFiles, spaces: &[Space]) -> (RocksEngine, TempDir) {
+    const NAMES: &[&str] = &["a", "b", "c", "d", "e", "f", "g", "h"];
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = RocksOptions::data(directory.path(), NAMES);
+    options.large_value_spaces = NAMES;
+    options.open_files_max = 20;
+    options.page_bytes = 0;
+
+    let mut batch = Batch::new();
+    for space in spaces {
+        batch.put(*space, &key(0), &[0]);
+        batch.put(*space, &key(1), &vec![1; LARGE_VALUE_BYTES as usize]);
+    }
+    RocksEngine::open(options.clone()).unwrap().write(&batch, Durability::Synced).unwrap();
+
+    options.table_files = Some(Arc::new(files.clone()));
+    (RocksEngine::open(options).unwrap(), directory)
+}
+
+#[test]
+fn cache_only_read_never_waits_for_the_download_of_another() {
+    let spaces = [0, 1, 2, 3, 4, 5, 6, 7].map(Space);
+    let cold_reads: [fn(&RocksEngine, Space); 3] = [
+        |engine, space| assert!(engine.get(space, &key(1)).unwrap().is_some()),
+        |engine, space| {
+            let mut count = 0;
+            let mut visit = |_: &[u8], _: &[u8]| {
+                count += 1;
+                ControlFlow::Continue(())
+            };
+            engine.scan(space, KeyRange::ALL, Direction::Forward, &mut visit).unwrap();
+            assert_eq!(count, 2);
+        },
+        |engine, space| {
+            assert!(engine.approximate_bytes(space, KeyRange::between(&key(1), &key(2))) > 0)
+        },
+    ];
+
+    for cold_read in cold_reads {
+        let files = RemoteFiles::default();
+        let (engine, _directory) = engine_with_unopened_files(&files, &spaces);
+        let engine = Arc::new(engine);
+
+        let reader = Arc::downgrade(&engine);
+        let read_on_another_thread = move || {
+            let engine = reader.upgrade().unwrap();
+            let (finished, has_finished) = mpsc::channel();
+            thread::spawn(move || {
+                cache_only(|| spaces.map(|space| engine.get(space, &key(1))));
+                drop(engine);
+                finished.send(()).unwrap();
+            });
+            has_finished.recv_timeout(Duration::from_secs(60)).expect("the read waits for a lock");
+        };
+        files.during_download.get_or_init(|| Box::new(read_on_another_thread));
+
+        for space in spaces {
+            cold_read(&engine, space);
+        }
     }
 }

@@ -39,7 +39,7 @@ pub(crate) fn release_retained_read() {
     RETAINED.set(None);
 }
 
-pub(super) struct LargeReads {
+pub(crate) struct LargeReads {
     bytes_max: usize,
     by_size: Mutex<SizeClasses>,
     read_ended: Condvar,
@@ -107,7 +107,7 @@ impl SizeClass {
 }
 
 /// Counts as a read in progress until it is dropped.
-pub(super) struct AdmittedRead {
+pub(crate) struct AdmittedRead {
     reads: Arc<LargeReads>,
     read: RunningRead,
     size: usize,
@@ -115,7 +115,7 @@ pub(super) struct AdmittedRead {
 }
 
 impl LargeReads {
-    pub(super) fn new(bytes_max: usize) -> Arc<LargeReads> {
+    pub(crate) fn new(bytes_max: usize) -> Arc<LargeReads> {
         Arc::new(LargeReads {
             bytes_max,
             by_size: Mutex::default(),
@@ -125,7 +125,7 @@ impl LargeReads {
     }
 
     /// Blocks until a read of this size may start. Calls `on_wait` regularly, which may unwind to end the wait.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         self: &Arc<Self>,
         tenant: Tenant,
         bytes: usize,
@@ -163,7 +163,7 @@ impl LargeReads {
     }
 
     /// Starts a read if there is room, and no other read of its size waits.
-    pub(super) fn try_admit(
+    pub(crate) fn try_admit(
         self: &Arc<Self>,
         tenant: Tenant,
         bytes: usize,
@@ -211,7 +211,7 @@ impl LargeReads {
 
 impl AdmittedRead {
     /// Keeps the admission until [`release_retained_read`], or until it expires. The spare read is released at once.
-    pub(super) fn retain(mut self) {
+    pub(crate) fn retain(mut self) {
         let mut by_size = self.reads.by_size.lock();
         let running = &mut by_size.entry(self.size).or_default().running;
         let Some(read) = running.iter_mut().find(|read| **read == self.read) else { return };
