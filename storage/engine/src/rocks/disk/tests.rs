@@ -444,7 +444,7 @@ fn cache_only_read_never_waits_for_the_download_of_another() {
             let engine = reader.upgrade().unwrap();
             let (finished, has_finished) = mpsc::channel();
             thread::spawn(move || {
-                cache_only(|| spaces.map(|space| engine.get(space, &key(1))));
+                drop(cache_only(|| spaces.map(|space| engine.get(space, &key(1)))));
                 drop(engine);
                 finished.send(()).unwrap();
             });
