@@ -119,6 +119,21 @@ def test_readers_of_an_unopened_file_block_no_other_client(s3, url):
             assert not reads[0].done()
 
 
+def test_compact_reports_an_unreachable_bucket(s3, url):
+    with Server(*flags(url, 0.5)[:-1]) as server, server.client() as client:
+        fill(client)
+        settle(client)
+        # Empty the block cache.
+        server.stop()
+        server.start()
+        eventually(lambda: client.admin.command("ping"), "the client to reconnect")
+        with s3.outage(hangs=False), pytest.raises(OperationFailure, match="a compaction has failed"):
+            client.shop.command("compact", "items", force=True)
+
+        eventually(lambda: client.shop.command("compact", "items", force=True), "a compaction")
+        assert_filled(client)
+
+
 def test_missing_object_is_restored_from_the_cache(s3, url):
     with Server(*flags(url, 100)[:-1]) as server, server.client() as client:
         fill(client)

@@ -105,8 +105,18 @@ impl Store {
         if self.int_property(family, blob_files::FILE_BYTES) > 0 {
             self.relocate_blobs(&mut blobs, Relocation::All)?;
         }
+
+        // RocksDB's C API returns no status.
+        let errors_before = self.stats().background_errors;
         self.db.compact_range_cf_opt(family, lower, upper, &options);
-        self.adjust_blob_collection(&mut blobs)
+        let has_failed = self.stats().background_errors > errors_before;
+
+        self.adjust_blob_collection(&mut blobs)?;
+        if has_failed && self.options.table_files.is_some() {
+            let message = "a compaction has failed, probably because the bucket is slow or unreachable; try again";
+            return Err(EngineError::Unavailable(message.to_owned()));
+        }
+        Ok(())
     }
 
     /// Scans every key space through a second, read-only instance with an empty cache, so that
