@@ -48,9 +48,12 @@ pub async fn await_keys(security: &SecurityState, mechanism: &str, payload: &[u8
     }
     let Some(TokenMessage::Token(token)) = TokenMessage::read(payload) else { return };
     let Some(origin) = TokenOrigin::read(token) else { return };
-    let rest = security.parameters.jwks_quiesce_period();
-    let known = security.provider_keys();
-    known.await_key(&*security.host, rest, &origin).await;
+    let Some(issuer) = security.provider_keys().issuer_of(&origin) else { return };
+
+    // A forged token can list thousands of audiences, which take many times its size.
+    drop(origin.audience);
+    let cooldown = security.parameters.jwks_quiesce_period();
+    issuer.await_key(&*security.host, cooldown, origin.key.as_deref()).await;
 }
 
 /// Starts one background task per issuer, which keeps its signing keys (JWKS) up to date.
@@ -86,7 +89,8 @@ pub(super) async fn begin(
     let mut info = DocBuilder::new();
     provider.append_idp_info(&mut info);
     *client.login.conversation.lock() = Some(Box::new(SaslConversation {
-        user: UserName::new(name.unwrap_or_default(), EXTERNAL),
+        // The token names the user. The principal name is unverified, and can be very long.
+        user: UserName::new("", EXTERNAL),
         mechanism: OIDC,
         step: SaslStep::Token,
         skips_last: true,

@@ -67,17 +67,9 @@ impl ProviderKeys {
         issuer.map(|issuer| issuer.published.lock().keys.clone()).unwrap_or_default()
     }
 
-    /// Waits for a refresh if the token's key is unknown. No refresh is triggered within `cooldown`
-    /// of the previous one.
-    pub(super) async fn await_key(
-        &self,
-        host: &dyn Host,
-        cooldown: Duration,
-        origin: &TokenOrigin,
-    ) {
-        if let Some(issuer) = self.providers.of(origin).and_then(|one| self.issuer(&one.issuer)) {
-            issuer.await_key(host, cooldown, origin.key.as_deref()).await;
-        }
+    /// Returns the keys of the provider that a token claims to come from.
+    pub(super) fn issuer_of(&self, origin: &TokenOrigin) -> Option<&Arc<IssuerKeys>> {
+        self.issuer(&self.providers.of(origin)?.issuer)
     }
 
     pub fn known(&self) -> impl Iterator<Item = (&str, Arc<TokenKeys>)> {
@@ -132,7 +124,8 @@ impl IssuerKeys {
         before
     }
 
-    async fn await_key(&self, host: &dyn Host, cooldown: Duration, key: Option<&str>) {
+    /// Waits for a refresh if the key is unknown. No refresh is triggered within `cooldown` of the previous one.
+    pub(super) async fn await_key(&self, host: &dyn Host, cooldown: Duration, key: Option<&str>) {
         let answers = {
             let published = self.published.lock();
             let is_cooling_down = published

@@ -115,6 +115,15 @@ fn human_flow_returns_provider_details() {
 }
 
 #[test]
+fn conversation_keeps_no_unverified_principal_name() {
+    let connection = server_trusting(&TestProvider::new("k")).connect();
+    connection.ok("$external", start(doc! {"n": "x".repeat(60_000)}));
+
+    let conversation = connection.client.login.conversation.lock();
+    assert_eq!(conversation.as_ref().map(|pending| pending.user.user.len()), Some(0));
+}
+
+#[test]
 fn invalid_tokens_are_rejected() {
     let provider = TestProvider::new("k");
     let rig = server_trusting(&provider);
