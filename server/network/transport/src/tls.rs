@@ -7,8 +7,8 @@ mod configs;
 mod detection;
 mod expiry;
 mod handshake_limiter;
-mod handshake_socket;
 mod https_client;
+mod limited_socket;
 mod membership;
 pub(crate) mod outbound;
 mod pem_files;
@@ -27,7 +27,7 @@ pub use stream::MaybeTlsStream;
 
 use configs::TlsConfigs;
 use handshake_limiter::HandshakeLanes;
-use handshake_socket::HandshakeSocket;
+use limited_socket::LimitedSocket;
 use parking_lot::RwLock;
 use quire_compat::parameters::Parameters;
 use quire_config::exit::BAD_OPTIONS;
@@ -170,7 +170,7 @@ impl TlsContext {
     {
         let mut acceptor = Acceptor::default();
         acceptor.read_tls(&mut first.bytes())?;
-        let begun = LazyConfigAcceptor::new(acceptor, HandshakeSocket::new(socket)).await?;
+        let begun = LazyConfigAcceptor::new(acceptor, LimitedSocket::new(socket)).await?;
         let server_name = begun.client_hello().server_name().map(str::to_owned);
         let configs = self.configs();
         let stream = begun.into_stream(configs.server.clone()).await?;
@@ -214,7 +214,7 @@ impl TlsContext {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let acceptor = TlsAcceptor::from(self.configs().http.clone());
-        let accepting = acceptor.accept(HandshakeSocket::new(socket));
+        let accepting = acceptor.accept(LimitedSocket::new(socket));
         let handshaken = timeout(time_limit, self.lanes.http.run(accepting)).await;
         handshaken
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
@@ -244,7 +244,7 @@ impl TlsContext {
         }
         let configs = self.configs();
         let connector = TlsConnector::from(configs.client.clone());
-        let stream = connector.connect(server_name(host)?, HandshakeSocket::new(socket)).await?;
+        let stream = connector.connect(server_name(host)?, LimitedSocket::new(socket)).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         if self.requires_member_certificates() && !configs.is_member_certificate(chain) {
             let message = "the peer's certificate is not a member certificate: its O, OU or DC attributes \

@@ -34,10 +34,14 @@ pub fn reader_bytes(settings: &Settings) -> usize {
     usize::try_from(limit_bytes(settings) / READER_DIVISOR).unwrap_or(usize::MAX)
 }
 
-/// Returns how many connections fit the limit. Each can hold a short message without a reservation.
+/// Returns how many connections fit the limit. Each can hold a short message and its TLS buffers without a reservation.
 pub fn connections_max(settings: &Settings) -> u64 {
     const LIMIT_BYTES_PER_CONNECTION: u64 = 96 << 10;
-    limit_bytes(settings) / LIMIT_BYTES_PER_CONNECTION
+    /// Up to 64 KiB that the peer has not read, an incomplete record, and the state of the session.
+    const TLS_BYTES_PER_CONNECTION: u64 = 96 << 10;
+
+    let tls_bytes = if settings.net.tls.is_some() { TLS_BYTES_PER_CONNECTION } else { 0 };
+    limit_bytes(settings) / (LIMIT_BYTES_PER_CONNECTION + tls_bytes)
 }
 
 /// Returns the server's budget. `release_free_pages` belongs to the global allocator.

@@ -4,7 +4,7 @@
 //! problem with a file gives the same error, which reveals neither its existence nor its content.
 
 use super::verifiers::ServerVerifier;
-use super::{HandshakeSocket, MaybeTlsStream, pem_files, server_name};
+use super::{LimitedSocket, MaybeTlsStream, pem_files, server_name};
 use quire_config::{PemFile, SecretText};
 use quire_errors::{CommandError, Result};
 use quire_request::outbound::OutboundTls;
@@ -77,7 +77,7 @@ pub(crate) async fn handshake(
     socket: TcpStream,
 ) -> io::Result<MaybeTlsStream<TcpStream>> {
     let connector = TlsConnector::from(Arc::new(config));
-    let stream = connector.connect(server_name(address)?, HandshakeSocket::new(socket)).await?;
+    let stream = connector.connect(server_name(address)?, LimitedSocket::new(socket)).await?;
     Ok(MaybeTlsStream::established(stream))
 }
 

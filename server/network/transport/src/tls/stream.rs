@@ -1,29 +1,25 @@
 //! A stream that is either plaintext or TLS, so that connections are served the same way in both
 //! cases.
 
-use super::handshake_socket::HandshakeSocket;
+use super::limited_socket::LimitedSocket;
 use crate::socket::Socket;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
 pub enum MaybeTlsStream<S> {
     Plain(S),
     /// A TLS stream. It is boxed because the TLS state is larger than everything else in an idle
     /// connection.
-    Tls(Box<TlsStream<HandshakeSocket<S>>>),
+    Tls(Box<TlsStream<LimitedSocket<S>>>),
 }
 
 impl<S> MaybeTlsStream<S> {
-    /// Wraps a stream whose handshake has completed, and removes the handshake read limit.
-    pub(super) fn established(
-        stream: impl Into<TlsStream<HandshakeSocket<S>>>,
-    ) -> MaybeTlsStream<S> {
-        let mut stream = stream.into();
-        stream.get_mut().0.remove_limit();
-        MaybeTlsStream::Tls(Box::new(stream))
+    /// Wraps a stream whose handshake has completed.
+    pub(super) fn established(stream: impl Into<TlsStream<LimitedSocket<S>>>) -> MaybeTlsStream<S> {
+        MaybeTlsStream::Tls(Box::new(stream.into()))
     }
 }
 
@@ -35,9 +31,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for MaybeTlsStream<S> {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_read(cx, buffer),
-            MaybeTlsStream::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
+            MaybeTlsStream::Tls(stream) => poll_read_record(stream, cx, buffer),
         }
     }
+}
+
+/// Reads from one record only, so that the socket's limit applies to each.
+fn poll_read_record<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut TlsStream<LimitedSocket<S>>,
+    cx: &mut Context<'_>,
+    buffer: &mut ReadBuf<'_>,
+) -> Poll<io::Result<()>> {
+    let plaintext = ready!(Pin::new(&mut *stream).poll_fill_buf(cx))?;
+    let length = plaintext.len().min(buffer.remaining());
+    buffer.put_slice(plaintext.split_at(length).0);
+    Pin::new(&mut *stream).consume(length);
+
+    stream.get_mut().0.allow_next_record();
+    Poll::Ready(Ok(()))
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<S> {

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio_rustls::TlsStream;
 
 struct Files {
     directory: TempDir,
@@ -118,13 +119,59 @@ async fn oversized_client_hello_is_rejected() {
     // A ClientHello that announces 60,000 bytes, sent in records of the maximum size.
     let mut record = vec![22, 3, 1, 0x40, 0, 1, 0, 0xea, 0x60, 3, 3];
     record.resize(5 + 0x4000, 0);
-    for _ in 0..2 {
+    for _ in 0..3 {
         client.write_all(&record).await.unwrap();
     }
     let Err(TlsAcceptError::Failed(why)) = server.accept(far, Some(CALLER)).await else {
         panic!("the oversized handshake was not rejected");
     };
-    assert!(why.to_string().contains("exceeds 16384 bytes"), "{why}");
+    assert!(why.to_string().contains("exceeds 38912 bytes"), "{why}");
+}
+
+#[tokio::test]
+async fn large_message_may_arrive_with_the_end_of_the_handshake() {
+    let context = Files::of(&TestAuthority::new("authority"), &TestSubject::default()).open();
+    let (near, far) = duplex(1 << 20);
+    let sent = vec![7; 100_000];
+
+    // The client does not yield between its last handshake message and the data.
+    let sending = async {
+        let mut stream = context.connect("localhost:1", near).await.unwrap();
+        stream.write_all(&sent).await.unwrap();
+        stream.flush().await.unwrap();
+        stream
+    };
+    let (_client, accepted) = tokio::join!(sending, context.accept(far, Some(CALLER)));
+
+    let mut received = vec![0; sent.len()];
+    accepted.unwrap().stream.read_exact(&mut received).await.unwrap();
+    assert!(received == sent);
+}
+
+#[tokio::test]
+async fn established_peer_must_keep_producing_plaintext() {
+    let context = Files::of(&TestAuthority::new("authority"), &TestSubject::default()).open();
+    let (connected, accepted) = connect_pair(&context, &context, "localhost:1").await;
+    let (Ok(MaybeTlsStream::Tls(client)), Ok(mut accepted)) = (connected, accepted) else {
+        panic!("the handshake failed");
+    };
+    let TlsStream::Client(mut client) = *client else { panic!("not a client's stream") };
+
+    // Any amount of data is accepted, also by one large read.
+    let (sent, mut received) = (vec![7; 1 << 20], vec![0; 1 << 20]);
+    let send = async { client.write_all(&sent).await.and(client.flush().await) };
+    tokio::try_join!(send, accepted.stream.read_exact(&mut received)).unwrap();
+    assert!(received == sent);
+
+    // Without data, the socket's allowance is not renewed.
+    let MaybeTlsStream::Tls(mut server) = accepted.stream else { panic!("not a TLS stream") };
+    client.get_mut().0.write_all(&[0; 40 << 10]).await.unwrap();
+    let mut piece = [0; 4 << 10];
+    for _ in 0..6 {
+        server.get_mut().0.read_exact(&mut piece).await.unwrap();
+    }
+    let why = server.read_u8().await.unwrap_err();
+    assert!(why.to_string().contains("without any data"), "{why}");
 }
 
 #[tokio::test]
