@@ -113,6 +113,36 @@ async fn untrusted_certificate_requires_allow_invalid() {
 }
 
 #[tokio::test]
+async fn certificate_chain_is_limited_in_both_directions() {
+    let authority = TestAuthority::new("authority");
+    let mut ordinary = Files::of(&authority, &TestSubject::default());
+    ordinary.settings.allow_invalid_certificates = true;
+    let ordinary = ordinary.open();
+
+    let long_name = "x".repeat(9000);
+    for (extra_names, expected_error) in [
+        (vec!["a", "a", "b", "b", "c", "d", "e", "f", "g"], None),
+        (vec!["a", "a", "b", "b", "c", "d", "e", "f", "g", "h"], Some("exceeds 10 certificates")),
+        (vec![&long_name], Some("16384 bytes")),
+        (vec!["a", "b", "a", "a"], Some("same subject")),
+    ] {
+        let files = Files::of(&authority, &TestSubject::default());
+        let extras: String = extra_names.iter().map(|name| TestAuthority::new(name).pem).collect();
+        files.write("own.pem", &(authority.certify(&TestSubject::default()) + &extras));
+        let peer = files.open();
+
+        let as_server = connect_pair(&ordinary, &peer, "localhost:1").await.0.err();
+        let as_client = connect_pair(&peer, &ordinary, "localhost:1").await.1.err();
+        for error in [as_server, as_client.map(|error| error.to_string())] {
+            match expected_error {
+                Some(expected) => assert!(error.is_some_and(|error| error.contains(expected))),
+                None => assert_eq!(error, None),
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn oversized_client_hello_is_rejected() {
     let server = Files::of(&TestAuthority::new("authority"), &TestSubject::default()).open();
     let (mut client, far) = duplex(64 << 10);

@@ -11,8 +11,18 @@ use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+    SignatureScheme,
+};
 use std::sync::Arc;
+
+/// Limits on the certificates that a peer presents, including its own.
+const CHAIN_LENGTH_MAX: usize = 10;
+const CHAIN_BYTES_MAX: usize = 16 << 10;
+
+/// Enough for a cross-signed CA. The search for a path to a trusted CA branches at each repeated subject.
+const SAME_SUBJECT_MAX: usize = 2;
 
 pub(super) type Authorities = Arc<[CertificateDer<'static>]>;
 
@@ -54,6 +64,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        check_chain_limits(end_entity, intermediates)?;
+
         let outcome = self.verify_trusted(end_entity, intermediates, now);
         ignore_error_if_allowed(self.allow_invalid, outcome)
             .map(|()| ClientCertVerified::assertion())
@@ -100,6 +112,8 @@ impl ServerCertVerifier for ServerVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        check_chain_limits(end_entity, intermediates)?;
+
         let outcome = self.strict.verify_server_cert(
             end_entity,
             intermediates,
@@ -144,6 +158,32 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
+/// Rejects a chain that would take too long to verify, or too much memory to keep for the connection.
+fn check_chain_limits(
+    end_entity: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+) -> Result<(), Error> {
+    let bytes = end_entity.len() + intermediates.iter().map(|der| der.len()).sum::<usize>();
+    if intermediates.len() >= CHAIN_LENGTH_MAX || bytes > CHAIN_BYTES_MAX {
+        return Err(Error::General(format!(
+            "the peer's certificate chain exceeds {CHAIN_LENGTH_MAX} certificates or {CHAIN_BYTES_MAX} bytes"
+        )));
+    }
+
+    // The store extracts the subjects with the parser that the verification uses.
+    let mut issuers = RootCertStore::empty();
+    issuers.add_parsable_certificates(intermediates.iter().cloned());
+    for issuer in &issuers.roots {
+        let count = issuers.roots.iter().filter(|other| other.subject == issuer.subject).count();
+        if count > SAME_SUBJECT_MAX {
+            return Err(Error::General(format!(
+                "the peer's certificate chain has more than {SAME_SUBJECT_MAX} CAs with the same subject"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Ignores a verification error if invalid certificates are allowed.
 fn ignore_error_if_allowed(allow_invalid: bool, outcome: Result<(), Error>) -> Result<(), Error> {
     match outcome {
@@ -171,8 +211,10 @@ fn is_authority(
     if matches!(error, Error::InvalidCertificate(CertificateError::Revoked)) {
         return false;
     }
-    validity_period(certificate).is_some_and(|times| is_valid_at(times, now))
-        && authorities.iter().any(|own| own.as_ref() == certificate.as_ref())
+
+    // Compare first, so that an untrusted certificate is not parsed in full.
+    authorities.iter().any(|own| own.as_ref() == certificate.as_ref())
+        && validity_period(certificate).is_some_and(|times| is_valid_at(times, now))
 }
 
 fn is_hostname_error(error: &Error) -> bool {
