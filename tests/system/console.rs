@@ -93,9 +93,9 @@ fn tunnel_carries_commands_in_bounded_frames() {
     assert_eq!(reply.get_str("you").unwrap(), browser.stream.local_addr().unwrap().to_string());
     let text = "x".repeat(1 << 20);
     let insert = doc! { "insert": "c", "documents": [{ "text": text.as_str() }] };
-    assert_eq!(failure(&browser.run(insert.clone(), 65_536).unwrap()), None);
+    assert_eq!(failure(&browser.run(insert.clone(), 4096).unwrap()), None);
     assert!(browser.run(doc! { "find": "c" }, 100).unwrap().to_string().contains(&text));
-    assert_eq!(browser.run(insert, 65_537), None);
+    assert_eq!(browser.run(insert, 4097), None);
 }
 
 #[test]

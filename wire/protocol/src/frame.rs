@@ -105,9 +105,15 @@ impl FrameBuffer {
         if self.start == 0 && length == self.bytes.len() {
             return Ok(Some(std::mem::replace(&mut self.bytes, std::mem::take(&mut self.spare))));
         }
-        // The receive buffer holds more than this message, so copy the message out instead of
-        // handing over the buffer. Each byte is copied once, however many messages one socket read
-        // returned.
+
+        // Keep only the bytes after a long message, so that they do not pin its buffer.
+        if self.start == 0 && length > READ_BYTES_MIN.max(self.bytes.len() - length) {
+            let rest = self.bytes.split_off(length);
+            return Ok(Some(std::mem::replace(&mut self.bytes, rest)));
+        }
+
+        // Copy a short message out, so that each byte is copied once, however many messages one
+        // socket read returned.
         let mut message = std::mem::take(&mut self.spare);
         message.extend_from_slice(received.get(..length).unwrap_or_default());
         self.start += length;

@@ -6,7 +6,7 @@ use crate::tls::ClientTls;
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_memory::{FairQuota, QuotaClaim, Tenant};
+use quire_memory::{FairQuota, MemoryAccount, QuotaClaim, Tenant};
 use quire_privileges::{LoginState, PresentedCertificate, RoleName};
 use std::fmt;
 use std::net::SocketAddr;
@@ -43,6 +43,8 @@ pub struct Client {
     pub is_tunnelled: bool,
     /// Limits the closed connections that continue, as they may still hold unacknowledged writes.
     pub lingering_quota: Option<FairQuota>,
+    /// The memory of the connection's TLS session or WebSocket. It counts for [`Client::last_tenant`].
+    pub transport_memory: MemoryAccount,
     metadata: OnceLock<DocBuf>,
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
@@ -59,6 +61,7 @@ pub struct Client {
     declared: [AtomicI64; 3],
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
+    member_link: AtomicBool,
     /// Whether the client has performed a write on this member.
     wrote: AtomicBool,
     /// Outcome of the client's last command, stored only when emulating a MongoDB version that has
@@ -77,6 +80,7 @@ impl Client {
             is_migration: false,
             is_tunnelled: false,
             lingering_quota: None,
+            transport_memory: MemoryAccount::default(),
             metadata: OnceLock::new(),
             streamed: Mutex::new(None),
             closed: AtomicBool::new(false),
@@ -87,6 +91,7 @@ impl Client {
             tls: OnceLock::new(),
             declared: Default::default(),
             internal: AtomicBool::new(false),
+            member_link: AtomicBool::new(false),
             wrote: AtomicBool::new(false),
             outcome: Mutex::default(),
         }
@@ -260,6 +265,15 @@ impl Client {
 
     pub fn is_internal(&self) -> bool {
         self.internal.load(Ordering::Relaxed)
+    }
+
+    pub fn note_member_link(&self) {
+        self.member_link.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the client has completed the handshake between members. Such a link belongs to no tenant.
+    pub fn is_member_link(&self) -> bool {
+        self.member_link.load(Ordering::Relaxed)
     }
 
     pub fn note_written(&self) {

@@ -27,7 +27,7 @@ use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
 use quire_request::reply::FinishedReply;
 use quire_sasl::Zeroize;
-use quire_security::access_control::{abandon_conversation, pre_auth_limits, tenant_of};
+use quire_security::access_control::{abandon_conversation, is_login, pre_auth_limits, tenant_of};
 use quire_server_state::Server;
 use quire_threads::large_messages::{run_codec, work_on};
 use quire_threads::worker_admission::{Abandoned, WORKERS};
@@ -54,6 +54,9 @@ const READ_STEP_MAX: usize = 1 << 20;
 
 /// Maximum size of the reply buffer retained between requests.
 const REPLY_BYTES_RETAINED: usize = 64 << 10;
+
+/// With more connections, each retains only buffers for short messages.
+const FEW_CONNECTIONS: u64 = 256;
 
 /// A reply body above this size is sent from its own buffer instead of being copied into the output
 /// buffer.
@@ -146,11 +149,6 @@ impl<S: Socket> ServedConnection<S> {
         links: Option<Arc<PeerLinks>>,
         script_threads: Arc<ScriptThreads>,
     ) -> ServedConnection<S> {
-        // A tunnel is never a member, and its frames can cost much before the first request arrives.
-        let tenant =
-            if client.is_tunnelled { Tenant::ANONYMOUS_EXPENSIVE } else { Tenant::CONNECTING };
-        client.note_tenant(tenant);
-
         let frames = FrameBuffer::new();
         let intake = Intake::new(&server.workspace().memory);
         ServedConnection {
@@ -372,7 +370,9 @@ impl<S: Socket> ServedConnection<S> {
         let command = self.server.commands().find(request.command_name());
         let is_ordinary =
             command.is_some_and(|found| found.properties.admission == Admission::Ordinary);
-        if bytes <= URGENT_BYTES && !is_ordinary {
+        // Anyone can fill the share of unauthenticated clients, so a login must not depend on it.
+        let is_exempt = bytes <= URGENT_BYTES || (bytes <= SHORT_BYTES && is_login(request.body()));
+        if is_exempt && !is_ordinary {
             return Ok(());
         }
 
@@ -412,8 +412,7 @@ impl<S: Socket> ServedConnection<S> {
             .run(&client, pin!(links.accept(&mut stream, &mut frames, first, &remote)))
             .await;
         if let Ok(Some(link)) = accepted {
-            // A slow handshake changes the tenant to one whose connections can be evicted.
-            client.note_tenant(Tenant::CONNECTING);
+            client.note_member_link();
             let caller = client.remote.map(|remote| remote.ip());
             links.serve(link, stream, frames, (&remote, caller)).await;
         }
@@ -657,7 +656,9 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Returns the largest buffer size to retain for the next request.
     fn retained_buffer_bytes(&self) -> usize {
-        if self.server.workspace().memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_RETAINED }
+        let has_room = self.traffic.current.load(Ordering::Relaxed) <= FEW_CONNECTIONS
+            && !self.server.workspace().memory.is_tight();
+        if has_room { REPLY_BYTES_RETAINED } else { SHORT_BYTES }
     }
 
     fn ends(&self) -> (&Server, &Client) {

@@ -13,8 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop;
 use tokio_websockets::{Limits, Message, ServerBuilder, WebSocketStream};
 
-/// Maximum payload of a WebSocket message, in either direction.
-const PAYLOAD_BYTES_MAX: usize = 64 << 10;
+/// Maximum payload of a WebSocket message, in either direction. Each tunnel can buffer several of them.
+const PAYLOAD_BYTES_MAX: usize = 4 << 10;
 
 /// Returns the `Sec-WebSocket-Accept` value for a `Sec-WebSocket-Key`.
 pub fn accept_key(key: &str) -> String {

@@ -67,6 +67,19 @@ fn single_message_reuses_buffer() {
 }
 
 #[test]
+fn pipelined_bytes_keep_no_large_buffer() {
+    let (large, next) = (message(1 << 20, 1), message(100, 2));
+    let mut frames = FrameBuffer::new();
+    frames.read_buffer().extend_from_slice(&[&large[..], &next[..30]].concat());
+
+    assert!(drain(&mut frames) == [large]);
+    assert!(frames.bytes.capacity() <= READ_BYTES_MIN);
+
+    frames.read_buffer().extend_from_slice(&next[30..]);
+    assert_eq!(drain(&mut frames), [next]);
+}
+
+#[test]
 fn large_buffer_is_not_recycled() {
     let mut frames = FrameBuffer::new();
     frames.recycle(Vec::with_capacity(READ_BYTES_MAX + 1));
@@ -139,7 +152,7 @@ fn shrink_releases_spare_capacity() {
 proptest! {
     #[test]
     fn framing_is_independent_of_read_boundaries(
-        lengths in proptest::collection::vec(16usize..3000, 1..12),
+        lengths in proptest::collection::vec(16usize..9000, 1..12),
         cuts in proptest::collection::vec(1usize..4000, 1..40),
         recycled in any::<bool>(),
     ) {

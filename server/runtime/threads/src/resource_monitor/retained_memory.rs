@@ -1,4 +1,4 @@
-//! Evicts the state of tenants whose finished operations have left too much memory behind.
+//! Evicts the state of tenants whose finished operations and connections keep too much memory.
 //!
 //! Cursors, transactions and connections should reserve what they keep, so that a request is refused in time. This
 //! is the fallback for memory that no reservation covers. The allocator knows which tenant allocated that memory, but not
@@ -58,6 +58,7 @@ impl RetainedMemoryLimit {
         // A suspended tenant has nothing more to give up.
         let operations = self.server.operations();
         let mut candidates = operations.retained.measure();
+        add_connections(&mut candidates, &self.server);
         add_databases(&mut candidates, self.server.search().retained_bytes_by_database());
         candidates.retain(|tenant, _| !operations.suspensions.for_memory.contains(*tenant));
 
@@ -94,12 +95,23 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
         return BTreeSet::new();
     }
 
+    add_connections(&mut retained, server);
+
     // The primary limits the catalog, but cannot know how fragmented it is on other members.
     let catalog = server.groups().replicated().documents.catalog();
     add_databases(&mut retained, catalog.pinned_bytes_by_database());
     add_databases(&mut retained, server.search().retained_bytes_by_database());
 
     select_victims(&retained, budget, budget.process.limit_bytes())
+}
+
+fn add_connections(retained: &mut BTreeMap<Tenant, usize>, server: &Server) {
+    for client in server.host().clients() {
+        let bytes = client.transport_memory.footprint_bytes();
+        if bytes > 0 && !client.is_member_link() {
+            *retained.entry(client.last_tenant()).or_default() += bytes;
+        }
+    }
 }
 
 fn add_databases(retained: &mut BTreeMap<Tenant, usize>, databases: BTreeMap<Arc<str>, usize>) {
@@ -158,7 +170,11 @@ fn evict(server: &Server, Eviction { tenant, is_repeated }: Eviction) {
     let transactions = server
         .transactions()
         .end_transactions(|_, transaction| transaction.claim.tenant() == tenant);
-    let connections = if is_repeated { close_connections(server, tenant, spared) } else { 0 };
+
+    // Unauthenticated clients keep nothing but their connections.
+    let closes_connections = is_repeated || tenant.is_anonymous();
+    let connections =
+        if closes_connections { close_connections(server, tenant, spared) } else { 0 };
 
     if !is_repeated || connections > 0 {
         tracing::warn!(
@@ -178,7 +194,9 @@ fn close_connections(server: &Server, tenant: Tenant, spared: Option<i64>) -> us
     let includes_users = tenant != Tenant::of_database("admin");
     let belongs = |client: &Client| {
         let is_user = includes_users && client.user_tenant() == Some(tenant);
-        (client.last_tenant() == tenant || is_user) && Some(client.id) != spared
+        (client.last_tenant() == tenant || is_user)
+            && Some(client.id) != spared
+            && !client.is_member_link()
     };
 
     let count = server.host().clients().iter().filter(|client| belongs(client)).count();

@@ -4,7 +4,7 @@ import { decode, plain } from "./values.js";
 
 const OP_MSG = 2013;
 const HEADER_BYTES = 21;
-const FRAME_BYTES_MAX = 64 << 10;
+const FRAME_BYTES_MAX = 4 << 10;
 
 export const UNAUTHORIZED = 13;
 
