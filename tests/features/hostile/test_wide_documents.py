@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import struct
 from datetime import UTC, datetime
+from functools import reduce
 from random import Random
 
 import pytest
@@ -38,7 +39,13 @@ SORTED_PUSH = {"$push": {"list": {"$each": [WIDE, WIDE], "$sort": fields("p", 30
 VALIDATOR = {"$jsonSchema": {"properties": {"_id": {"type": "string"}} | fields("p", 25_000, {})}}
 BRANCHES = [fields(f"p{branch}_", 8, 1) | fields(f"r{branch}_", 8, {"$gt": 1}) for branch in range(8)]
 JOIN = {"from": "items", "let": fields("p", 10_000, 1), "pipeline": [{"$match": {"text": "$$p_" * 600_000}}], "as": "joined"}
+# Each "0" is both a field name and an array index.
+NESTED_ZEROS = reduce(lambda inner, _: {"0": [inner]}, range(60), {"0": []})
+ZEROS_PATH = ".".join(["0"] * 130)
+ZEROS_JOIN = {"from": "items", "localField": ZEROS_PATH, "foreignField": "_id", "as": "joined"}
 REQUESTS = {
+    "numeric path": {"count": "zeros", "query": {ZEROS_PATH: 5}},
+    "numeric join path": {"aggregate": "zeros", "pipeline": [{"$lookup": ZEROS_JOIN}], "cursor": {}},
     "$push with $sort": {"update": "items", "updates": [{"q": {}, "u": SORTED_PUSH}]},
     "failed validation": {"insert": "validated", "documents": [{"_id": 1} | WIDE]},
     "index advice": {"quireAdviseIndex": {"find": "widest", "filter": {"$or": BRANCHES}}},
@@ -53,6 +60,7 @@ REQUESTS = {
 def test_request_does_not_stall(request_name: str) -> None:
     with Server(*LIMIT) as server, server.client() as client:
         client.hostile.items.insert_one({"line": arc(1)})
+        client.hostile.zeros.insert_one(dict(NESTED_ZEROS))
         client.hostile.widest.insert_one(widest_document())
         client.hostile.create_collection("validated", validator=VALIDATOR)
         client.admin.command("setParameter", quireCpuStallMillis=500)

@@ -18,6 +18,7 @@ pub use quire_keys::array_position;
 
 use crate::document::field_set::FieldSet;
 use crate::limits::abort::abort_point;
+use crate::limits::interruption::yield_point;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use std::sync::Arc;
 
@@ -209,6 +210,9 @@ fn walk_position<'a, E>(
     at: Option<usize>,
     visit: &mut impl FnMut(Option<RawValue<'a>>, Option<usize>) -> Result<bool, E>,
 ) -> Result<bool, E> {
+    // A document is also traversed with the index as a field name, so nested arrays take exponential time.
+    yield_point();
+
     match item.tag() {
         // A path that ends in an array index selects one element. A nested array is not expanded.
         _ if after.is_empty() => visit(Some(item.value()), at),
