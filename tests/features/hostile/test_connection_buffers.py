@@ -96,12 +96,13 @@ def test_incomplete_websocket_messages_cause_no_memory_pressure(length: int) -> 
         assert memory_mib(server) < CACHES_SHRINK_MIB
 
 
-def test_incomplete_request_keeps_no_buffer_of_the_previous_one() -> None:
+@pytest.mark.parametrize("incomplete", [INCOMPLETE_REQUEST, encode({"ping": "x" * 1_000_000})[:24]], ids=["short", "header of a large one"])
+def test_incomplete_request_keeps_a_small_buffer(incomplete: bytes) -> None:
     large = encode({"ping": 1, "comment": "x" * 62_000})
     with Server(*LIMIT) as server, server.client() as client, ExitStack() as held:
         for _ in range(spare_connections(client)):
             connection = connect(server, held)
-            connection.sendall(large + INCOMPLETE_REQUEST)
+            connection.sendall(large + incomplete)
             assert connection.recv(1)
 
         assert memory_mib(server) < CACHES_SHRINK_MIB

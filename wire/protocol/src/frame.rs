@@ -31,7 +31,10 @@ const FIRST_READ_BYTES: usize = 512;
 
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// Limits the spare capacity of a small buffer, and the size of reused buffers.
+/// The capacity that a message gets for its declared length alone.
+const DECLARED_BYTES_MAX: usize = 20 * 1024;
+
+/// Limits the size of reused buffers.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// The receive buffer of one connection.
@@ -70,14 +73,18 @@ impl FrameBuffer {
         // While a long message arrives, the buffer at most doubles. Spare capacity is not free, because
         // the allocator reuses pages that are already resident.
         let missing = match progress(&self.bytes, usize::MAX) {
-            _ if self.skipped > 0 => self.skipped.min(READ_BYTES_MAX),
+            _ if self.skipped > 0 => self.skipped,
             Ok(FrameProgress::Missing(missing)) => missing,
             Ok(FrameProgress::Complete(_)) | Err(_) => READ_BYTES_MIN,
         };
         if self.bytes.capacity() == 0 && missing <= FIRST_READ_BYTES {
             self.bytes.reserve_exact(FIRST_READ_BYTES);
         } else if self.bytes.capacity() - self.bytes.len() < missing.min(READ_BYTES_MIN) {
-            let ahead_max = self.bytes.len().max(READ_BYTES_MAX);
+            let received = self.bytes.len();
+            let ahead_max = match DECLARED_BYTES_MAX.saturating_sub(received) {
+                declared if declared >= READ_BYTES_MIN => declared,
+                _ => received,
+            };
             self.bytes.reserve_exact(missing.clamp(READ_BYTES_MIN, ahead_max));
         }
         &mut self.bytes

@@ -43,8 +43,8 @@ pub struct Client {
     pub is_tunnelled: bool,
     /// Limits the closed connections that continue, as they may still hold unacknowledged writes.
     pub lingering_quota: Option<FairQuota>,
-    /// The memory of the connection's TLS session or WebSocket. It counts for [`Client::last_tenant`].
-    pub transport_memory: MemoryAccount,
+    /// What the connection allocates outside its operations, except for large messages. It counts for [`Client::last_tenant`].
+    pub memory: MemoryAccount,
     metadata: OnceLock<DocBuf>,
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
@@ -80,7 +80,7 @@ impl Client {
             is_migration: false,
             is_tunnelled: false,
             lingering_quota: None,
-            transport_memory: MemoryAccount::default(),
+            memory: MemoryAccount::default(),
             metadata: OnceLock::new(),
             streamed: Mutex::new(None),
             closed: AtomicBool::new(false),

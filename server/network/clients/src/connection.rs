@@ -15,7 +15,7 @@ use quire_bson::DocBuf;
 use quire_compat::emulated_version::Behaviour;
 use quire_dispatch::Response;
 use quire_failpoints::{ClientMessage, TrafficDirection};
-use quire_memory::{MemoryExhausted, Tenant};
+use quire_memory::{MemoryExhausted, Tenant, unattributed};
 use quire_peers::PeerLinks;
 use quire_protocol::{
     Compression, DecodeLimits, FrameBuffer, HTTP_RESPONSE, MESSAGE_BYTES_MAX, MessageRejection,
@@ -55,8 +55,9 @@ const READ_STEP_MAX: usize = 1 << 20;
 /// Maximum size of the reply buffer retained between requests.
 const REPLY_BYTES_RETAINED: usize = 64 << 10;
 
-/// With more connections, each retains only buffers for short messages.
+/// With more connections, or if memory is tight, each retains only buffers of [`SMALL_BUFFER_BYTES`].
 const FEW_CONNECTIONS: u64 = 256;
+const SMALL_BUFFER_BYTES: usize = 5 << 10;
 
 /// A reply body above this size is sent from its own buffer instead of being copied into the output
 /// buffer.
@@ -349,7 +350,11 @@ impl<S: Socket> ServedConnection<S> {
         }
 
         let tenant = self.client.last_tenant();
-        let decoded = run_codec(tenant, bytes.max(plain_bytes), || decode(message, limits)).await;
+        let decode = || match plain_bytes <= SHORT_BYTES {
+            true => decode(message, limits),
+            false => unattributed(|| decode(message, limits)),
+        };
+        let decoded = run_codec(tenant, bytes.max(plain_bytes), decode).await;
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
         if let Err(error) = self.reserve_for_work(&request).await {
@@ -457,7 +462,8 @@ impl<S: Socket> ServedConnection<S> {
             return Ok(Err(error));
         }
         loop {
-            let mut room = self.frames.read_buffer().limit(step);
+            // A large message may exceed its tenant's share, which must not cause an eviction.
+            let mut room = unattributed(|| self.frames.read_buffer()).limit(step);
             let reading = self.stream.read_buf(&mut room);
             match tokio::time::timeout_at(self.intake.deadline(), reading).await {
                 Ok(read) => {
@@ -658,7 +664,7 @@ impl<S: Socket> ServedConnection<S> {
     fn retained_buffer_bytes(&self) -> usize {
         let has_room = self.traffic.current.load(Ordering::Relaxed) <= FEW_CONNECTIONS
             && !self.server.workspace().memory.is_tight();
-        if has_room { REPLY_BYTES_RETAINED } else { SHORT_BYTES }
+        if has_room { REPLY_BYTES_RETAINED } else { SMALL_BUFFER_BYTES }
     }
 
     fn ends(&self) -> (&Server, &Client) {

@@ -23,7 +23,6 @@ use quire_security::access_control::{may_log_connection, pre_auth_limits};
 use quire_server_state::Server;
 use quire_tasks::cpu_stalls::{self, Activity};
 use quire_tasks::run_essential;
-use quire_transport::measured_socket::MeasuredSocket;
 use quire_transport::socket::{SharedSocket, Socket, SocketHalf};
 use quire_transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
 use std::fs::Permissions;
@@ -368,11 +367,10 @@ impl Acceptor {
         (others < UNDECIDED_MAX).then_some(undecided)
     }
 
-    fn connection<S>(&self, stream: S, client: Arc<Client>) -> ServedConnection<MeasuredSocket<S>>
+    fn connection<S>(&self, stream: S, client: Arc<Client>) -> ServedConnection<S>
     where
         S: Socket,
     {
-        let stream = MeasuredSocket::new(stream, client.transport_memory.clone());
         let (server, traffic) = (self.server.clone(), self.traffic.clone());
         let (links, script_threads) = (self.links.clone(), self.script_threads.clone());
         ServedConnection::new(stream, server, client, traffic, links, script_threads)
@@ -383,7 +381,7 @@ impl Acceptor {
         &self,
         stream: S,
         client: &Arc<Client>,
-    ) -> Result<ServedConnection<MeasuredSocket<MaybeTlsStream<S>>>, CloseReason> {
+    ) -> Result<ServedConnection<MaybeTlsStream<S>>, CloseReason> {
         // A tunnel is never a member, and its frames can cost much before the first request arrives.
         let tenant =
             if client.is_tunnelled { Tenant::ANONYMOUS_EXPENSIVE } else { Tenant::CONNECTING };
@@ -395,8 +393,7 @@ impl Acceptor {
         // The handshake future is boxed to keep every connection's task small.
         let caller = client.remote.map(|remote| remote.ip());
         let mut accepting = Box::pin(tls.accept(stream, caller));
-        let handshaking =
-            poll_fn(|cx| client.transport_memory.enter(|| accepting.as_mut().poll(cx)));
+        let handshaking = poll_fn(|cx| client.memory.enter(|| accepting.as_mut().poll(cx)));
         let greeted = match pre_auth_limits(self.server.security(), client, false) {
             None => handshaking.await,
             Some(bounds) => match tokio::time::timeout(bounds.idle_timeout, handshaking).await {

@@ -3,7 +3,6 @@
 //! OCSP responses.
 
 pub mod http_client;
-pub mod measured_socket;
 pub mod socket;
 pub mod tls;
 pub mod websocket;

@@ -243,7 +243,7 @@ impl WorkerAdmission {
         self.blocking_turns.resize(all_but_one(self.workers) + count);
     }
 
-    /// Runs a connection's task. Each step is admitted for the client's tenant, and charged to it.
+    /// Runs a connection's task. Each step is admitted for the client's tenant, which is charged its CPU time and memory.
     pub async fn run<F: Future>(
         &self,
         client: &Client,
@@ -275,7 +275,8 @@ impl WorkerAdmission {
 
             let mut outcome = Poll::Pending;
             self.measure(client, admission, || {
-                pause = run_in_slices(SliceLength::Short, || outcome = task.as_mut().poll(cx));
+                let step = || outcome = task.as_mut().poll(cx);
+                pause = client.memory.enter(|| run_in_slices(SliceLength::Short, step));
             });
             outcome.map(Ok)
         })

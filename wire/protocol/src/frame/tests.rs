@@ -80,6 +80,20 @@ fn pipelined_bytes_keep_no_large_buffer() {
 }
 
 #[test]
+fn short_part_of_a_long_message_gets_a_small_buffer() {
+    let long = message(1 << 20, 1);
+    for piece_bytes in [1, 5, 24, 4000, 16 << 10] {
+        let mut frames = FrameBuffer::new();
+        for piece in long[..16 << 10].chunks(piece_bytes) {
+            let buffer = frames.read_buffer();
+            buffer.reserve_exact(piece.len());
+            buffer.extend_from_slice(piece);
+            assert!(frames.read_buffer().capacity() <= DECLARED_BYTES_MAX);
+        }
+    }
+}
+
+#[test]
 fn large_buffer_is_not_recycled() {
     let mut frames = FrameBuffer::new();
     frames.recycle(Vec::with_capacity(READ_BYTES_MAX + 1));

@@ -12,6 +12,7 @@ use quire_request::command::{Audit, Authorization, DataUse};
 use quire_request::reply::Reply;
 use quire_security::access_control::{self, SaslMessage, SaslReply};
 use quire_server_state::{Command, Context, Handler};
+use std::borrow::Cow;
 
 pub const START: Command = Command::new(
     "saslStart",
@@ -61,7 +62,7 @@ async fn begin(
     let options = arguments.optional_doc("options")?.unwrap_or(RawDoc::EMPTY);
     let skip_empty_exchange =
         options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
-    let payload = payload.as_slice();
+    let payload = &*payload;
     let message = SaslMessage { database, mechanism, payload, skip_empty_exchange, is_speculative };
     access_control::begin(context.server.security(), context.client, &message).await
 }
@@ -99,11 +100,12 @@ async fn proceed(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Takes the `payload` argument, as binary data or a Base64 string.
-fn payload(arguments: &mut FieldReader<'_>) -> Result<Vec<u8>> {
+fn payload<'a>(arguments: &mut FieldReader<'a>) -> Result<Cow<'a, [u8]>> {
     match arguments.take("payload") {
-        Some(RawValue::Binary { bytes, .. }) => Ok(bytes.to_vec()),
+        Some(RawValue::Binary { bytes, .. }) => Ok(Cow::Borrowed(bytes)),
         Some(RawValue::String(text)) => STANDARD
             .decode(text)
+            .map(Cow::Owned)
             .map_err(|_| CommandError::failed_to_parse("SASL 'payload' is not valid base64")),
         Some(wrong) => Err(arguments.wrong_type("payload", wrong, "[string, binData]")),
         None => Err(arguments.missing("payload")),

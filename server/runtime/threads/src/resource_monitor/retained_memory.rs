@@ -107,7 +107,7 @@ fn current_victims(server: &Server) -> BTreeSet<Tenant> {
 
 fn add_connections(retained: &mut BTreeMap<Tenant, usize>, server: &Server) {
     for client in server.host().clients() {
-        let bytes = client.transport_memory.footprint_bytes();
+        let bytes = client.memory.footprint_bytes();
         if bytes > 0 && !client.is_member_link() {
             *retained.entry(client.last_tenant()).or_default() += bytes;
         }
